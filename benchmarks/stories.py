@@ -2,16 +2,19 @@
 
     python benchmarks/stories.py [--keep FOLDER] [--seconds 8] [PROTOCOL[:MUTANT] ...]
 
-Each failure is the first find of the default search with seed 1, after shrinking.  Seconds are CPU time.
+Each failure is the first find of the default search with seed 1, after shrinking.  Seconds are CPU time.  The three
+failures of `story_shapes.py` are fixed schedules.
 
 The last faulty step is found without the story.  It is the last call of the mutant's code such that the run passes if the correct code
-takes over from that call on.  A row shows the step if it is on the same host and within 2.5 ms of the call's start.
+takes over from that call on.  A row shows the step if it is on the same host and within 2.5 ms of the call's start.  The short
+form has the rows that the default report prints, and the long form those of `-v`.
 """
 
 from __future__ import annotations
 
 import argparse
 import inspect
+import re
 import sys
 import tempfile
 import time
@@ -28,7 +31,8 @@ from deep_bugs import HELD_OUT, load
 
 from killpoint import Scenario, Schedule
 from killpoint.explore.campaign import search
-from killpoint.explore.explain.story import build_story
+from killpoint.explore.explain.failure import explain_failure
+from killpoint.explore.findings.finding import BRIEF_TRIALS
 from killpoint.explore.shrink import Shrinker
 from killpoint.explore.storage.schedule_files import write_failure
 from killpoint.report.failures.story import StoryRow
@@ -36,6 +40,7 @@ from killpoint.sim import codec
 from killpoint.sim.record import Record
 from killpoint.sim.session import run
 
+SHAPES = "story_shapes"
 BUGS = {
     "atomic_commit": ("refusal-in-memory", "lazy-commit-record", "outcomes-forgotten"),
     "chain_replication": ("joiner-keeps-suffix", "early-promotion", "unclean-restart", "rename-not-synced"),
@@ -45,6 +50,7 @@ BUGS = {
     "quorum_register": ("majority-of-answers", "torn-tail-kept"),
     "raft_tcp": ("vote-by-length", "early-read"),
     "zab": ("early-new-leader-ack", "truncation-in-memory", "rank-by-zxid"),
+    SHAPES: ("stall", "long-run", "many-nodes"),
 }
 """The bugs were chosen before any story was scored, among those that the search finds quickly."""
 
@@ -71,9 +77,11 @@ class Score(NamedTuple):
     protocol: str
     mutant: str
     rows: int
+    lines: int
+    in_short_form: bool
     matching_kinds: list[str]
     named: str
-    story_seconds: float
+    report_seconds: float
     shrink_seconds: float
 
 
@@ -138,8 +146,11 @@ def score_story(protocol: str, mutant: str, path: Path) -> Score:
     if record.failure is None:
         sys.exit(f"{path} no longer fails; delete it to search again")
     began = time.process_time()
-    story = build_story(record, scenario)
+    report = explain_failure(record, scenario, trial_seconds=BRIEF_TRIALS)
     seconds = time.process_time() - began
+    story = report.story or sys.exit(f"{path} has no story: {' '.join(report.warnings)}")
+    lines = report.lines("Schedule")
+    printed = [story.rows[int(number) - 1] for number in re.findall(r"^ {1,3}(\d+)  ", "\n".join(lines), re.MULTILINE)]
     step = find_last_faulty_step(filed.schedule, scenario)
     matching = list(filter(step.matches, story.rows))
     functions = {name for row in matching for line in row.stack for name in line.function.split(".")}
@@ -150,23 +161,27 @@ def score_story(protocol: str, mutant: str, path: Path) -> Score:
     else:
         named = "no"
     kinds = sorted({row.kind for row in matching})
-    return Score(protocol, mutant, len(story.rows), kinds, named, seconds, float(filed.made_by["shrink_seconds"]))
+    is_printed = any(map(step.matches, printed))
+    return Score(protocol, mutant, len(story.rows), len(lines), is_printed, kinds, named, seconds, float(filed.made_by["shrink_seconds"]))
 
 
 def print_table(title: str, scores: list[Score]) -> None:
     """Print one row for each bug, and the totals."""
     if not scores:
         return
-    print(f"\n{title}\n\n| protocol | mutant | rows | matching rows | their stacks name | story, seconds | shrinking, seconds |")
-    print("| --- " * 7 + "|")
+    print(f"\n{title}\n")
+    print("| protocol | mutant | lines | in short form | rows | matching rows | their stacks name | report, seconds | shrinking, seconds |")
+    print("| --- " * 9 + "|")
     for each in scores:
         kinds = ", ".join(each.matching_kinds) or "none"
-        seconds = f"{each.story_seconds:.2f} | {each.shrink_seconds:.1f}"
-        print(f"| {each.protocol} | `{each.mutant}` | {each.rows} | {kinds} | {each.named} | {seconds} |")
+        seconds = f"{each.report_seconds:.2f} | {each.shrink_seconds:.1f}"
+        short = f"{each.lines} | {'yes' if each.in_short_form else 'no'}"
+        print(f"| {each.protocol} | `{each.mutant}` | {short} | {each.rows} | {kinds} | {each.named} | {seconds} |")
     shown = sum(bool(each.matching_kinds) for each in scores)
     named = sum(each.named != "no" for each in scores)
     print(f"\nThe step is shown in {shown} of {len(scores)} stories, with its function or caller in {named}.")
-    print(f"The slowest story took {max(each.story_seconds for each in scores):.2f} s.")
+    print(f"The short form shows it in {sum(each.in_short_form for each in scores)}.")
+    print(f"The slowest report took {max(each.report_seconds for each in scores):.2f} s.")
 
 
 def main() -> None:
@@ -189,12 +204,15 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as scratch:
         for protocol, mutant in bugs:
             path = Path(options.keep or scratch, f"{protocol}.{mutant}.json")
-            if not path.exists():
+            if protocol == SHAPES:
+                codec.write(path, load(SHAPES).TRIGGERS[mutant].replace(mutant=mutant), notes={"shrink_seconds": "0"})
+            elif not path.exists():
                 print(f"Searching for {protocol}:{mutant}", file=sys.stderr, flush=True)
                 save_failure(load(protocol).SCENARIO, mutant, path, options.seconds)
             scores.append(score_story(protocol, mutant, path))
     print_table("Held out from tuning:", [each for each in scores if each.protocol in HELD_OUT])
-    print_table("Used for tuning:", [each for each in scores if each.protocol not in HELD_OUT])
+    print_table("Used for tuning:", [each for each in scores if each.protocol not in (*HELD_OUT, SHAPES)])
+    print_table("A stall, a long run and 25 nodes:", [each for each in scores if each.protocol == SHAPES])
 
 
 if __name__ == "__main__":

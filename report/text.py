@@ -322,7 +322,7 @@ def _list_rows(
 def _is_obvious(strike: Strike, action: Inject) -> bool:
     if action.boundary is not None or strike.detail or strike.sites or strike.phase:
         return False
-    return strike.hosts == (action.fault.target,)
+    return strike.hosts == (getattr(action.fault, "target", None),)
 
 
 def cut_short(schedule: Schedule, strikes: Iterable[Strike], calmed: float | None) -> frozenset[int]:

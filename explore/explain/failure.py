@@ -23,6 +23,7 @@ from ...report.failures.shared_state import SharedStateCause, shared_cause_lines
 from ...report.failures.statements import StatementReport, statement_report_lines
 from ...report.failures.story import MAIN_ROWS, Story, fact_lines, fit_story, story_lines
 from ...report.formatting import clean
+from ...report.run_secrets import note_run_secrets
 from ...report.text import failing_lines, output_lines, run_lines
 from ...report.wire import build_statement_report
 from ...sim.base.user_errors import describe_user_error
@@ -31,6 +32,7 @@ from ...sim.scenario import Scenario
 from .annotate import annotate_run
 from .crashes import explain_crashes
 from .ext4_check import Ext4Check, check_on_ext4, ext4_lines
+from .failed_start import is_failed_start
 from .graph_confirm import confirm_on_graph, graph_lines
 from .races import explain_races
 from .redelivery import explain_redelivery
@@ -77,6 +79,8 @@ class FailureReport(msgspec.Struct, frozen=True):
     warnings: tuple[str, ...] = ()
     story: Story | None = None
     redelivery: Redelivery | None = None
+    failed_start: bool = False
+    """Whether an app could not start.  Its exception is then the whole explanation."""
 
     def lines(self, heading: str | None, *, evidence: bool = True, verbose: bool = False) -> list[str]:
         """Return the evidence, the schedule, the explanations and the notes.
@@ -109,6 +113,8 @@ class FailureReport(msgspec.Struct, frozen=True):
         sections = self._list_sections(heading, story)
         if not evidence:
             del sections["violation"]
+        if self.failed_start:
+            del sections["story"], sections["output"]
         parts = {name: fit(_ROOMS[name]) for name, fit in sections.items()}
         for cuts in _CUTS:
             for name, least in cuts.items():
@@ -166,7 +172,7 @@ class FailureReport(msgspec.Struct, frozen=True):
 
     def to_dict(self) -> dict[str, object]:
         """Return the explanations and the notes for a JSON document."""
-        fields = {name: value for name, value in msgspec.structs.asdict(self).items() if name != "record"}
+        fields = {name: value for name, value in msgspec.structs.asdict(self).items() if name not in ("record", "failed_start")}
         return {**fields, "graph_check": None if self.graph_check is None else self.graph_check.status, "notes": note_lines(self.record)}
 
 
@@ -195,6 +201,7 @@ def explain_failure(
             return None
 
     shown = attempt("the details of its run", lambda: annotate_run(record, scenario)) or record
+    note_run_secrets(shown)
     story = attempt("the story", lambda: build_story(shown, scenario, stop))
     return FailureReport(
         shown,
@@ -206,6 +213,7 @@ def explain_failure(
         shared_cause=attempt("the check for shared state", lambda: explain_shared_state(record, scenario, stop)),
         redelivery=attempt("the place of the lost items", lambda: explain_redelivery(record, scenario, limit_trials(_WAIT_SHARE))),
         story=story,
+        failed_start=is_failed_start(record, scenario),
         warnings=tuple(warnings),
     )
 

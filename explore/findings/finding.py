@@ -18,6 +18,7 @@ from types import MappingProxyType
 
 import msgspec
 
+from ...report.failures.fitting import wrap_lines
 from ...report.formatting import clean, format_count
 from ...report.text import conditions_text, unusual_conditions_text
 from ...sim.record import Record
@@ -25,6 +26,7 @@ from ...sim.scenario import Scenario
 from ..campaign.abandon import RunAbandoned
 from ..campaign.check_timeout import seconds_in
 from ..determinism.confirm import INTERRUPTED, Confirmation, confirm_meanwhile
+from ..explain.failed_start import list_crash_cause
 from ..explain.failure import EXT4_LIMIT, FailureReport, command_lines, explain_failure
 from ..shrink.ordering import size
 from ..shrink.shrinker import Shrinker, Shrunk
@@ -148,7 +150,8 @@ def format_saved_notice(path: Path, record: Record | None = None) -> str:
     notice = f"A failure was found and is saved in {path} while it is being {'shrunk' if read_shrink_limit() else 'confirmed'}."
     if record is None or record.failure is None:
         return notice
-    return f"{notice}\n    {clean(record.failure.signature[0], 100)}: {clean(record.failure.reason, 300)}"
+    reason = f"    {clean(record.failure.signature[0], 100)}: {clean(record.failure.reason, 300)}"
+    return "\n".join([notice, *wrap_lines([reason, *list_crash_cause(record)])])
 
 
 def shrink_and_save(
