@@ -114,15 +114,20 @@ class Shapes(Scenario):
 
     hosts = _hosts(Node)
     faults = faults.partitions()
-    properties = (Linearizable(KeyValue()),)
+    properties = (Linearizable(KeyValue(), functions=("put", "get")),)
     liveness = (Progress(),)
     calm = 1.0
     mutants = planted(__name__, "Stall", "LongRun", "ManyNodes")
 
-    @operation(key=any_key, value=unique, final=True)
+    @operation(key=any_key, value=unique)
     async def put(self, client, key, value):
         """Write a key."""
         await client.request(PRIMARY, ("put", key, value), timeout=0.5)
+
+    @operation(final=True)
+    async def ping(self, client):
+        """Check that the primary accepts writes."""
+        await client.request(PRIMARY, ("put", "ping", 0), timeout=0.5)
 
     @operation(key=any_key)
     async def get(self, client, key):

@@ -211,7 +211,7 @@ def explain_failure(
         statement_report=attempt("the statements", lambda: build_statement_report(shown, story=story)),
         graph_check=attempt("the check on the graph", lambda: confirm_on_graph(record, scenario)),
         shared_cause=attempt("the check for shared state", lambda: explain_shared_state(record, scenario, stop)),
-        redelivery=attempt("the place of the lost items", lambda: explain_redelivery(record, scenario, limit_trials(_WAIT_SHARE))),
+        redelivery=attempt("the place of the lost items", lambda: explain_redelivery(shown, scenario, limit_trials(_WAIT_SHARE))),
         story=story,
         failed_start=is_failed_start(record, scenario),
         warnings=tuple(warnings),

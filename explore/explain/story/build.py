@@ -18,6 +18,7 @@ from ..changes.recorder import ChangeRecorder, Recording, record_changes
 from .amnesia import find_amnesia
 from .events import propose_calls, propose_events, propose_faults, propose_messages
 from .items import find_items, follow_items
+from .locks import describe_stale_locks
 from .processes import propose_process_steps
 from .requests import propose_requests
 from .selection import Candidate, Context, fold_hosts, select_rows
@@ -78,6 +79,7 @@ def build_story(record: Record, scenario: type[Scenario], stop: Callable[[], boo
     end = _find_end(record, named)
     context = Context(record, [event for event in record.trace if event.index <= end], named, find_items(record), recording)
     facts = [] if recording is None else _run_trials(context, recording, scenario, stop, notes)
+    facts += describe_stale_locks(context.trace)
     candidates = [candidate for source in SOURCES for candidate in source(context)]
     rows = select_rows(candidates if limit is None else fold_hosts(candidates), limit)
     return Story(tuple(rows), tuple(facts), tuple(notes), len(record.trace), list_shown_values(context))
