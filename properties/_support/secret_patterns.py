@@ -15,6 +15,8 @@ MASK = "***"
 
 _SHORTEST_TOKEN = 12
 """A shorter value of a name such as `token` is taken for protocol state."""
+_LINE = 200
+"""The longest source line that is expected."""
 
 _SECRET_NAME = re.compile(
     r"""(?: pass(?:word|wd|phrase)(?:_hash)? | requirepass | masterauth | (?:db|smtp|mail|user|admin)_pass | secret | credentials?
@@ -39,7 +41,7 @@ _COOKIE = re.compile(r"(?<![\w-])(?!(?:path|domain|expires|max-age|samesite)=)[\
 
 _HINT = re.compile(r"pass|pwd|secret|credential|auth|key|token|session|cookie")
 _NAME = re.compile(rf"(?<![\w-])(?=[\w-]{{0,60}}?(?:{_HINT.pattern}))[\w-]++", re.IGNORECASE)
-_SEPARATOR = re.compile(r"""\\?["']?\]?[ ]*+(?P<sign>==?|:)[ ]*+|["'](?P<comma>,)[ ]?|(?:["']\])?\s++(?:None[ ]->[ ])?""")
+_SEPARATOR = re.compile(r"""\\?["']?\]?[ ]*+(?P<sign>==?|:(?!:))[ ]*+|["'](?P<comma>,)[ ]?|(?:["']\])?\s++(?:None[ ]->[ ])?""")
 _QUOTED = re.compile(
     r"""  ''([^'\s][^']*+)''                 # in a connection string inside an SQL string
         | [bE]?'((?:[^'\\\n]|\\.|'')*+)'?    # the closing quote may be cut off
@@ -73,6 +75,7 @@ _RANDOM_DIGITS = 3
 
 def is_distinctive(value: str) -> bool:
     """Return True if a value is unlikely to be an ordinary word, number or name."""
+    value = value.strip(" =:,")
     is_word = _EXPRESSION.fullmatch(value) is not None or value.isdigit()
     return len(value) >= (16 if is_word else 7)
 
@@ -92,10 +95,14 @@ def find_random_words(text: str) -> list[str]:
 
 def find_in_value(name: str, value: str) -> list[Span]:
     """Return the parts of a value that its name marks as secret."""
+    if not _may_name_secret(name):
+        return []
     name = _normalize(name)
+    if name.endswith("token") and value.isdigit() and not is_distinctive(value):  # a version, as in session consistency
+        return []
     if name.endswith("cookie"):
         return [found.span(1) for found in _COOKIE.finditer(value) if not _NO_VALUE.match(found[1])]
-    if not _SECRET_NAME.search(name) and not _is_token(name, value):
+    if not _SECRET_NAME.search(name) and not _is_token(value):
         return []
     scheme = _SCHEME.match(value)
     start = scheme.end() if scheme else 0
@@ -111,10 +118,15 @@ def find_in_text(text: str) -> Iterator[Span]:
                 yield start, end
     if not _HINT.search(text.lower()):
         return
-    for name in _NAME.finditer(text):
+    position = 0
+    while name := _NAME.search(text, position):
+        position = name.end()
+        if not _may_name_secret(name[0]):
+            continue
         for start, end in _find_values(text, name):
             for first, last in find_in_value(name[0], text[start:end]):
-                yield start + first, start + last
+                position = start + last
+                yield start + first, position
 
 
 def _find_values(text: str, name: re.Match[str]) -> Iterator[Span]:
@@ -144,12 +156,27 @@ def _match_bare_value(text: str, name: re.Match[str], separator: re.Match[str]) 
     value = _BARE.match(text, separator.end())
     if value is None:
         return None
-    is_argument = text.endswith(("(", ", "), 0, name.start())
-    if separator[0] == "=" and not is_argument:
+    if separator[0] == "=" and not _is_argument(text, name.start(), value.end()):
         return value
     if not separator["sign"] and not name[0].startswith("--"):
         return None
     return value if is_distinctive(value[0]) and not _EXPRESSION.fullmatch(value[0]) else None
+
+
+def _is_argument(text: str, start: int, end: int) -> bool:
+    """Return True if `name=value` looks like an argument in source code: inside parentheses, or on a line of its own."""
+    before = text[max(start - _LINE, 0) : start].rpartition("\n")[2]
+    if not before.strip():
+        return text[end : end + 2] in (",", ",\n")
+    return before.endswith(("(", ", ")) and before.count("(") > before.count(")")
+
+
+@lru_cache(maxsize=1024)
+def _may_name_secret(name: str) -> bool:
+    name = _normalize(name)
+    if _SECRET_NAME.search(name) or name.endswith("cookie"):
+        return True
+    return _TOKEN_NAME.search(name) is not None and not _ORDINARY_NAME.search(name)
 
 
 def _get_content(found: re.Match[str]) -> Span:
@@ -157,9 +184,7 @@ def _get_content(found: re.Match[str]) -> Span:
     return found.span(found.lastindex or 0)
 
 
-def _is_token(name: str, value: str) -> bool:
-    if not _TOKEN_NAME.search(name) or _ORDINARY_NAME.search(name):
-        return False
+def _is_token(value: str) -> bool:
     return len(value) >= _SHORTEST_TOKEN and not _COUNTER.fullmatch(value) and not value.startswith("/")
 
 

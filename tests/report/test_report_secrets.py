@@ -61,6 +61,8 @@ def test_a_named_secret_gets_the_same_label_everywhere(template):
         "columns = ('password', 'email')",
         "password=None; a Bearer token is missing; Basic authentication; bad password: try again",
         "def check(authorization: str, password: str):",
+        "tests/test_secret::test_a1 session_token=17",
+        "    password=password,",
         "task-1234567890123 disk-stall-on-leader",
     ],
 )
@@ -68,6 +70,10 @@ def test_ordinary_values_and_source_lines_stay_readable(text):
     settings = {"DEBUG": "1", "PORT": "8000", "QUEUE": "orders-high-priority", "LOCK_KEY": "lock:orders", "DB_PASSWORD": "postgres"}
     note_settings(settings, from_file=True)
     assert mask(text) == text
+
+
+def test_a_plain_word_is_masked_only_beside_its_name():
+    assert LABEL.sub("*", mask("user=ann, password=leader; the leader")) == "user=ann, password=*; the leader"
 
 
 def test_different_secrets_get_different_labels():
