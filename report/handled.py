@@ -11,6 +11,7 @@ from ..sim.record import HandledError, Handling, Record
 from .formatting import clean, format_count
 
 __all__ = [
+    "count_errors",
     "describe_call_errors",
     "describe_errors",
     "difference_lines",
@@ -58,6 +59,11 @@ def describe_call_errors(errors: Mapping[str, Mapping[str, int]]) -> list[str]:
         ordered = sorted(counts.items(), key=lambda item: (-item[1], item[0]))
         lines += [f"{clean(function, 40)} ended with {label} ({format_count(times, 'time')})" for label, times in ordered[:_MESSAGES]]
     return lines
+
+
+def count_errors(errors: Mapping[str, Mapping[str, int]]) -> int:
+    """Return the number of exceptions that hosts logged, ignored or tolerated."""
+    return sum(sum(errors.get(handling, {}).values()) for handling in _HEADINGS)
 
 
 def describe_errors(errors: Mapping[str, Mapping[str, int]]) -> list[str]:

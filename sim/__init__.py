@@ -26,7 +26,7 @@ Other packages import only the following modules, and from each only the names t
 - To report errors: `base.doubts`, `base.frames`, `base.platform`, `base.user_errors`, `interpose.escapes`.
 - To reach a host's data: `disk`, `disk.digest`, `disk.states`, `interpose.filesystem.host_files`, `servers.contents`, `state`.
 - To follow its threads and tasks: `runtime`, `runtime.debugging`, `runtime.stacks`, `threaded`, `base.thread_observer`,
-  `interpose.current`, `interpose.inspection`.
+  `interpose.current`, `interpose.inspection`, `interpose.process.signals`.
 - To read its bytecode and frames: `cpython.bytecode`, `cpython.line_accesses`, `cpython.opcodes`, `cpython.operands`,
   `cpython.switch_points`, `cpython.tracing`.
 

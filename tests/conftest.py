@@ -132,6 +132,15 @@ def _mark_nightly(items: list[pytest.Item]) -> None:
         covered.add(item.path)
 
 
+@pytest.hookimpl(wrapper=True, tryfirst=True)  # around the plugin's hook, which adds the notes
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    """Keep the final summary for the explorations of the bundled systems.  Other tests provoke doubts and exceptions on purpose."""
+    report = yield
+    if report.passed and "invariants" not in item.path.name:
+        report.user_properties = [pair for pair in report.user_properties if not pair[0].startswith("killpoint_")]
+    return report
+
+
 @pytest.hookimpl(optionalhook=True)
 def pytest_xdist_make_scheduler(config: pytest.Config, log: Producer) -> WorkStealingScheduling | None:
     """Use work stealing.  Each worker then runs neighbouring tests, which share fixtures and compiled code."""

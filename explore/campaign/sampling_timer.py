@@ -2,6 +2,8 @@
 
 A sampling thread would hold frames of host programs, and so extend the lifetime of their objects at random.  It also could not raise an
 exception in the main thread.  A signal handler runs in the main thread itself, between two bytecode instructions.
+
+The handler runs outside every host and with tracing suspended.  Recorders, preemption counters and debuggers need no filter for it.
 """
 
 from __future__ import annotations
@@ -36,20 +38,16 @@ def sample_main_thread(*callbacks: Callable[[FrameType | None], None]) -> Iterat
         yield
         return
 
-    from ...sim.cpython.tracing import callback_depth  # noqa: PLC0415
-    from ...sim.interpose import current as running  # noqa: PLC0415  # cannot be imported on Windows, which has no alarm either
-
-    depth = callback_depth()
+    from ...sim.interpose.escapes import watch  # noqa: PLC0415  # cannot be imported on Windows, which has no alarm either
+    from ...sim.interpose.process.signals import hide_from_tracers  # noqa: PLC0415
 
     def handle_alarm(_number: int, frame: FrameType | None) -> None:
-        # The interrupted code may have used up the stack, and a closed terminal takes no progress lines.  Neither may end a run.
-        with suppress(RecursionError, OSError):
-            if callback_depth() > depth or running.stopped_by_debugger():
-                return  # a debugger is at its prompt, where progress lines and time limits would disturb
+        with suppress(OSError):  # a closed terminal takes no progress lines, which must not end a run
             for one in callbacks:
                 one(frame)
 
-    signal.signal(signal.SIGALRM, handle_alarm)
+    watch()
+    signal.signal(signal.SIGALRM, hide_from_tracers(handle_alarm))
     signal.setitimer(signal.ITIMER_REAL, TICK, TICK)
     try:
         yield

@@ -10,13 +10,12 @@ import sys
 import time
 from typing import Any
 
+from ..explore.support.throttle import LOG_INTERVAL
+
 __all__ = ["Progress"]
 
 REFRESH = 0.2
 """Seconds between two updates of a line that is overwritten."""
-
-LOG_EVERY = 5.0
-"""Seconds between two lines where standard error is a file or a pipe."""
 
 BAR = 20
 
@@ -37,7 +36,7 @@ class Progress:
         """Count one finished run."""
         self._done += 1
         self._failed += failed
-        if time.monotonic() - self._updated >= (REFRESH if self._overwrites else LOG_EVERY):
+        if time.monotonic() - self._updated >= (REFRESH if self._overwrites else LOG_INTERVAL):
             self._show(self._line())
 
     def close(self) -> None:

@@ -23,7 +23,7 @@ from pathlib import Path
 from ..errors import INTERNAL_ERROR, is_bad_input
 from .arguments import BAD_INPUT, BROKEN_PIPE, INTERRUPTED, parse
 from .restart import required_hash_seed, restart_with_hash_seed
-from .streams import abandon_output, open_closed, output_fails
+from .streams import abandon_output, escape_unencodable, open_closed, output_fails
 
 __all__ = ["main"]
 
@@ -31,6 +31,7 @@ __all__ = ["main"]
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run one command and return its exit code."""
     open_closed()
+    escape_unencodable()
     atexit.register(gc.freeze)  # collecting the objects of large packages would delay the exit by half a second
     try:
         code = _run_with_hash_seed(arguments)

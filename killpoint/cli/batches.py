@@ -21,7 +21,7 @@ from ..explore.campaign.executors import Pool, processes
 from ..explore.support.workers import WorkerAuthorError
 from ..report.campaigns.stats import Tally
 from ..report.formatting import clean
-from .console import tell
+from .console import tell, tell_progress
 from .interrupt import is_interrupted
 
 __all__ = ["BATCH_SIZE", "Campaign", "batches", "tallies", "tallies_of"]
@@ -159,7 +159,7 @@ class _Watch:
                 return False
             if time.monotonic() >= due:
                 self._record_starts(submitted)
-                tell("; ".join(self._describe_workers(submitted)))
+                tell_progress("; ".join(self._describe_workers(submitted)))
                 due += 2 * PATIENCE
         return True
 

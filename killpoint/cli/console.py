@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import codecs
+import json
+import re
 import sys
 import time
 from collections.abc import Callable, Iterable, Iterator
@@ -15,7 +18,9 @@ from rich.progress import BarColumn, Progress, SpinnerColumn, TextColumn, TimeEl
 from rich.text import Text
 
 from ..explore.campaign.check_timeout import CheckTimer, monitor_checks
+from ..explore.support.throttle import LOG_INTERVAL, Throttle
 from ..properties.verdict import Status, Verdict
+from ..report.json_text import encode_json
 from .arguments import FAILED, UNKNOWN, VALID, UsageError
 
 __all__ = [
@@ -29,6 +34,7 @@ __all__ = [
     "result_console",
     "show",
     "tell",
+    "tell_progress",
     "verdict_to_dict",
 ]
 
@@ -72,6 +78,7 @@ def result_console() -> Console:
 
 class _ErrorConsole:
     console: Console | None = None
+    throttle = Throttle()
 
 
 _stderr = _ErrorConsole()
@@ -82,8 +89,16 @@ def tell(line: str) -> None:
     (_stderr.console or Console(file=sys.stderr, highlight=False)).print(line, markup=False, soft_wrap=True)
 
 
+def tell_progress(line: str) -> None:
+    """Write a progress line like `tell`.  Without a terminal, drop it if another one was written recently."""
+    stream = sys.stderr if _stderr.console is None else _stderr.console.file
+    if stream.isatty() or _stderr.throttle.admit(time.monotonic()):
+        tell(line)
+
+
 def bind_stderr() -> None:
     """Bind `tell` to the current standard error, before simulated hosts redirect it."""
+    _stderr.throttle = Throttle()
     _stderr.console = Console(file=sys.stderr, highlight=False)
 
 
@@ -91,7 +106,7 @@ def bind_stderr() -> None:
 def report_slow_checks() -> Iterator[None]:
     """Report slow property checks on standard error inside the block."""
     bind_stderr()
-    with monitor_checks(CheckTimer(tell)):
+    with monitor_checks(CheckTimer(tell_progress)):
         yield
 
 
@@ -102,7 +117,7 @@ def progress_bar(*, quiet: bool) -> Progress:
     """
     console = _stderr.console = Console(file=sys.stderr, highlight=False)
     return Progress(
-        SpinnerColumn(),
+        SpinnerColumn("line" if console.options.ascii_only else "dots"),
         TextColumn("{task.description}"),
         BarColumn(bar_width=24),
         TextColumn("{task.completed:,.0f}/{task.total:,.0f}"),
@@ -117,12 +132,12 @@ def progress_bar(*, quiet: bool) -> Progress:
 
 
 class ProgressLog:
-    """A plain progress line every few seconds, used when standard error is not a terminal.
+    """A plain progress line twice a minute, used when standard error is not a terminal.
 
     Without it, a campaign in a pipe or a CI log would be silent for minutes and appear to hang.
     """
 
-    def __init__(self, *, quiet: bool, seconds: float = 5.0, clock: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, *, quiet: bool, seconds: float = LOG_INTERVAL, clock: Callable[[], float] = time.monotonic) -> None:
         self._stream = None if quiet or sys.stderr.isatty() else sys.stderr
         self._seconds = seconds
         self._clock = clock
@@ -131,7 +146,7 @@ class ProgressLog:
     def tell(self, what: str, done: int, total: int, told: str, *, unit: str = "") -> None:
         """Write a line such as `exploring 120/300: STATUS` if one is due."""
         now = self._clock()
-        if self._stream is None or now < self._due:
+        if self._stream is None or now < self._due or not _stderr.throttle.admit(now):
             return
         self._due = now + self._seconds
         self._stream.write(f"{what} {done:,}/{total:,}{unit}{f': {told}' if told else ''}\n")
@@ -156,7 +171,10 @@ def show(lines: Iterable[str], console: Console | None = None, *, fitted: bool =
 
 def print_json(document: object) -> None:
     """Print one JSON document to standard output."""
-    text = msgspec.json.format(msgspec.json.encode(document, enc_hook=repr), indent=1).decode() + "\n"
+    text = msgspec.json.format(encode_json(document), indent=1).decode() + "\n"
+    if codecs.lookup(sys.stdout.encoding or "utf-8").name != "utf-8":
+        # Readers expect UTF-8, of which ASCII is a part.  The stream's own escapes, such as \xe9, are not JSON.
+        text = re.sub(r"[^\x00-\x7f]+", lambda found: json.dumps(found[0])[1:-1], text)
     for start in range(0, len(text), _WHOLE_WRITE):
         sys.stdout.write(text[start : start + _WHOLE_WRITE])
 

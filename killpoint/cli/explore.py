@@ -342,6 +342,12 @@ def _print(campaign: _Campaign, finding: Finding | SavedFailure | None, *, stopp
     if isinstance(finding, SavedFailure):
         show([*finding.lines(), f"Continue: {campaign.command(300)}, or delete {shlex.quote(str(finding.path))}"], console)
         return
+    is_pass = finding is None and not stopped and campaign.tally.status is Status.VALID
+    if is_pass and not options.verbose:
+        resume = f"--seed {options.seed} --start {campaign.next}" if options.examples is None else ""
+        console.print(short_summary(campaign.tally, resume=resume, fixed=campaign.fixed))
+        show(describe_failed_call(options, campaign.scenario, campaign.tally), console)
+        return
     if campaign.fixed:
         show([f"{format_count(campaign.fixed, 'schedule')} in {options.out} had failed before, and passed.", ""], console)
     if finding is not None and not campaign.tally.schedules:  # a saved failure was shrunk

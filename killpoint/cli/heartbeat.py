@@ -12,7 +12,7 @@ from ..explore.campaign.check_timeout import BRIEF, LONGEST, CheckTimer, check_t
 from ..explore.campaign.profiler import Sampler, advise, strip_events
 from ..explore.campaign.sampling_timer import sample_main_thread
 from .arguments import UsageError
-from .console import bind_stderr, tell
+from .console import bind_stderr, tell_progress
 
 __all__ = ["Heartbeat", "judging_limit", "watch_progress"]
 
@@ -71,9 +71,9 @@ def watch_progress(judging: float = LONGEST) -> Iterator[Heartbeat]:
     """
     bind_stderr()
     try:
-        patience = CheckTimer(tell, limit=check_time_limit(judging))
+        patience = CheckTimer(tell_progress, limit=check_time_limit(judging))
     except ValueError as error:
         raise UsageError(str(error)) from None
-    heartbeat = Heartbeat(tell, lambda: patience.tells)
+    heartbeat = Heartbeat(tell_progress, lambda: patience.tells)
     with monitor_checks(patience), sample_main_thread(patience.enforce_limit, heartbeat.sampler.record_sample):
         yield heartbeat

@@ -10,7 +10,7 @@ from typing import Self
 from rich.console import Console
 from rich.progress import BarColumn, DownloadColumn, Progress, TextColumn, TimeRemainingColumn
 
-from .console import ProgressLog, tell
+from .console import ProgressLog, tell_progress
 
 __all__ = ["ReadProgress"]
 
@@ -39,7 +39,7 @@ class ReadProgress:
             self._read = True
             if not self._quiet and time.monotonic() - self._began > LONG:
                 self._close()
-                tell(f"{total // MEGABYTE:,} MB read; building the operations")
+                tell_progress(f"{total // MEGABYTE:,} MB read; building the operations")
                 return
         self._pulse.tell("reading, MB", done // MEGABYTE, total // MEGABYTE, "")
         if not self._shown:

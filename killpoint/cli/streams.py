@@ -1,4 +1,4 @@
-"""Handle standard streams that are closed, full, or a broken pipe.
+"""Handle standard streams that are closed, full, a broken pipe, or unable to encode some text.
 
 If a program starts with a stream closed (`>&-`), Python sets that stream to None.  The next opened file then reuses the descriptor and
 receives the stream's output.  Closed streams are therefore reopened first.  Writing to a reopened standard output fails, as on a full disk,
@@ -9,10 +9,11 @@ At exit, Python retries unwritten output and prints an error.  `abandon_output` 
 
 from __future__ import annotations
 
+import io
 import os
 import sys
 
-__all__ = ["abandon_output", "open_closed", "output_fails"]
+__all__ = ["abandon_output", "escape_unencodable", "open_closed", "output_fails"]
 
 
 def open_closed() -> None:
@@ -24,6 +25,13 @@ def open_closed() -> None:
         sys.stdout = os.fdopen(os.open(os.devnull, os.O_RDONLY), "w", encoding="utf-8")
     if sys.stderr is None:
         sys.stderr = os.fdopen(os.open(os.devnull, os.O_WRONLY), "w", encoding="utf-8")
+
+
+def escape_unencodable() -> None:
+    """Make standard output and standard error write an escape for each character that their encoding lacks."""
+    for stream in (sys.stdout, sys.stderr):
+        if isinstance(stream, io.TextIOWrapper):
+            stream.reconfigure(errors="backslashreplace")
 
 
 def output_fails() -> bool:

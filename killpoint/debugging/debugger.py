@@ -17,7 +17,6 @@ from pathlib import PurePath
 from types import FrameType, TracebackType
 from typing import Any, NamedTuple, cast
 
-from ..explore.campaign.sampling_timer import is_sampling
 from ..report.diagrams.spacetime_data import evidence_items
 from ..report.failures.story import Story, StoryRow
 from ..report.formatting import clean, event_text, instant
@@ -111,7 +110,7 @@ def _runs_host_code(world: World, frame: FrameType) -> bool:
     """Return True if `frame` belongs to the program of a live host.  Dead hosts run their clean-up code only to be freed."""
     if world.running is None or not world.running.alive:
         return False
-    return is_program(frame.f_code.co_filename) and not is_sampling(frame)
+    return is_program(frame.f_code.co_filename)
 
 
 def _refuse_server(scenario: type[Scenario], host: str | None) -> None:

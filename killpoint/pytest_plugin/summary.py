@@ -29,7 +29,10 @@ Notes = Sequence[tuple[str, dict[str, str]]]
 """The id and the notes of each test."""
 
 _DETAILED = 5
-"""With more passing tests than this, the summary leaves out their counts of faults and operations."""
+"""With more tests than this, a doubt that they share names only the first."""
+
+_DETAILS = ("struck", "checked", "longest", "novelty", "slow", "waived", "failover", "background")
+"""The notes of a passing test that `-v` shows."""
 
 
 def write_summary(terminal: TerminalReporter, config: pytest.Config, tests: Iterable[Explored], corpus: Path | None) -> None:
@@ -37,16 +40,14 @@ def write_summary(terminal: TerminalReporter, config: pytest.Config, tests: Iter
     passed, failed = _collect_notes(terminal, "passed"), _collect_notes(terminal, "failed")
     is_suite = config.getoption("killpoint_all")
     lines = _count_suite(terminal, passed, failed) if is_suite else []
+    is_verbose = config.option.verbose > 0
     if config.option.verbose >= (1 if is_suite else 0):
-        lines += _describe_explored(passed)
-    else:
-        lines += [f"slow: {nodeid}: {notes['slow']}" for nodeid, notes in passed if "slow" in notes]  # the details would contain them
+        lines += _describe_explored(passed, is_verbose=is_verbose)
     interrupted = config.stash.get(INTERRUPTED, None)
     if interrupted is not None:
-        lines += _describe_explored([interrupted], "interrupted: ")
+        lines += _describe_explored([interrupted], "interrupted: ", is_verbose=True)
         passed.append(interrupted)
-    for nodeid, notes in passed:
-        lines += [f"errors: {nodeid}: {line}" for line in notes.get("errors", "").splitlines()]
+    lines += _list_errors(passed, is_verbose=is_verbose)
     if config.option.tbstyle in ("no", "line"):
         lines += [notes["replay"] for _, notes in failed if "replay" in notes]
     lines += _list_doubts(passed)
@@ -60,6 +61,17 @@ def write_summary(terminal: TerminalReporter, config: pytest.Config, tests: Iter
         terminal.section("killpoint", sep="-")
         for line in lines:
             terminal.write_line(line if line.isprintable() else line.encode("unicode_escape").decode())
+
+
+def _list_errors(passed: Notes, *, is_verbose: bool) -> list[str]:
+    """List the exceptions that failed no test, or return one line that points to them."""
+    errors = {nodeid.removesuffix("::runTest"): notes["errors"] for nodeid, notes in passed if notes.get("errors")}
+    if is_verbose:
+        return [f"errors: {nodeid}: {line}" for nodeid, text in errors.items() for line in text.splitlines()]
+    if not errors:
+        return []
+    tests = next(iter(errors)) if len(errors) == 1 else f"{len(errors):,} tests"
+    return [f"note: {tests} had exceptions that failed nothing (-v lists them)"]
 
 
 def _list_doubts(passed: Notes) -> list[str]:
@@ -104,12 +116,10 @@ def _collect_notes(terminal: TerminalReporter, outcome: str) -> list[tuple[str, 
     return found
 
 
-def _describe_explored(passed: Notes, prefix: str = "") -> list[str]:
+def _describe_explored(passed: Notes, prefix: str = "", *, is_verbose: bool) -> list[str]:
     """Describe what the passing tests exercised, since a pass means little without that."""
     explored = [(nodeid, notes) for nodeid, notes in passed if "summary" in notes]
-    details = ["checked", "longest", "novelty", "slow", "waived"]
-    if len(explored) <= _DETAILED:
-        details = ["struck", *details, "failover", "background"]
+    details = _DETAILS if is_verbose else ("longest", "waived")
     lines = []
     for nodeid, notes in explored:
         lines.append(f"{prefix}{nodeid.removesuffix('::runTest')}: {notes['summary']}")

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import time
 import unittest
+from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, ClassVar
 
@@ -16,6 +18,7 @@ from ..explore.determinism.report import divergence_lines
 from ..explore.generate import generate
 from ..explore.storage.schedule_files import prepare_folder
 from ..explore.support.options import current
+from ..explore.support.throttle import Throttle
 from ..report.campaigns.stats import Tally
 from ..report.formatting import format_count
 from ..sim.base.user_errors import AuthorError
@@ -53,10 +56,21 @@ class MachineTestCase(unittest.TestCase):
         config = configure(kind, self.settings, options)
         warn_about_guards(kind.scenario)
         prepare_folder(options.folder, kind.scenario)
-        with monitor_checks(CheckTimer(options.tell, limit=check_time_limit())):
+        with monitor_checks(CheckTimer(_throttle(options.tell), limit=check_time_limit())):
             failed = _run_test(kind, config)
         if failed is not None:
             raise failed
+
+
+def _throttle(tell: Callable[[str], None]) -> Callable[[str], None]:
+    """Return a function that passes at most two progress lines a minute to `tell`.  pytest never overwrites them."""
+    throttle = Throttle()
+
+    def tell_progress(line: str) -> None:
+        if throttle.admit(time.monotonic()):
+            tell(line)
+
+    return tell_progress
 
 
 def _run_test(kind: type[BaseMachine], config: Config) -> BaseException | None:

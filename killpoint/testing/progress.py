@@ -80,7 +80,7 @@ class Progress:
         note_doubts(options, tally.doubts)
         notes = {"summary": ", ".join(parts), "struck": tally.in_short, "waived": describe_waived(tally.waived)}
         notes["errors"] = "\n".join([*describe_errors(tally.errors), *tally.call_error_lines])
-        notes["failover"] = describe_failover(tally.failover)
+        notes["failover"] = describe_failover(tally.failover, has_kills=tally.has_kills)
         notes["background"] = tally.describe_background(self._background_switch)
         if not failed:
             notes["checked"] = describe_judged(tally.judged)

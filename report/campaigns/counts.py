@@ -318,6 +318,11 @@ class Counts(msgspec.Struct):
         return any(counts.get("invalid") for counts in self.properties.values())
 
     @property
+    def has_kills(self) -> bool:
+        """True if the search has kills or power losses among its faults."""
+        return "kill" in self.struck or "power-loss" in self.struck
+
+    @property
     def faults_text(self) -> str:
         """The number of injected faults and, if it is lower, of those that changed something: `12 faults injected (9 effective)`."""
         injected = sum(sum(phases.values()) for phases in self.struck.values())

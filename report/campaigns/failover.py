@@ -9,13 +9,15 @@ from ..formatting import clean
 __all__ = ["describe_failover", "find_failover_doubts"]
 
 
-def describe_failover(failover: FailoverTime | None) -> str:
-    """Return one line for a summary, or "" if nothing was measured."""
+def describe_failover(failover: FailoverTime | None, *, has_kills: bool = True) -> str:
+    """Return one line for a summary, or "" if nothing was measured.  A search without kills is not expected to have a failover."""
     if failover is None:
         return ""
     if failover.seconds is not None:
         killed = clean(failover.role, 40) or "busiest host"
         return f"Failover takes {failover.seconds:.3g} s after the {killed} is killed.  Faults are scaled to that time."
+    if not has_kills:
+        return ""
     if failover.role:
         return f"No failover was measured: there was no single {clean(failover.role, 40)}, or no host replaced it."
     return "No failover was measured: after a kill, calls succeeded at once or not at all."

@@ -6,6 +6,7 @@ import msgspec
 
 from ...properties.verdict import Status
 from ...sim.base.doubts import Doubt, Severity
+from ..json_text import encode_json
 from .counts import NO_PHASE, Counts
 from .doubts import SOON, find_doubts
 
@@ -60,4 +61,4 @@ def as_json(tally: Tally) -> str:
     data = msgspec.structs.asdict(tally)
     del data["run_doubts"], data["given_doubts"]  # `doubts` and `waived` have them
     data |= {"verdict": tally.status.value, "warnings": tally.warnings, "doubts": tally.doubts, "waived": tally.waived}
-    return msgspec.json.encode(data, order="deterministic").decode("utf-8")
+    return encode_json(data, order="deterministic").decode("utf-8")

@@ -14,7 +14,7 @@ from ...properties.verdict import Status
 from ...sim.base.doubts import Severity
 from ..doubts import advise_waiver, describe_waived, format_doubt, list_codes
 from ..formatting import clean, format_count
-from ..handled import describe_errors
+from ..handled import count_errors, describe_errors
 from .checked import describe_judged
 from .failover import describe_failover
 from .stats import NO_PHASE, Tally
@@ -37,17 +37,37 @@ _STYLES = {Status.VALID: "bold green", Status.INVALID: "bold red", Status.UNKNOW
 _DOUBT_STYLES = {Severity.UNKNOWN: "bold yellow", Severity.WARNING: "yellow", Severity.NOTE: "dim"}
 
 
-def short_summary(tally: Tally) -> RenderableType:
-    """Return the size of the campaign, its faults and operations, what each property judged, and the verdict.
+def short_summary(tally: Tally, *, resume: str = "", fixed: int = 0) -> RenderableType:
+    """Return three lines: the size of the campaign, its faults and operations, and the verdict.
 
-    The doubts come before the last line.  The reasons for failures are left to the caller.
+    The doubts come before the last line.  The reasons for failures are left to the caller.  `resume` has the options that continue the
+    campaign, and `fixed` is the number of saved failures that now pass.
     """
+    size = _describe_size(tally)
+    if resume:
+        size.append(f" (to continue: {resume})")
+    verdict = _state_verdict(tally)
+    if fixed:
+        verdict.append(f"; {format_count(fixed, 'saved failure')} passed")
+    causes = []
+    if tally.status is Status.UNKNOWN:  # the exceptions often show why nothing was tested
+        causes = [Text(line) for line in describe_errors(tally.errors)]
+    elif tally.status is Status.VALID:
+        if errors := count_errors(tally.errors):
+            verdict.append(f"; {format_count(errors, 'exception')} failed nothing")
+        verdict.append(" (-v shows more)", style="dim")
+    return Group(size, _describe_activity(tally), *causes, *_list_doubts(tally), *_advise(tally), verdict)
+
+
+def _describe_activity(tally: Tally) -> Text:
     called = sum(sum(outcomes.values()) for outcomes in tally.operations.values())
     succeeded = sum(outcomes.get("ok", 0) for outcomes in tally.operations.values())
-    operations = f", {succeeded:,} of {format_count(called, 'operation')} ok" if called else ""
-    activity = Text(f"{tally.faults_text}{operations} (--verbose shows the tables)")
-    checked = [] if tally.has_failed or not tally.judged else [Text(describe_judged(tally.judged))]
-    return Group(_headline(tally), activity, *checked, *_verdict(tally, failures=False))
+    parts = [tally.faults_text]
+    if called:
+        parts.append(f"{succeeded:,} of {format_count(called, 'operation')} ok")
+    if not tally.has_failed:
+        parts.append(tally.describe_longest())
+    return Text(", ".join(filter(None, parts)))
 
 
 def summary_table(tally: Tally) -> RenderableType:
@@ -83,18 +103,18 @@ def _explain_columns(counts: Iterable[Mapping[str, int]]) -> list[RenderableType
     return [Padding(Text(meaning, style="dim"), (0, 0, 0, 2)) for name, meaning in _MEANINGS.items() if name in counted]
 
 
-def _headline(tally: Tally) -> Text:
-    wall = ""
+def _describe_size(tally: Tally) -> Text:
+    size = f"  {format_count(tally.schedules, 'schedule')}, {tally.virtual_seconds:,.0f} virtual seconds"
     if tally.wall_seconds > 0:
-        wall = f" in {tally.wall_seconds:,.1f} s"
+        size += f" in {tally.wall_seconds:,.1f} s"
+    return Text.assemble((clean(tally.scenario, 60), "bold"), size)
+
+
+def _headline(tally: Tally) -> Text:
+    line = _describe_size(tally)
     if 0 < 2 * tally.wall_seconds <= tally.virtual_seconds:
-        wall += f" ({tally.virtual_seconds / tally.wall_seconds:,.0f} times real time)"
-    return Text.assemble(
-        (clean(tally.scenario, 60), "bold"),
-        f"  {format_count(tally.schedules, 'schedule')}, {tally.virtual_seconds:,.0f} virtual seconds",
-        wall,
-        f", {format_count(tally.messages, 'message')} ({tally.dropped:,} dropped)",
-    )
+        line.append(f" ({tally.virtual_seconds / tally.wall_seconds:,.0f} times real time)")
+    return line.append(f", {format_count(tally.messages, 'message')} ({tally.dropped:,} dropped)")
 
 
 def _faults(tally: Tally) -> Table:
@@ -146,26 +166,39 @@ def _kill_points(tally: Tally) -> Text | None:
     return Text(", ".join(f"{clean(name, 40)} {tally.boundaries[name]:,}" for name in names)) if names else None
 
 
-def _verdict(tally: Tally, *, failures: bool = True) -> list[RenderableType]:
-    """Return the doubts, the reasons of failed properties if `failures` is set, and the verdict line."""
+def _verdict(tally: Tally) -> list[RenderableType]:
+    """Return the notes, the doubts, the reasons of failed properties, and the verdict line."""
     background = tally.describe_background("--faults KINDS or --nemesis NAMES")
     notes = (
         "" if tally.has_failed else tally.describe_longest(),
-        describe_failover(tally.failover),
+        describe_failover(tally.failover, has_kills=tally.has_kills),
         background,
         *describe_errors(tally.errors),
         *([] if tally.has_failed else describe_slow_starts(tally.threaded_code)),
-        describe_waived(tally.waived),
     )
-    lines: list[RenderableType] = [Text(line) for line in notes if line]
-    lines += [Text(format_doubt(doubt), style=_DOUBT_STYLES[doubt.severity]) for doubt in tally.doubts]
-    lines += [Text(line) for line in tally.call_error_lines]
+    lines = [Text(line) for line in notes if line]
+    lines += _list_doubts(tally)
     for name, reason in tally.reasons.items():
-        if failures and tally.properties[name].get("invalid"):
+        if tally.properties[name].get("invalid"):
             lines.append(Text(f"{clean(name, 60)}: {clean(reason, 600)}", style="red"))
+    return [*lines, *_advise(tally), _state_verdict(tally)]
+
+
+def _list_doubts(tally: Tally) -> list[Text]:
+    """Return the waived and the open doubts, and the messages of the operations that never succeeded."""
+    lines = [Text(describe_waived(tally.waived))] if tally.waived else []
+    lines += [Text(format_doubt(doubt), style=_DOUBT_STYLES[doubt.severity]) for doubt in tally.doubts]
+    return lines + [Text(line) for line in tally.call_error_lines]
+
+
+def _advise(tally: Tally) -> list[Text]:
     if tally.schedules and not tally.has_failed and tally.blocking:
-        lines.append(Text(advise_waiver(tally.blocking)))
-    return [*lines, Text.assemble("verdict ", (tally.status.value, _STYLES[tally.status]), f"  {_explain_verdict(tally)}")]
+        return [Text(advise_waiver(tally.blocking))]
+    return []
+
+
+def _state_verdict(tally: Tally) -> Text:
+    return Text.assemble("verdict ", (tally.status.value, _STYLES[tally.status]), f"  {_explain_verdict(tally)}")
 
 
 def _explain_verdict(tally: Tally) -> str:

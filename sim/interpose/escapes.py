@@ -22,6 +22,7 @@ from ..recording.outcomes import Handling
 from ..runtime import debugging
 from . import current as running
 from .filesystem.files import FIRST_DESCRIPTOR, is_code
+from .process.signals import UNTRACED_EVENT
 
 if TYPE_CHECKING:
     from types import FrameType
@@ -67,8 +68,8 @@ _NETWORK = (
 _OTHER = ("_thread.start_new_thread", "_thread.start_joinable_thread", "fcntl.fcntl", "fcntl.flock", "fcntl.lockf", "signal.pthread_kill")
 _MAPPING = "mmap.__new__"
 _EVENTS = frozenset((*_FILES, *_METADATA, *_PROCESS, *_NETWORK, *_OTHER, _MAPPING))
-_WATCHED = _EVENTS | debugging.EVENTS
-"""One hook serves escapes and debuggers, because each hook slows every audited call, including `id()`."""
+_WATCHED = _EVENTS | debugging.EVENTS | {UNTRACED_EVENT}
+"""One hook serves escapes, debuggers and untraced signal handlers, because each hook slows every audited call, including `id()`."""
 
 _OPENED_OUTSIDE = "; this real file was opened outside the host, for example at import, so open it in the program instead"
 _INSTEAD = {
@@ -104,6 +105,10 @@ def _audit(event: str, arguments: tuple[Any, ...], watched: frozenset[str] = _WA
         if event in debugging.EVENTS:
             if running.driven():
                 debugging.audit(event, arguments)
+            return
+        if event == UNTRACED_EVENT:
+            handler, number, frame = arguments
+            handler(number, frame)
             return
         machine = running.machine(own_callbacks=1)
         if machine is not None and not _is_harmless(machine, event, arguments):

@@ -100,12 +100,18 @@ def in_debugger() -> bool:
     return found is not None and found[1].is_active(sys._getframe())
 
 
-def stopped_by_debugger(world: EngineWorld | None = None) -> bool:
-    """Return True if a debugger is executing in a thread that works for `world`, or for any world.  Any thread may call this."""
-    suspects = [(thread, probe) for owner, thread, probe in _driven[:] if world in (None, owner) and probe.depth.value != probe.idle]
-    tops = [(sys._current_frames().get(thread), probe) for thread, probe in suspects]
+def stopped_by_debugger(world: EngineWorld | None = None, *, own_callbacks: int = 0) -> bool:
+    """Return True if a debugger is executing in a thread that works for `world`, or for any world.  Any thread may call this.
+
+    `own_callbacks` of the calling thread are not a debugger's.
+    """
+    tops = []
     try:
-        return any(probe.is_active(top, own_callbacks=_is_preempting(top)) for top, probe in tops)
+        for owner, thread, probe in _driven[:]:
+            own = own_callbacks if thread == get_ident() else 0
+            if world in (None, owner) and probe.depth.value - own != probe.idle:
+                tops.append((sys._current_frames().get(thread), probe, own))
+        return any(probe.is_active(top, own_callbacks=own + _is_preempting(top)) for top, probe, own in tops)
     finally:
         tops.clear()  # in the calling thread it holds this frame, and that cycle would keep the host's frames and their objects alive
 

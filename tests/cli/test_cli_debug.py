@@ -347,6 +347,7 @@ def test_replay_and_explore_warn_when_a_change_makes_the_fault_miss(killpoint: K
         assert "no longer tests anything: it passes, but none of its faults is injected (kill n1 when n1 reaches saved" in ended.out
         assert "The scenario's code has changed, and Killpoint's simulator is unchanged" in ended.out
         assert "had failed before, and passed" not in ended.out
+        assert "saved failure passed" not in ended.out
 
 
 def test_a_variant_that_passes_because_its_fault_misses_gets_a_warning(killpoint: Killpoint) -> None:

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from cli_runs import REGISTER, Killpoint, interrupted_after
 
-from killpoint.cli.console import ProgressLog
+from killpoint.cli.console import ProgressLog, bind_stderr, tell_progress
 from killpoint.cli.interrupt import Interruptible
 from killpoint.sim import codec
 
@@ -144,7 +144,7 @@ def test_by_default_a_failure_follows_a_three_line_summary(killpoint: Killpoint)
     summary = killpoint(*arguments, "--out", "brief").out.partition(" fails: ")[0]
     size, activity, verdict = [line for line in summary.splitlines()[:-1] if line and not line.startswith(("!", "Background"))][-3:]
     assert re.search(r"OneServer  \d+ schedules?, ", size)
-    assert re.fullmatch(r"\d+ faults? injected( \(\d+ effective\))?, \d+ of \d+ operations? ok \(--verbose shows the tables\)", activity)
+    assert re.fullmatch(r"\d+ faults? injected( \(\d+ effective\))?, \d+ of \d+ operations? ok", activity)
     assert verdict.startswith("verdict invalid")
     assert re.search(r"valid +invalid +unknown", killpoint(*arguments, "--out", "full", "--verbose").out)
 
@@ -160,6 +160,7 @@ def test_a_host_that_exited_gets_a_warning(killpoint: Killpoint) -> None:
 @pytest.mark.slow
 def test_progress_in_a_pipe_uses_plain_lines(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("killpoint.cli.explore.ProgressLog", partial(ProgressLog, seconds=1e-9))
+    monkeypatch.setattr("killpoint.explore.support.throttle.LOG_INTERVAL", 0.0)
     ended = killpoint("explore", REGISTER, "--seed", 3, "--examples", 300)
     lines = ended.err.splitlines()
     assert re.fullmatch(r"exploring 1/300: [\d,]+ virtual s, [\d.]+ (schedules/s|s per schedule), \d+ faults injected", lines[0])
@@ -169,11 +170,28 @@ def test_progress_in_a_pipe_uses_plain_lines(killpoint: Killpoint, monkeypatch: 
 
 def test_a_line_of_progress_comes_once_in_a_while(capsys: pytest.CaptureFixture[str]) -> None:
     now = 0.0
+    bind_stderr()
     pulse = ProgressLog(quiet=False, clock=lambda: now)
-    for second in range(26):
+    for second in range(120):
         now = float(second)
         pulse.tell("exploring", second, 1_000, "fine")
-    assert capsys.readouterr().err == "".join(f"exploring {second}/1,000: fine\n" for second in (3, 8, 13, 18, 23))
+    assert capsys.readouterr().err == "".join(f"exploring {second}/1,000: fine\n" for second in (15, 45, 75, 105))
+
+
+def test_all_sources_of_progress_share_one_limit(capsys: pytest.CaptureFixture[str]) -> None:
+    bind_stderr()
+    tell_progress("schedule 0 for 5 s")
+    tell_progress("checking for 5 s")
+    ProgressLog(quiet=False, seconds=0.0).tell("shrinking", 1, 2, "")
+    assert capsys.readouterr().err == "schedule 0 for 5 s\n"
+
+
+def test_a_pass_takes_three_lines_and_its_doubts(killpoint: Killpoint) -> None:
+    out = killpoint("explore", "explore_scenarios.py:OneServer", "--examples", 10).out
+    size, activity, verdict = [line for line in out.splitlines() if not line.startswith(("warning [", "note ["))]
+    assert "10 schedules" in size
+    assert re.search(r"longest outage [\d.]+ s, longest history \d+ calls", activity)
+    assert verdict.startswith("verdict valid")
 
 
 @pytest.mark.slow

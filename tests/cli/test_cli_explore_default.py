@@ -45,12 +45,12 @@ def test_the_default_campaign_is_timed_and_prints_a_resume_command(capsys: pytes
     assert time.monotonic() - began >= 0.5
     assert "verdict valid" in out
     (ran,) = re.findall(r"OneServer +(\d+) schedules?,", out)
-    assert f"To continue: killpoint explore {ONE_SERVER} --seed 2 --jobs {jobs} --start {ran}\n" in out
+    assert f"(to continue: --seed 2 --start {ran})\n" in out
 
 
 @pytest.mark.slow
 def test_the_summary_says_how_much_was_new_lately(killpoint: Killpoint) -> None:
-    out = killpoint("explore", ONE_SERVER, "--examples", 20).out
+    out = killpoint("explore", ONE_SERVER, "--examples", 20, "-v").out
     assert re.search(r"of the last 10 reached a new situation", out)
     lately = killpoint("explore", ONE_SERVER, "--examples", 20, "--json").document["lately"]
     assert isinstance(lately, dict)
@@ -113,7 +113,7 @@ def test_fixed_failures_are_counted_and_the_campaign_continues(capsys: pytest.Ca
     Path(".killpoint/notes.json").write_text("{}")
     code, out = explored(capsys, ONE_SERVER, "--seed", "1")
     assert code == 0
-    assert out.startswith("1 schedule in .killpoint had failed before, and passed.\n")
+    assert "; 1 saved failure passed" in out
     assert "verdict valid" in out
 
 

@@ -1,14 +1,20 @@
-"""Test the message and the exit code when standard output is closed, full, or a broken pipe."""
+"""Test the message and the exit code when standard output is closed, full, slow, a broken pipe, or not UTF-8."""
 
 from __future__ import annotations
 
+import io
+import json
 import os
+import select
 import shlex
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
+
+from killpoint.cli import main
+from killpoint.cli.console import print_json
 
 HISTORY = '{"process":"a","type":"invoke","f":"write","value":1}\n{"process":"a","type":"ok","f":"write","value":1}\n'
 COMMANDS = ["check h.jsonl --model register", "check h.jsonl --model register --json", "convert h.jsonl - --to jsonl", "check --list"]
@@ -59,3 +65,33 @@ def test_a_local_file_does_not_shadow_a_standard_module(tmp_path: Path) -> None:
     command = [sys.executable, "-P", "-m", "killpoint", "check", "h.jsonl", "--model", "register", "--html", "h.html"]
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
     assert (done.returncode, done.stderr) == (0, "")
+
+
+class SlowPipe(io.BytesIO):
+    """An unbuffered pipe that is always nearly full.  A signal cuts every write that POSIX does not make atomic."""
+
+    def write(self, data: bytes) -> int:
+        return super().write(data[: select.PIPE_BUF])
+
+
+def test_large_json_is_complete_when_signals_cut_writes_short(monkeypatch: pytest.MonkeyPatch) -> None:
+    pipe, document = SlowPipe(), {"text": "\U0001f600" * 70_000}
+    monkeypatch.setattr(sys, "stdout", io.TextIOWrapper(pipe, "utf-8", write_through=True))
+    print_json(document)
+    assert json.loads(pipe.getvalue()) == document
+
+
+@pytest.mark.parametrize("encoding", ["ascii", "cp1252", "utf-8"])
+def test_json_is_valid_in_every_encoding(encoding: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    written = io.BytesIO()
+    monkeypatch.setattr(sys, "stdout", io.TextIOWrapper(written, encoding, write_through=True))
+    print_json({"\xe9\U0001f600": ["\udc80"]})
+    assert json.loads(written.getvalue()) == {"\xe9\U0001f600": ["\\udc80"]}
+
+
+def test_a_character_that_the_encoding_lacks_is_escaped(monkeypatch: pytest.MonkeyPatch) -> None:
+    Path("h.csv").write_text("process,type,f,value\n0,invoke,read,\n0,ok,read,\u03a9\n", encoding="utf-8")
+    written = io.BytesIO()
+    monkeypatch.setattr(sys, "stdout", io.TextIOWrapper(written, "ascii"))
+    assert main(["check", "h.csv", "--model", "register"]) == 1
+    assert b"\\u03a9" in written.getvalue()

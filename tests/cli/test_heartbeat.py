@@ -107,8 +107,9 @@ def test_exploring_a_slow_system_says_what_makes_it_slow(killpoint: Killpoint, m
     monkeypatch.setattr("killpoint.explore.campaign.profiler.LONG", 0.0)
     monkeypatch.setattr("killpoint.explore.campaign.profiler.SLOW", 1e9)
     monkeypatch.setattr("killpoint.cli.heartbeat.SILENCE", 0.0)
+    monkeypatch.setattr("killpoint.explore.support.throttle.LOG_INTERVAL", 0.0)
     Path("slow.py").write_text(SLOW)
-    ended = killpoint("explore", "slow.py:Slow", "--examples", 4, "--jobs", jobs)
+    ended = killpoint("explore", "slow.py:Slow", "--examples", 4, "--jobs", jobs, "-v")
     assert "to serve (slow.py)" in ended.out.splitlines()[-1]
     assert ("schedule 0 for 0 s, now in " in ended.err) is (jobs == 1)
     assert ("s, now in serve (slow.py)\n" in ended.err) is (jobs == 1)

@@ -444,5 +444,6 @@ def test_a_quiet_session_says_what_a_pass_has_not_checked(run_tests):
     result = run_tests(source, "-q")
     result.assert_outcomes(passed=2)
     result.stdout.fnmatch_lines(
-        ["errors: *test_job: Never retrieved: KeyError*", "warning ?unfinished-work?: *test_thread: *Still unfinished*"]
+        ["note: *test_job had exceptions that failed nothing*", "warning ?unfinished-work?: *test_thread: *Still unfinished*"]
     )
+    run_tests(source, "-v").stdout.fnmatch_lines(["errors: *test_job: Never retrieved: KeyError*"])

@@ -261,7 +261,8 @@ def test_a_passing_test_shows_vacuity_warnings(project: pytest.Pytester) -> None
     vacuous = r"warning \[write-never-ok\]: test_example\.py::TestRefused: No ask was ok of \d+\."
     assert re.search(vacuous, result.stdout.str())
     told = [r".*::TestRefused: 2 schedules, \d+ virtual seconds, 0 faults injected", r"    ask 0 of \d+ ok, think (\d+) of \1 ok"]
-    result.stdout.re_match_lines(told, consecutive=True)
+    result.stdout.re_match_lines([told[0], r"    longest history \d+ calls?$", "note: "], consecutive=True)
+    project.runpytest_inprocess("--killpoint-examples=2", "--killpoint-seed=1", "-v").stdout.re_match_lines(told, consecutive=True)
     quiet = project.runpytest_inprocess("--killpoint-examples=2", "--killpoint-seed=1", "-q").stdout.str()
     assert re.search(vacuous, quiet)
     assert "2 schedules" not in quiet

@@ -29,7 +29,7 @@ def write_test(project, body):
 def test_a_profile_a_seed_and_statistics_are_honoured(project):
     project.makeconftest("from hypothesis import settings\nsettings.register_profile('few', max_examples=7, deadline=900)")
     write_test(project, "TestA = machine(Correct).TestCase\nclass B(ClusterMachine):\n    scenario = Correct\nTestB = B.TestCase")
-    result = project.runpytest_subprocess("--hypothesis-profile=few", "--hypothesis-seed=5", "--hypothesis-show-statistics")
+    result = project.runpytest_subprocess("--hypothesis-profile=few", "--hypothesis-seed=5", "--hypothesis-show-statistics", "-v")
     result.assert_outcomes(passed=2, warnings=2)
     text = result.stdout.str()
     assert set(re.findall(r"--killpoint-seed=(\d+)", text)) == {"5"}

@@ -14,7 +14,7 @@ from killpoint.report.campaigns.stats import Tally, as_json
 from killpoint.report.campaigns.summary import short_summary, summary_table
 from killpoint.report.formatting import format_speed
 from killpoint.sim.faults import Duplicate, Kill, PartialBroadcast
-from killpoint.sim.record import Record
+from killpoint.sim.record import FailoverTime, Record
 from killpoint.sim.schedule import Inject
 
 RECORDS = [raft_record(seed=seed, until=1.6, violation=seed == 3) for seed in range(4)]
@@ -321,3 +321,17 @@ def test_a_split_counts_as_a_partition_and_the_end_of_a_fault_as_no_fault() -> N
     struck = {"split": {}, "heal": {}, "delay": {}}
     assert Tally(struck=struck, nemeses={"any": 1}, mix=["partition"]).background_kinds == ["delay"]
     assert Tally(struck=struck, nemeses={"any": 1}, mix=["kill"]).background_kinds == ["delay", "split"]
+
+
+@pytest.mark.parametrize(("kind", "is_mentioned"), [("kill", True), ("power-loss", True), ("pause", False)])
+def test_a_missing_failover_is_mentioned_only_with_kills(kind, is_mentioned):
+    tally = Tally(schedules=1, struck={kind: {"no phase": 1}}, failover=FailoverTime(role="", seconds=None, calm=1.0))
+    assert ("No failover" in drawn(tally, 120)) is is_mentioned
+
+
+def test_a_pass_counts_its_exceptions_and_an_unknown_verdict_lists_them():
+    for verdict, expected in (("valid", "; 2 exceptions failed nothing"), ("unknown", "Logged: KeyError (2 times)")):
+        tally = Tally(schedules=1, properties={"P": {verdict: 1}}, reasons={"P": "slow"}, errors={"logged": {"KeyError": 2}})
+        out = StringIO()
+        Console(file=out, width=200).print(short_summary(tally))
+        assert expected in out.getvalue()

@@ -173,7 +173,7 @@ def test_explore_exits_with_2_for_an_untested_property(capsys, jobs):
 
 
 def test_explore_prints_the_counts(capsys):
-    assert main(["explore", f"{__file__}:Sound", "--examples", "10"]) == 0
+    assert main(["explore", f"{__file__}:Sound", "--examples", "10", "-v"]) == 0
     assert "Checked: NoCrash (40 program starts), Linearizable(KeyValue) (" in capsys.readouterr().out
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import signal
-import sys
 from itertools import pairwise
 from typing import ClassVar
 
@@ -11,7 +10,7 @@ import pytest
 from explore_scenarios import OneServer
 
 from killpoint.explore.campaign.check_timeout import CheckTimer, check_time_limit, monitor_checks
-from killpoint.explore.campaign.sampling_timer import is_sampling, sample_main_thread
+from killpoint.explore.campaign.sampling_timer import sample_main_thread
 from killpoint.explore.generate import calibrate
 from killpoint.properties import (
     Complete,
@@ -211,10 +210,3 @@ def test_calibration_checks_no_properties():
 def test_the_limit_can_be_set(given, seconds, monkeypatch):
     monkeypatch.setenv("KILLPOINT_JUDGING", given)
     assert check_time_limit() == seconds
-
-
-def test_the_frames_of_the_sampling_handler_are_distinguished_from_the_interrupted_code():
-    seen = []
-    with sample_main_thread(lambda frame: seen.append((is_sampling(sys._getframe()), is_sampling(frame)))):
-        signal.raise_signal(signal.SIGALRM)
-    assert seen[0] == (True, False)
