@@ -23,6 +23,7 @@ import msgspec
 
 from ...report.campaigns.campaign import CampaignReport, FailureGroup
 from ...report.campaigns.stats import Tally
+from ...report.json_text import encode_json
 from ..support.sources import LocalSources, ModuleSource, edited_since
 from .batch import Batch, Campaign, CampaignFailure
 
@@ -142,7 +143,7 @@ class Results:
             tally = self.tally(seed)
             for one in batch.tallies:
                 tally.merge(one)
-            self._db.execute("INSERT OR REPLACE INTO counts VALUES (?, ?)", (seed, msgspec.json.encode(tally).decode()))
+            self._db.execute("INSERT OR REPLACE INTO counts VALUES (?, ?)", (seed, encode_json(tally).decode()))
             rows = [(seed, *msgspec.structs.astuple(failed)) for failed in batch.failures]
             self._db.executemany("INSERT OR REPLACE INTO failures VALUES (?, ?, ?, ?, ?, ?, ?)", rows)
 

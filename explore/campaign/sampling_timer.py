@@ -14,17 +14,10 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from types import FrameType
 
-__all__ = ["TICK", "is_sampling", "sample_main_thread"]
+__all__ = ["TICK", "sample_main_thread"]
 
 TICK = 0.1
 """Seconds between two samples."""
-
-
-def is_sampling(frame: FrameType | None) -> bool:
-    """Return True if a frame belongs to the signal handler or to one of its callbacks, and not to the code that it has interrupted."""
-    while frame is not None and frame.f_globals is not globals():
-        frame = frame.f_back
-    return frame is not None
 
 
 @contextmanager

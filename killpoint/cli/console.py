@@ -19,6 +19,7 @@ from rich.text import Text
 
 from ..explore.campaign.check_timeout import CheckTimer, monitor_checks
 from ..explore.support.throttle import LOG_INTERVAL, Throttle
+from ..properties._support.masking import mask, mask_document
 from ..properties.verdict import Status, Verdict
 from ..report.json_text import encode_json
 from .arguments import FAILED, UNKNOWN, VALID, UsageError
@@ -86,7 +87,7 @@ _stderr = _ErrorConsole()
 
 def tell(line: str) -> None:
     """Write a line to standard error, above the progress display if there is one."""
-    (_stderr.console or Console(file=sys.stderr, highlight=False)).print(line, markup=False, soft_wrap=True)
+    (_stderr.console or Console(file=sys.stderr, highlight=False)).print(mask(line), markup=False, soft_wrap=True)
 
 
 def tell_progress(line: str) -> None:
@@ -159,7 +160,7 @@ def show(lines: Iterable[str], console: Console | None = None, *, fitted: bool =
     With `fitted`, wrap lines that are wider than the terminal and indent their continuations.
     """
     console = console or result_console()
-    for line in lines:
+    for line in mask_document(list(lines)):
         style = "bold red" if " fails: " in line and not line.startswith(" ") else ""
         rows = [line]
         if fitted and console.is_terminal and len(line) > console.width:
@@ -171,6 +172,7 @@ def show(lines: Iterable[str], console: Console | None = None, *, fitted: bool =
 
 def print_json(document: object) -> None:
     """Print one JSON document to standard output."""
+    document = mask_document(msgspec.to_builtins(document, builtin_types=(bytes,), enc_hook=repr))
     text = msgspec.json.format(encode_json(document), indent=1).decode() + "\n"
     if codecs.lookup(sys.stdout.encoding or "utf-8").name != "utf-8":
         # Readers expect UTF-8, of which ASCII is a part.  The stream's own escapes, such as \xe9, are not JSON.

@@ -1,6 +1,6 @@
 """The sampling timer is invisible to everything that follows a host's code."""
 
-import _signal
+import ctypes
 import signal
 import sys
 
@@ -11,8 +11,8 @@ from killpoint.explore.campaign.sampling_timer import sample_main_thread
 from killpoint.sim.interpose import current
 from killpoint.sim.session import run
 
-# Kept in a tuple, where the simulator does not replace it.
-RAISE = (_signal.raise_signal,)
+# In a host, `signal.raise_signal` is simulated.
+raise_real_signal = ctypes.pythonapi.PyErr_SetInterruptEx
 
 
 @pytest.fixture(autouse=True)
@@ -21,7 +21,7 @@ def only_explicit_ticks(monkeypatch):
 
 
 def tick():
-    RAISE[0](signal.SIGALRM)
+    raise_real_signal(signal.SIGALRM)
 
 
 @pytest.mark.parametrize(("get", "install"), [(sys.gettrace, sys.settrace), (sys.getprofile, sys.setprofile)])
