@@ -34,7 +34,7 @@ def main() -> int:
         with (folder / "run.html").open("a", encoding="utf-8") as page:
             page.write('<script>document.body.classList.add("bare")</script>')
         flags = ["--headless", "--disable-gpu", "--disable-background-networking", "--no-first-run", "--hide-scrollbars"]
-        flags += ["--window-size=1000,620", "--virtual-time-budget=3000", f"--user-data-dir={folder / 'profile'}"]
+        flags += ["--window-size=1000,760", "--virtual-time-budget=3000", f"--user-data-dir={folder / 'profile'}"]
         flags += ["--no-sandbox"] if os.geteuid() == 0 else []
         subprocess.run([browser, *flags, f"--screenshot={folder / 'shot.png'}", (folder / "run.html").as_uri()], check=True)
         shutil.copy(folder / "shot.png", PICTURE)

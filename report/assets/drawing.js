@@ -42,17 +42,26 @@ const makeDrawing = (run, svg, storyEvents) => {
     const lanes = run.lanes.filter((each) => !view.hiddenLanes.has(each.number));
     const longest = Math.max(0, ...run.strikes.map((strike) => wide(strike[1], 10.5, true) + 24));
     view.gutter = run.strikes.length ? Math.min(Math.max(longest, 118), Math.max(126, view.width * 0.17)) : 0;
-    const weight = (each) => (each.client ? 1.3 : 1), least = (each) => (each.client ? 92 : 64);
+    const weight = (each) => (each.client ? 1.3 : 1);
+    const walls = new Set(run.cuts.flatMap(([, , inside]) => inside.flatMap((lane) => [lane - 1, lane])));    // columns with a partition's wall
+    const least = (each) => Math.max(each.client ? 84 : walls.has(each.number) ? 40 : 20, wide(each.name.slice(0, 20), 10, true) + 3);
     const most = (each) => (each.client ? 420 : 300) * Math.max(view.spread, 1);
     const room = (view.width - view.axis - view.gutter - 30) * view.spread;
-    const unit = room / lanes.reduce((sum, each) => sum + weight(each), 0);
+    // Lanes that need more than their share take it from the others.
+    let left = room, weights = lanes.reduce((sum, each) => sum + weight(each), 0), unit = 0;
+    for (const each of [...lanes].sort((a, b) => least(b) / weight(b) - least(a) / weight(a))) {
+      unit = left / weights;
+      if (unit * weight(each) >= least(each)) break;
+      left -= least(each);
+      weights -= weight(each);
+    }
     let x = view.axis + view.gutter + 26;
     view.x = run.lanes.map(() => NaN);
     for (const each of lanes) {
       view.x[each.number] = x;
       x += view.column[each.number] = Math.min(Math.max(unit * weight(each), least(each)), most(each));
     }
-    view.right = Math.max(x - 22, view.width - 2);
+    view.right = Math.max(x - 6, view.width - 2);
   };
   // Map table heights (`from`) to screen heights (`to`), piecewise linearly.  Fold periods without notable events,
   // shorten empty gaps, and leave room for the card below the violation.

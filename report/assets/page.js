@@ -5,8 +5,9 @@
   const stage = one(".stage"), scroll = one(".scroll"), svg = one("svg.diagram"), over = one("g.over"), card = one(".card");
   const heads = one(".heads"), map = one(".map"), frame = one(".map div"), help = one(".help"), tip = one(".tip");
   const box = one(".bar input"), found = one(".bar output"), filters = all(".filters input");
-  const eventOfRow = ({ dataset }) => {           // a change of a variable is not an event, so prefer one of its host at that time
-    const [at = 0, ...own] = dataset.events.split(" ").map((index) => run.place.get(+index));
+  const eventsOfRow = (row) => row.dataset.events.split(" ").map((index) => run.place.get(+index));
+  const eventOfRow = (row) => {                   // a change of a variable is not an event, so prefer one of its host at that time
+    const [at = 0, ...own] = eventsOfRow(row), { dataset } = row;
     if (own.includes(at)) return at;
     const now = (i) => Math.abs(run.time[i] - dataset.time * 1e6) <= 1;
     for (let i = at; now(i); i--) if (run.host(i) === dataset.lane) return i;
@@ -17,7 +18,8 @@
   const drawing = makeDrawing(run, svg, storyEvents), { view, visible, spot } = drawing;
   const details = makeDetails(run, one(".panel"), tip, (i) => { select(i); go(i); });
   const HEAD = heads.offsetHeight, clamp = (value, low, high) => Math.min(Math.max(value, low), high);
-  let selected = -1, hovered = -1, hits = [], touched = false, normal = 1;
+  const CARD_SHARE = 0.25;                        // the most of the diagram's visible height that the card may take
+  let currentRow = -1, selected = -1, hovered = -1, hits = [], touched = false, normal = 1;
 
   // ---- redrawing without moving the view --------------------------------------------------------------------------------
   const nearest = (height) => {                   // the event nearest to a screen height
@@ -29,8 +31,9 @@
     const anchor = at ?? nearest(scroll.scrollTop + scroll.clientHeight / 2), offset = view.Y[anchor] - scroll.scrollTop;
     view.width = scroll.clientWidth;
     if (card) {                                   // measure the card first, since the layout leaves room for it
-      card.style.left = `${view.axis + 10}px`;
       card.style.width = `${clamp(scroll.clientWidth - view.axis - 24, 240, 860)}px`;
+      card.classList.remove("brief");
+      card.classList.toggle("brief", card.offsetHeight > CARD_SHARE * scroll.clientHeight);
       view.room = card.offsetHeight + 26;
     }
     svg.classList.toggle("far", view.scale < 0.35);
@@ -39,6 +42,7 @@
     drawing.paint();
     if (card) card.style.top = `${view.Y[run.violation] + HEAD + 12}px`;
     heads.style.width = svg.style.width = `${Math.ceil(view.right)}px`;
+    heads.classList.toggle("crowded", run.lanes.some(({ number, name }) => view.column[number] < wide(name.slice(0, 20), 13, true) + 6));
     for (const { number } of run.lanes) {
       heads.children[number].hidden = !Number.isFinite(view.x[number]);
       Object.assign(heads.children[number].style, { left: `${view.x[number]}px`, width: `${view.column[number] - 4}px` });
@@ -49,10 +53,11 @@
     look();
     overlay();
   };
-  const shortened = (told, named) => told.slice(0, told.length - named.length) + named.replace(/^term /, "");
+  const shortened = (told, named) => told.slice(0, told.length - named.length) + named.replace(heads.matches(".crowded") ? /^\S+ / : /^term /, "");
   const look = () => {
     const top = scroll.scrollTop, tall = scroll.scrollHeight || 1;
     drawing.show(top, top + scroll.clientHeight);
+    if (card) card.style.left = `${Math.min(scroll.scrollLeft, view.right - view.width) + view.axis + 10}px`;
     frame.style.top = (100 * top) / tall + "%";
     frame.style.height = (100 * scroll.clientHeight) / tall + "%";
     const states = run.lanes.map(() => ["", ""]); // each host's state at the top of the visible range
@@ -60,7 +65,7 @@
       const covers = view.Y[from] <= top + 40 && view.Y[to] > top + 40;
       if (covers && (told || style === "n") && states[number][1] !== "down") states[number] = [shortened(told, named), style];
     }
-    states.forEach(([textContent, className], number) => Object.assign(heads.children[number].lastChild, { textContent, className }));
+    states.forEach(([title, className], number) => Object.assign(heads.children[number].lastChild, { textContent: title, title, className }));
   };
   const zoom = (wanted, at = scroll.clientHeight / 2) => {
     const anchor = nearest(scroll.scrollTop + at);
@@ -85,6 +90,13 @@
   const overlay = () => {
     over.replaceChildren();
     for (const i of hits) if (visible(i)) put(over, "circle", { class: "found", cx: spot(i), cy: view.Y[i], r: 6 });
+    if (selected === storyEvents[currentRow]) {
+      put(over, "path", { class: "moment", d: `M${view.axis} ${fix(view.Y[selected])}H${fix(view.right)}` });
+      const events = eventsOfRow(storyRows[currentRow]).slice(1).filter((i) => i !== undefined && visible(i));
+      for (const i of events) put(over, "circle", { class: "also", cx: spot(i), cy: view.Y[i], r: 5 });
+      const sent = run.flights.filter(({ from, to }) => events.includes(from) && !view.hiddenLanes.has(to));
+      for (const flight of sent) put(over, "path", { class: "also", d: drawing.arrow(flight) });
+    }
     for (const [i, style] of [[selected, "on"], [hovered, "hover"]]) {
       if (i < 0 || !Number.isFinite(spot(i))) continue;
       put(over, "circle", { class: style, cx: spot(i), cy: view.Y[i], r: 8 });
@@ -227,14 +239,24 @@
     if (!step(forward, (i) => among.has(i))) visit(forward ? hits[0] : hits.at(-1));
     found.textContent = `${hits.indexOf(selected) + 1} / ${hits.length}`;
   };
-  let currentRow = -1;
   const visitRow = (number) => {
     if (!storyRows[number]) return;
     storyRows[currentRow]?.removeAttribute("aria-current");
     currentRow = number;
     storyRows[number].setAttribute("aria-current", "true");
     storyRows[number].scrollIntoView({ block: "nearest" });
+    storyRows[number].firstChild.scrollIntoView({ block: "nearest" });      // the row may be taller than its pane
     visit(storyEvents[number]);
+  };
+  const stepRow = (forward) => {                  // skip hidden rows, and carry the unfolded state along
+    const way = forward ? 1 : -1, before = storyRows[currentRow];
+    let number = (before || forward ? currentRow : storyRows.length) + way;
+    while (storyRows[number] && getComputedStyle(storyRows[number]).display === "none") number += way;
+    const row = storyRows[number];
+    if (!row) return;
+    if (before?.open) { before.open = false; row.open = true; }
+    row.firstChild.focus({ preventScroll: true });
+    visitRow(number);
   };
   const here = (i) => visible(i) && lane[i] === lane[selected];
   const toggle = (what, key) => {
@@ -244,8 +266,8 @@
     draw(selected >= 0 ? selected : undefined);
   };
   const actions = {
-    r: () => visitRow(currentRow + 1),
-    R: () => visitRow((currentRow < 0 ? storyRows.length : currentRow) - 1),
+    r: () => stepRow(true),
+    R: () => stepRow(false),
     j: () => step(true, visible),
     k: () => step(false, visible),
     J: () => selected >= 0 && step(true, here),
@@ -291,8 +313,18 @@
   for (const button of all("button[data-key]")) button.onclick = () => { actions[button.dataset.key](); scroll.focus(); };
   for (const row of all("[data-event]")) row.onclick = () => visit(run.place.get(+row.dataset.event) ?? -1);
   storyRows.forEach((row, number) => {
-    row.onclick = () => visitRow(number);
-    row.onkeydown = (event) => { if (event.key === "Enter") visitRow(number); };
+    // Enter and Space also click.  Unfold first, because that changes the height that is left for the diagram.
+    row.firstChild.onclick = (event) => {
+      event.preventDefault();
+      row.open = !row.open;
+      visitRow(number);
+    };
+    row.firstChild.onkeydown = (event) => {
+      if (event.key !== "ArrowDown" && event.key !== "ArrowUp") return;
+      event.preventDefault();
+      if (currentRow !== number) visitRow(number);
+      stepRow(event.key === "ArrowDown");
+    };
   });
   for (const input of filters) {
     input.onchange = refilter;
@@ -304,7 +336,7 @@
   // ---- start-up ---------------------------------------------------------------------------------------------------------------
   for (const each of all(".scripted")) each.hidden = false;
   const touch = () => { touched = true; };
-  for (const event of ["wheel", "pointerdown", "keydown"]) addEventListener(event, touch, { capture: true, passive: true });
+  for (const event of ["wheel", "pointerdown", "click", "keydown"]) addEventListener(event, touch, { capture: true, passive: true });
   const first = run.place.get(+location.hash.slice(1) || -1) ?? run.violation;
   focus(first);
   // A notebook may size the frame after the script has run, so redo the initial view on resize until the user moves it.
@@ -314,7 +346,8 @@
     draw(first >= 0 ? first : undefined);
     normal = view.scale = clamp(whole(), 1, 1.7); // a short run may fill the window
     draw(first >= 0 ? first : undefined);
-    if (first >= 0) scroll.scrollTop = view.Y[first] + (first === run.violation ? view.room : 0) - scroll.clientHeight + HEAD + 30;
+    if (first >= 0) scroll.scrollTop = view.Y[first] + (first === run.violation ? view.room : 30) - scroll.clientHeight + HEAD;
+    if (first >= 0) scroll.scrollLeft = spot(first) + 80 - scroll.clientWidth;
     const row = all("[data-mark=fault]").at(-1) ?? one("[data-mark=related]"), rows = row?.closest(".rows");
     if (row) rows.scrollTop = row.offsetTop - rows.clientHeight / 2;
     look();

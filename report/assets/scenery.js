@@ -230,8 +230,9 @@ const paintScenery = (run, view, { inPast, grid, shapes, words, room }) => {
       put(group, "text", { y: 3.5 }, String(number + 1));
       room.take(at - 25, y + 2, 17);
       if (!alone || run.kind[place] !== "observe") return;
-      const spots = [[at + 14, Y[place] + (last ? -5 : 3.5)], [at + 14, Y[place] - 9]];
-      label(words, begins.get(place) ?? run.summary(place), spots, { style: `told${last}`, bold: true, most: 230, force: true });
+      const told = begins.get(place) ?? run.summary(place), fits = at + 14 + Math.min(wide(told, 10, true), 230) < view.right;
+      const spots = [last ? -5 : 3.5, -9].map((down) => (fits ? [at + 14, Y[place] + down] : [at - 28, Y[place] + down, "end"]));
+      label(words, told, spots, { style: `told${last}`, bold: true, most: 230, force: true });
     });
   };
 

@@ -54,6 +54,8 @@ __all__ = ["MissingTraceError", "spacetime_fragment", "spacetime_html"]
 
 _SCRIPTS = ("run.js", "text.js", "scenery.js", "drawing.js", "details.js", "page.js")
 _STATEMENT_ROWS = 200
+_FURTHER_EVENTS = 4
+"""If more events of the evidence have no line of their own, as when equal hosts share one, their list is folded."""
 
 
 class MissingTraceError(ValueError):
@@ -97,7 +99,7 @@ def spacetime_html(
     return document(heading, "spacetime.css", body, data, _SCRIPTS)
 
 
-def spacetime_fragment(record: Record, *, height: int = 640, **options: Any) -> str:
+def spacetime_fragment(record: Record, *, height: int = 820, **options: Any) -> str:
     """Return the diagram as an iframe of `height` pixels for a notebook cell.  `options` are those of `spacetime_html`.
 
     Raises:
@@ -154,9 +156,16 @@ def _verdict(verdict: Verdict, record: Record, items: Sequence[Item], decisive: 
     matched = _match(lines, items)
     rows = [_evidence_row(line, matched.get(place), numbers, decisive) for place, line in enumerate(lines)]
     left = [item for item in items if item not in matched.values()]
-    rows += [_evidence_row(_item_line(item), item, numbers, decisive) for item in left]
-    evidence = f'<ol class="evidence">{"".join(rows)}</ol>' if rows else ""
+    further = [_evidence_row(_item_line(item), item, numbers, decisive) for item in left]
+    if len(further) > _FURTHER_EVENTS:
+        evidence = f"{_format_evidence(rows)}<details><summary>{len(further)} more events</summary>{_format_evidence(further)}</details>"
+    else:
+        evidence = _format_evidence(rows + further)
     return f'<p class="reason {verdict.status.value}">{escape_html(first)}</p>{evidence}'
+
+
+def _format_evidence(rows: Sequence[str]) -> str:
+    return f'<ol class="evidence">{"".join(rows)}</ol>' if rows else ""
 
 
 def _evidence_row(line: str, item: Item | None, numbers: dict[int, int], decisive: Item | None) -> str:

@@ -149,10 +149,10 @@ def test_the_texts_of_a_row_stay_text():
 def test_a_click_or_a_key_goes_to_the_moment_of_a_row(failed, tmp_path):
     number = find_row(failed, "n1", "value")
     script = f"""
-        document.querySelectorAll("[data-row]")[{number - 1}].click();
+        document.querySelectorAll("[data-row] > summary")[{number - 1}].click();
         const clicked = text(".panel .when");
         press("R");
-        return {{ clicked, row: text("[aria-current] td"), stepped: text(".panel .when") }};
+        return {{ clicked, row: text("[aria-current] span"), stepped: text(".panel .when") }};
     """
     found = asked(failed.timeline().html(), script, tmp_path)
     assert "0.201 s" in found["clicked"]
