@@ -5,6 +5,7 @@ import signal
 import sys
 
 import pytest
+import trio
 
 from killpoint import Scenario, Schedule
 from killpoint.explore.campaign.sampling_timer import sample_main_thread
@@ -37,6 +38,7 @@ def test_a_sample_inside_a_host_is_neither_traced_nor_the_hosts_work(get, instal
         install(lambda frame, *_: traced.add(frame.f_code.co_name))
         tick()
         install(before)
+        await trio.sleep_forever()
 
     class Sampled(Scenario):
         hosts = {"n1": program}  # noqa: RUF012
