@@ -52,12 +52,18 @@ def main(arguments: Sequence[str] | None = None) -> int:
             print(f"killpoint: standard output cannot be written: {error.strerror}", file=sys.stderr)  # noqa: T201
             return BAD_INPUT
         if not is_bad_input(error):
-            traceback.print_exc()
+            _print_masked(traceback.format_exc().rstrip())
             print("killpoint: this is an error in Killpoint, and not a verdict.  Please report it.", file=sys.stderr)  # noqa: T201
             return INTERNAL_ERROR
-        print(f"killpoint: {error}", file=sys.stderr)  # noqa: T201
+        _print_masked(f"killpoint: {error}")
         return BAD_INPUT
     return code
+
+
+def _print_masked(message: str) -> None:
+    from ..properties._support.masking import mask_document  # noqa: PLC0415  # slow to import
+
+    print(mask_document(message), file=sys.stderr)  # noqa: T201
 
 
 def _run_with_hash_seed(arguments: Sequence[str] | None) -> int:
@@ -77,6 +83,10 @@ def _run(arguments: Sequence[str] | None) -> int:
         return int(ended.code or 0)
     if getattr(options, "escapes", None):
         os.environ["KILLPOINT_ESCAPES"] = options.escapes  # child processes inherit it
+    if getattr(options, "show_secrets", False):
+        from ..properties._support.masking import show_secrets  # noqa: PLC0415  # slow to import
+
+        show_secrets()
     # Find scenarios in the working directory, as `python -m` and pytest do.
     here = str(Path.cwd())
     if here not in sys.path and "" not in sys.path:
