@@ -114,8 +114,9 @@ class Shapes(Scenario):
 
     hosts = _hosts(Node)
     faults = faults.partitions()
-    properties = (Linearizable(KeyValue(), functions=("put", "get")),)
+    properties = (Linearizable(KeyValue(), functions=frozenset({"put", "get"})),)
     liveness = (Progress(),)
+    tolerates = 1
     calm = 1.0
     mutants = planted(__name__, "Stall", "LongRun", "ManyNodes")
 
@@ -158,7 +159,7 @@ def _put(at, key, value):
 
 
 def _schedule(*actions):
-    return Schedule(f"{__file__}:Shapes", seed=0, actions=actions, budget="unlimited")
+    return Schedule(f"{__file__}:Shapes", seed=0, actions=actions)
 
 
 _CUT_WRITE = (_put(0.1, "x", 1), Inject(0.2, Partition(target="n2", shape="isolate", duration=0.3)), _put(0.3, "x", 2))

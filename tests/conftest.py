@@ -81,6 +81,20 @@ def worlds_of_a_test_are_torn_down() -> Iterator[None]:
     yield from _torn_down()
 
 
+@pytest.fixture(scope="session", autouse=True)
+def full_reports() -> Iterator[None]:
+    """Print failures in full, so that a test of one detail does not depend on the room that the other sections leave."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("KILLPOINT_VERBOSE", "1")
+        yield
+
+
+@pytest.fixture
+def short_reports(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Print failures as a user sees them by default.  Tests of the manual and of the short form use this."""
+    monkeypatch.delenv("KILLPOINT_VERBOSE")
+
+
 @pytest.fixture
 def without_director(monkeypatch: pytest.MonkeyPatch) -> None:
     """Leave all schedules of the default mix to the nemeses that place faults by time.  Drawing a schedule then costs no run."""

@@ -340,7 +340,10 @@ def _print(campaign: _Campaign, finding: Finding | SavedFailure | None, *, stopp
     if finding is not None:  # otherwise they are among the doubts
         show(campaign.stale, console)
     if isinstance(finding, SavedFailure):
-        show([*finding.lines(), f"Continue: {campaign.command(300)}, or delete {shlex.quote(str(finding.path))}"], console)
+        show(
+            [*finding.lines(verbose=options.verbose), f"Continue: {campaign.command(300)}, or delete {shlex.quote(str(finding.path))}"],
+            console,
+        )
         return
     is_pass = finding is None and not stopped and campaign.tally.status is Status.VALID
     if is_pass and not options.verbose:
@@ -351,14 +354,14 @@ def _print(campaign: _Campaign, finding: Finding | SavedFailure | None, *, stopp
     if campaign.fixed:
         show([f"{format_count(campaign.fixed, 'schedule')} in {options.out} had failed before, and passed.", ""], console)
     if finding is not None and not campaign.tally.schedules:  # a saved failure was shrunk
-        show(finding.lines(), console)
+        show(finding.lines(verbose=options.verbose), console)
         return
     if options.verbose:
         console.print(summary_table(campaign.tally), soft_wrap=False)
     else:
         console.print(short_summary(campaign.tally))
     if finding is not None:
-        show(["", *finding.lines()], console)
+        show(["", *finding.lines(verbose=options.verbose)], console)
         return
     if not stopped:
         show(describe_failed_call(options, campaign.scenario, campaign.tally), console)

@@ -18,45 +18,45 @@ _BREAKS = re.compile(r"(?<=[.;]) +|(?<=\w:) +"), re.compile(r"(?<=,) +| +(?=\()"
 _PADDING = re.compile(r"(?<=\S) {3,}")
 
 
-def wrap_line(line: str, most: int | None = None, *, indent: int | None = None, width: int = WIDTH) -> list[str]:
+def wrap_line(line: str, most: int | None = None, *, indent: int | None = None) -> list[str]:
     """Break a line, at a clause if possible.  Cut it after `most` lines.  Further lines start at column `indent`."""
     line = mask(line)  # a break could separate a secret from its name
-    if len(line) <= width:
+    if len(line) <= WIDTH:
         return [line]
     if indent is None:
         indent = len(line) - len(line.lstrip()) + 2
-    indent = min(indent, width // 2)
+    indent = min(indent, WIDTH // 2)
     line = line[:indent] + _PADDING.sub("  ", line[indent:])
     lines: list[str] = []
-    while len(line) > width and len(lines) + 1 != most:
-        space = _find_break(line, indent, width)
+    while len(line) > WIDTH and len(lines) + 1 != most:
+        space = _find_break(line, indent)
         if space is None:
             break
         lines.append(line[: space.start()])
         line = " " * indent + line[space.end() :]
-    return [*lines, line if most is None else short(line, width)]
+    return [*lines, line if most is None else short(line, WIDTH)]
 
 
-def _find_break(line: str, indent: int, width: int) -> re.Match[str] | None:
+def _find_break(line: str, indent: int) -> re.Match[str] | None:
     # A break at a clause must not cost a further line.
-    earliest = min(max(len(line) + indent - width, width // 2), width * 3 // 4)
+    earliest = min(max(len(line) + indent - WIDTH, WIDTH // 2), WIDTH * 3 // 4)
     for pattern in _BREAKS:
-        if spaces := [space for space in pattern.finditer(line) if earliest <= space.start() <= width]:
+        if spaces := [space for space in pattern.finditer(line) if earliest <= space.start() <= WIDTH]:
             return spaces[-1]
     spaces = list(_BREAKS[-1].finditer(line, indent + 1))
-    fitting = [space for space in spaces if space.start() <= width]
+    fitting = [space for space in spaces if space.start() <= WIDTH]
     return fitting[-1] if fitting else next(iter(spaces), None)
 
 
-def wrap_lines(lines: Iterable[str], most: int | None = None) -> list[str]:
+def wrap_lines(lines: Iterable[str], most: int | None = None, *, indent: int | None = None) -> list[str]:
     """Apply `wrap_line` to each line."""
-    return [part for line in lines for part in wrap_line(line, most)]
+    return [part for line in lines for part in wrap_line(line, most, indent=indent)]
 
 
-def fit_lines(lines: Sequence[str], room: int) -> list[str]:
+def fit_lines(lines: Sequence[str], room: int, *, indent: int | None = None) -> list[str]:
     """Return at most `room` lines, but at least one.  Long lines are cut first, and then the middle is left out."""
     for most in room, 2, 1:
-        wrapped = wrap_lines(lines, max(most, 1))
+        wrapped = wrap_lines(lines, max(most, 1), indent=indent)
         if len(wrapped) <= max(room, 1):
             return wrapped
     if room <= 1:

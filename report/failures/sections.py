@@ -72,7 +72,8 @@ def fit_schedule(record: Record, room: int) -> list[str]:
         groups = [groups[place] for place in sorted(kept)]
         ending = [note_omission(len(rows) - sum(map(len, groups)), "more line"), *ending]
     lines = indent_lines(columns([(group[0].cells[0], _describe_group(group)) for group in groups]))
-    return fit_lines(lines, room) + ending
+    times = max((len(group[0].cells[0]) for group in groups), default=0)
+    return fit_lines(lines, room, indent=times + 8) + ending
 
 
 def _group_calls(rows: Sequence[ScheduleRow]) -> list[list[ScheduleRow]]:
