@@ -258,6 +258,7 @@ OUTSIDE = {
     "uuid": "entropy",
 }
 ALLOWED = {
+    ("explore/explain/changes/standard_types.py", "datetime"): "formats the dates in variables, and reads no clock",
     ("explore/campaign/abandon.py", "threading"): "ends a run after Ctrl-C, and that run has no result",
     ("sim/processes/guest/killpoint_errors.py", "threading"): "reports the exceptions of an app's threads, and starts none",
     ("sim/processes/guest/zygote.py", "random"): "seeds it from the host's entropy at each start",
