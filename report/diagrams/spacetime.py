@@ -197,7 +197,7 @@ def _describes(line: str, item: Item, exactly: bool) -> bool:
         return line.startswith(f"T{item.operation.id} (") or (line.startswith(called) and mentions_time(line, item.operation.invoked_at))
     event = item.event
     moment = f"event {event.index})" in line or seconds(event.time) in line
-    return (moment or not exactly) and (event.host or "") in line.replace(":", " ").split()
+    return (moment or not exactly) and (event.host or "") in sub("[:,]", " ", line).split()
 
 
 def _item_line(item: Item) -> str:
