@@ -28,7 +28,7 @@ Other packages import only the following modules, and from each only the names t
 - To follow its threads and tasks: `runtime`, `runtime.debugging`, `runtime.stacks`, `threaded`, `base.thread_observer`,
   `interpose.current`, `interpose.inspection`, `interpose.process.signals`.
 - To read its bytecode and frames: `cpython.bytecode`, `cpython.line_accesses`, `cpython.opcodes`, `cpython.operands`,
-  `cpython.switch_points`, `cpython.tracing`.
+  `cpython.switch_points`.
 
 A real run must treat a scenario as a simulated run does, so `real/` also shares these modules:
 
