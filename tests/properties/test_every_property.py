@@ -41,6 +41,10 @@ class Report:
 CALM = Happening("calm")
 
 
+def found(service):
+    return Happening("availability", None, (("name", "Available"), ("service", service), ("message", service)))
+
+
 def build(steps):
     """Return the events of steps that happen one after the other."""
     tale = Tale()
@@ -167,6 +171,7 @@ CASES = [
     Case(p.Stats(), [], Call("read"), Call("read", outcome=FAIL), 1),
     Case(p.UnhandledErrors(frozenset()), [], Call("read"), Call("read", outcome=INFO, error="KeyError"), 1),
     Case(p.Progress(), [CALM], Call("read"), Call("read", outcome=INFO), 1),
+    Case(p.Available(), [], found("served"), found("stalled"), 1),
     Case(reads_return_one, [], Call("read", None, 1), Call("read", None, 2), 1),
     Case(p.Durable("add", "read"), [*ADDS, CALM], Read("read", None, (1, 2)), Read("read", None, (1,)), 2),
     Case(p.Terminal("read"), [*ADDS, CALM], Read("read", None, ()), Read("read", None, (1,)), 3),
@@ -224,8 +229,8 @@ def test_it_holds_on_the_corrected_history_and_counts_what_it_judged(case):
 def test_it_reports_a_history_without_its_operations_and_observations(case):
     judged = count(case.prop, [Report("n1", unrelated=1), CALM])
     assert judged.count == 0
-    # NoCrash needs nothing, because every run starts programs.
-    assert list_unmet(judged) or type(case.prop) is p.NoCrash
+    # NoCrash needs nothing, because every run starts programs.  Available applies only to runs that keep a fault.
+    assert list_unmet(judged) or type(case.prop) in (p.NoCrash, p.Available)
 
 
 @pytest.mark.parametrize("outcome", [FAIL, INFO])

@@ -61,7 +61,8 @@ def find_lock_files(trace: Sequence[TraceEvent]) -> Iterator[TraceEvent]:
         path = str(event.detail["path"]).partition(" -> ")[0]
         if event.detail["operation"] in ("create", "mkdir") and LOCK_NAME.search(PurePosixPath(path).name):
             created[event.host, path] = event
-        elif event.detail["operation"] in ("remove", "rmdir", "rename") and created.pop((event.host, path), None):
+        elif event.detail["operation"] in ("remove", "rmdir", "rename") and (event.host, path) in created:
+            del created[event.host, path]
             removed.add((event.host, path))
     for (host, path), event in created.items():
         death = _find_death(trace, host, event.index)
