@@ -13,7 +13,7 @@ from killpoint.sim.faults import Partition
 from killpoint.sim.schedule import Load
 
 PRIMARY = "n1"
-LOG_LIMIT = 300
+LOG_LIMIT = 250
 
 
 class Node:
@@ -106,7 +106,7 @@ async def _serve(node, host):
 
 
 def _hosts(node, count=2):
-    return {f"n{number}": partial(_serve, node) for number in range(1, count + 1)}
+    return dict.fromkeys([f"n{number}" for number in range(1, count + 1)], partial(_serve, node))
 
 
 class Shapes(Scenario):
@@ -167,6 +167,6 @@ _CUT_WRITE = (_put(0.1, "x", 1), Inject(0.2, Partition(target="n2", shape="isola
 SCENARIO = Shapes
 TRIGGERS: dict[str, Schedule] = {
     "stall": _schedule(*_CUT_WRITE),
-    "long-run": _schedule(_put(0.1, "x", 1), Load.repeat(0.2, [_put(0, "y", 2)], 700, 0.01), Call(7.5, "c2", "get", {"key": "x"})),
+    "long-run": _schedule(_put(0.1, "x", 1), Load.repeat(0.2, [_put(0, "y", 2)], 600, 0.01), Call(6.5, "c2", "get", {"key": "x"})),
     "many-nodes": _schedule(*_CUT_WRITE, Call(1.0, "c2", "get", {"key": "x"})),
 }

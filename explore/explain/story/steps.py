@@ -15,7 +15,7 @@ from ....sim.recording.trace import TraceEvent
 from ..changes.recorder import Change, Decision, Effect, Output
 from .details import Detail, describe_effect, weigh_effects
 from .events import describe_message
-from .selection import ESSENTIAL, ITEM, Candidate, Context
+from .selection import ESSENTIAL, FAULT, ITEM, Candidate, Context
 
 __all__ = ["propose_steps"]
 
@@ -146,8 +146,20 @@ def _is_filler(detail: Detail, heaviest: float) -> bool:
     return detail.kind != "message" and detail.weight < heaviest / 4
 
 
+def _rate_headline(detail: Detail, shown: list[Detail]) -> float:
+    """Return how well a detail can stand for its whole step."""
+    effect = detail.effect
+    if isinstance(effect, Decision) and effect.unchanged:
+        return detail.weight + ITEM  # an assignment without effect is a surprise
+    if isinstance(effect, Change) and detail.weight < FAULT:
+        changes = [other.effect for other in shown if isinstance(other.effect, Change)]
+        if any(other.variable == effect.variable and (other.old, other.new) == (effect.new, effect.old) for other in changes):
+            return 0.0  # the step undoes it
+    return detail.weight
+
+
 def _make_row(step: _Step, shown: list[Detail], flights: dict[int, Arrow]) -> StoryRow:
-    main = max(shown, key=lambda detail: detail.weight)
+    main = max(shown, key=lambda detail: _rate_headline(detail, shown))
     texts = []
     summary = ""
     for detail in shown:

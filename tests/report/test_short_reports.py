@@ -1,0 +1,128 @@
+"""By default a failure fits one screen, and -v has the rest of the same story."""
+
+import json
+import re
+import traceback
+
+import pytest
+import trio
+
+from killpoint import Call, Inject, Scenario, Schedule, operation, unique
+from killpoint.cli import main
+from killpoint.explore.explain.failure import explain_failure
+from killpoint.properties import Converges, Linearizable, Register
+from killpoint.report.failures.fitting import WIDTH, fit_lines, wrap_line
+from killpoint.report.failures.story import SourceLine, Story, StoryRow, fit_story
+from killpoint.sim import codec
+from killpoint.sim.faults import Kill
+from killpoint.sim.session import run
+
+pytestmark = pytest.mark.usefixtures("short_reports")
+
+
+async def forget(host):
+    value = None
+    while True:
+        message = await host.receive()
+        print("handling", message.body, "at length " * 20)
+        if message.body != "read":
+            value = message.body
+        message.reply(value)
+
+
+class Forgetful(Scenario):
+    hosts = {"db": forget}
+    tolerates = 1
+    properties = (Linearizable(Register()),)
+
+    @operation(value=unique)
+    async def write(self, client, value):
+        await client.request("db", value, timeout=1.0)
+
+    @operation()
+    async def read(self, client):
+        return await client.request("db", "read", timeout=1.0)
+
+
+def make_unshrunk():
+    actions = []
+    for second in range(15):
+        actions += [Call(second + 0.1, "c1", "write", {"value": 1000 + second}), Inject(second + 0.5, Kill(target="db", duration=0.1))]
+    return Schedule(f"{__file__}:Forgetful", 0, actions=(*actions, Call(15.0, "c1", "read")))
+
+
+def explain_programs(programs, *checks):
+    class Programs(Scenario):
+        hosts = programs
+        run_for = 1.0
+        properties = checks
+
+    return explain_failure(run(Schedule("programs", 0), Programs), Programs)
+
+
+def list_rows(text):
+    return re.findall(r"^ {1,3}(\d+) +([\d.]+) s  (\w+)", text, re.MULTILINE)
+
+
+def test_a_replay_fits_one_screen_and_v_has_the_rest(tmp_path, capsys):
+    path = tmp_path / "failure.json"
+    codec.write(path, make_unshrunk())
+    assert main(["replay", str(path)]) == 1
+    short = capsys.readouterr().out
+    assert main(["replay", str(path), "-v"]) == 1
+    full = capsys.readouterr().out
+    assert len(short.splitlines()) <= 40 < len(full.splitlines())
+    assert max(map(len, short.splitlines())) <= WIDTH
+    assert set(list_rows(short)) < set(list_rows(full))
+    assert re.search(r"value None -> 1014 \[test_short_reports.py:\d+", short)
+    assert "kill db, restarts at 14.600 s" in short
+    assert "more lines (-v shows all)" in short
+
+
+def test_hosts_that_do_the_same_share_a_row():
+    async def node(host):
+        await trio.sleep(host.random.random())
+        host.observe(view="alone" if host.name == "n3" else "together")
+        await trio.sleep_forever()
+
+    rows = explain_programs({f"n{number}": node for number in range(1, 10)}, Converges("view")).story.rows
+    assert [len(row.others) for row in rows if "together" in row.text] == [7]
+    assert [row.name_hosts() for row in rows if "alone" in row.text] == ["n3"]
+
+
+def test_an_exception_has_its_own_frame_instead_of_a_traceback():
+    async def parse(_host):
+        try:
+            json.loads("first")
+        except ValueError:
+            print(traceback.format_exc())
+        json.loads("second")
+
+    text = "\n".join(explain_programs({"a": parse}).lines("Schedule"))
+    assert len(re.findall(r"at test_short_reports.py:\d+ parse", text)) == 2
+    assert 'parse: json.loads("second")' in text
+    assert "Traceback" not in text
+    assert "decoder.py" not in text
+
+
+@pytest.mark.parametrize("room", [1, 2])
+@pytest.mark.parametrize("text", ["x" * 300, "word " * 60, "word " * 15, "\x1b[2J\n" * 40])
+def test_a_long_row_keeps_its_source_line(text, room):
+    row = StoryRow(1.0, 1, "n1", "change", text=text, stack=(SourceLine("/src/log.py", 7, "append"),))
+    _, *lines = fit_story(Story((row,)), room)
+    assert len(lines) <= room
+    assert all(len(line) <= WIDTH and line.isprintable() for line in lines)
+    assert "[log.py:7" in lines[-1]
+
+
+def test_wrapping_loses_no_word_and_splits_no_path():
+    line = "    one, two; three " * 9 + "/long" * 30 + " end"
+    assert " ".join(wrap_line(line)).split() == line.split()
+
+
+@pytest.mark.parametrize("room", range(1, 6))
+def test_omitted_lines_are_counted(room):
+    lines = fit_lines(["row"] * 10, room)
+    text = "\n".join(lines)
+    assert len(lines) == room
+    assert f"{10 - text.count('row')} more lines" in text
