@@ -113,9 +113,7 @@ def _add_explore_options(command: argparse.ArgumentParser) -> None:
     command.add_argument(
         "--results", type=Path, metavar="FILE", help="continue after failures and store all results in FILE (see `killpoint campaign`)"
     )
-    command.add_argument(
-        "--verbose", "-v", action="store_true", help="print a failure in full, and tables of faults, operations and properties"
-    )
+    command.add_argument("--verbose", "-v", action="store_true", help="print a failure in full, the details of a pass, and all tables")
     command.add_argument("--out", type=Path, default=Path(".killpoint"), metavar="DIR", help=_OUT)
 
 

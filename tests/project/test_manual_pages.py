@@ -11,6 +11,8 @@ import sys
 import pytest
 from project_files import ROOT
 
+pytestmark = pytest.mark.usefixtures("short_reports")
+
 
 def blocks(page, language):
     return re.findall(rf"^```{language}\n(.*?)^```$", (ROOT / page).read_text(encoding="utf-8"), re.DOTALL | re.MULTILINE)

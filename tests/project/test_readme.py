@@ -12,6 +12,8 @@ from pathlib import Path
 import pytest
 from project_files import ROOT, named, project_files
 
+pytestmark = pytest.mark.usefixtures("short_reports")
+
 from killpoint.cli.arguments import parse
 
 README = (ROOT / "README.md").read_text(encoding="utf-8")

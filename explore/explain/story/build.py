@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from ....report.failures.story import Story
 from ....report.formatting import format_count
+from ....report.run_secrets import note_run_secrets
 from ....sim.base.user_errors import AuthorError
 from ....sim.record import Record
 from ....sim.rerun import Observer, rerun
@@ -76,6 +77,7 @@ def build_story(record: Record, scenario: type[Scenario], stop: Callable[[], boo
         record = recording.record if recording else _add_trace(record, scenario)
     if not record.trace:
         return Story(notes=(_NO_TRACE,))
+    note_run_secrets(record)
     end = _find_end(record, named)
     context = Context(record, [event for event in record.trace if event.index <= end], named, find_items(record), recording)
     facts = [] if recording is None else _run_trials(context, recording, scenario, stop, notes)

@@ -18,6 +18,8 @@ from .selection import ESSENTIAL, FAULT, ITEM, RARE, Candidate, Context
 __all__ = ["describe_message", "propose_calls", "propose_events", "propose_faults", "propose_messages"]
 
 _ENDS = {"kill": "restart", "power-loss": "restart", "pause": "resume"}
+_FEW_MESSAGES = 4
+"""The most messages of a type for which a loss gets its own row.  The summary of the sender's step may not mention it."""
 
 
 def describe_message(event: TraceEvent) -> str:
@@ -135,7 +137,7 @@ def propose_messages(context: Context) -> Iterator[Candidate]:
         segment = segment_of(send.detail)
         if segment is not None and (is_bare(segment) or isinstance(segment, ServerSegment)):
             continue
-        if send.index in recorded and not flight.irregular:
+        if send.index in recorded and not flight.irregular and not (flight.why and counts[flight.type] <= _FEW_MESSAGES):
             continue
         content = describe_message(send)
         weight = RARE / counts[flight.type] ** 0.5 / 2
