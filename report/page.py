@@ -16,6 +16,7 @@ import msgspec
 
 from ..properties._support.masking import mask, mask_document
 from .formatting import clean, short
+from .json_text import encode_json
 
 if TYPE_CHECKING:
     from jinja2 import Environment
@@ -60,7 +61,7 @@ def escape_html(text: str) -> str:
 
 def document(title: str, style: str, body: str, data: msgspec.Struct, scripts: Sequence[str]) -> str:
     """Return a complete page: the common style sheet and `style`, the HTML `body`, `data` as JSON, and the `scripts` that draw it."""
-    table = msgspec.json.encode(mask_document(msgspec.to_builtins(data))).decode("utf-8").replace("<", _LESS)
+    table = encode_json(mask_document(msgspec.to_builtins(data))).decode("utf-8").replace("<", _LESS)
     return "".join(
         (
             '<!doctype html><html lang="en"><head><meta charset="utf-8">',
