@@ -29,6 +29,7 @@ from ..report.drills.journal import drill_journal
 from ..report.drills.page import drill_page
 from ..report.drills.result import DrillReport
 from ..report.drills.text import drill_lines, drill_markdown, drill_table, summary_markdown
+from ..report.json_text import encode_json
 from ..run import reference_from, scenario_of
 from ..sim import codec
 from ..sim.base.user_errors import SimulatorError
@@ -176,7 +177,7 @@ class _Drills:
         report = msgspec.structs.replace(ended.report, replay=replay)
         journal = mask_document(msgspec.to_builtins(drill_journal(report, self.begun[ended.drill.name]), enc_hook=repr))
         codec.write(schedule, ended.schedule, code=report.code)
-        write_atomically(folder / f"{name}.json", [msgspec.json.format(msgspec.json.encode(journal), indent=1) + b"\n"])
+        write_atomically(folder / f"{name}.json", [msgspec.json.format(encode_json(journal), indent=1) + b"\n"])
         write_atomically(folder / f"{name}.md", [mask(drill_markdown(report)).encode()])
         write_atomically(folder / f"{name}.html", [drill_page(report).encode()])
         return msgspec.structs.replace(ended, report=report)

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import trio
 
+from ...properties._support.masking import note_variable
 from .frames import ADVICE
 from .login_pages import LoginRedirect, find_login_redirect
 from .outcomes import Failed, Unknown
@@ -161,6 +162,7 @@ class HttpClient:
             Unknown: Any other error of the network, or a status that is not accepted.
             ValueError: The URL, a header or `accept` is malformed.
         """
+        _note_credentials(self._login, options)
         exchange = _Exchange(method, url, _list_statuses(accept), self.cookies, self._calls)
         for name, value in (cookies or {}).items():
             self.cookies.set(name, value)
@@ -185,6 +187,19 @@ class HttpClient:
     put = partialmethod(request, "PUT")
     patch = partialmethod(request, "PATCH")
     delete = partialmethod(request, "DELETE")
+
+
+def _note_credentials(login: Login, options: Mapping[str, Any]) -> None:
+    """Remember a request's secrets for reports, which cannot find them in a run without a trace, or under TLS."""
+    fields: list[tuple[object, object]] = list(login.headers)
+    for option in ("headers", "params", "data", "json"):
+        if type(options.get(option)) is dict:  # reading another mapping would run the program's code
+            fields += options[option].items()
+    auth = options.get("auth")
+    if type(auth) is tuple and auth:
+        fields.append(("password", auth[-1]))
+    for name, value in fields:
+        note_variable(name, value)
 
 
 class _Exchange:

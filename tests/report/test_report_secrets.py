@@ -119,6 +119,23 @@ def test_error_messages_are_masked_until_secrets_are_shown():
     assert SECRET not in str(error)
 
 
+def test_the_credentials_of_a_request_are_masked_without_a_trace():
+    async def idle(host):
+        await host.receive()
+
+    class Shop(killpoint.Scenario):
+        hosts = {"web": idle}  # noqa: RUF012
+
+        @killpoint.operation()
+        def read(self, client):
+            client.http.get("http://web:8000/", headers={"X-Api-Key": SECRET}, auth=("ann", "zq7-password"))
+
+    with killpoint.Cluster(Shop) as cluster:
+        with pytest.raises(killpoint.Failed):
+            cluster.call("read")
+        assert "zq7" not in mask(f"{SECRET} zq7-password")
+
+
 SERVER = """
 import os, socket
 key, state = os.environ["SHOP_KEY"], {}
