@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from ..properties._support.masking import mask_bytes, note_text
+from ..properties._support.masking import mask_bytes
 from ..properties.history import Value
 
 __all__ = ["Payload", "read_payload"]
@@ -67,7 +67,6 @@ def read_payload(data: bytes) -> Payload:
 
 @lru_cache(maxsize=4096)
 def _decode(data: bytes) -> Payload | None:
-    note_text(data.decode(errors="replace"))  # the label leaves out the headers, whose tokens may appear alone elsewhere
     for body in _strip_prefixes(data):
         payload = _read_structured(body) or _read_text(body)
         if payload is not None:

@@ -28,6 +28,7 @@ from errno import EAGAIN, ECONNREFUSED, ECONNRESET, EPIPE, ETIMEDOUT
 from math import inf
 from typing import TYPE_CHECKING
 
+from ...properties._support.masking import LONGEST_SECRET, note_text
 from .address import Endpoint
 from .errors import raise_errno
 from .segment import ACK, DATA, FIN, RST, SYN, SYN_ACK, Segment
@@ -163,6 +164,9 @@ class TcpConnection:
         if room <= 0:
             self._wait_for_room()
             raise would_block()
+        head = data[:LONGEST_SECRET]
+        if b"HTTP/1." in head:  # an error may quote a header's token in a run that has no trace
+            note_text(head.partition(b"\r\n\r\n")[0].decode(errors="replace"))
         if len(data) > room:
             data = data[:room]
         is_handshake = not self.sent and data[:2] == _TLS_HANDSHAKE
