@@ -7,7 +7,7 @@ failures of `story_shapes.py` are fixed schedules.
 
 The last faulty step is found without the story.  It is the last call of the mutant's code such that the run passes if the correct code
 takes over from that call on.  A row shows the step if it is on the same host and within 2.5 ms of the call's start.  The short
-form has the rows that the default report prints, and the long form those of `-v`.
+form has the rows that the default report prints, of which faults do not count.  The long form has those of `-v`.
 """
 
 from __future__ import annotations
@@ -161,7 +161,7 @@ def score_story(protocol: str, mutant: str, path: Path) -> Score:
     else:
         named = "no"
     kinds = sorted({row.kind for row in matching})
-    is_printed = any(map(step.matches, printed))
+    is_printed = any(step.matches(row) and row.kind != "fault" for row in printed)
     return Score(protocol, mutant, len(story.rows), len(lines), is_printed, kinds, named, seconds, float(filed.made_by["shrink_seconds"]))
 
 

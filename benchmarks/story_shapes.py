@@ -166,7 +166,7 @@ _CUT_WRITE = (_put(0.1, "x", 1), Inject(0.2, Partition(target="n2", shape="isola
 
 SCENARIO = Shapes
 TRIGGERS: dict[str, Schedule] = {
-    "stall": _schedule(*_CUT_WRITE),
+    "stall": _schedule(*_CUT_WRITE, _put(1.0, "x", 3)),
     "long-run": _schedule(_put(0.1, "x", 1), Load.repeat(0.2, [_put(0, "y", 2)], 600, 0.01), Call(6.5, "c2", "get", {"key": "x"})),
     "many-nodes": _schedule(*_CUT_WRITE, Call(1.0, "c2", "get", {"key": "x"})),
 }

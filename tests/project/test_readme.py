@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 from project_files import ROOT, named, project_files
 
-pytestmark = pytest.mark.usefixtures("short_reports")
-
 from killpoint.cli.arguments import parse
+
+pytestmark = pytest.mark.usefixtures("short_reports")
 
 README = (ROOT / "README.md").read_text(encoding="utf-8")
 PAGES = [path for path in project_files() if path.suffix == ".md"]

@@ -31,7 +31,7 @@ async def forget(host):
 
 
 class Forgetful(Scenario):
-    hosts = {"db": forget}
+    hosts = dict.fromkeys(["db"], forget)
     tolerates = 1
     properties = (Linearizable(Register()),)
 

@@ -151,6 +151,8 @@ def _rate_headline(detail: Detail, shown: list[Detail]) -> float:
     effect = detail.effect
     if isinstance(effect, Decision) and effect.unchanged:
         return detail.weight + ITEM  # an assignment without effect is a surprise
+    if isinstance(effect, Decision) and isinstance(effect.outcome, bool) and effect.operands and not effect.condition:
+        return 2 * detail.weight  # a named predicate gives the reason for the rest of the step
     if isinstance(effect, Change) and detail.weight < FAULT:
         changes = [other.effect for other in shown if isinstance(other.effect, Change)]
         if any(other.variable == effect.variable and (other.old, other.new) == (effect.new, effect.old) for other in changes):
