@@ -13,7 +13,7 @@ __all__ = ["WIDTH", "fit_lines", "note_omission", "wrap_line", "wrap_lines"]
 WIDTH = 100
 """The columns of a short report.  Only a command or a path is longer, so that it can be copied."""
 
-_BREAKS = re.compile(r"(?<=[.;]) +|(?<=\w:) +"), re.compile(r"(?<=,) +| +(?=\()"), re.compile(" +")
+_BREAKS = re.compile(r"(?<=[.;]) +|(?<=\w:) +| +(?=<- )"), re.compile(r"(?<=,) +| +(?=\()"), re.compile(" +")
 """The places at which a line may continue on the next one, the best first."""
 _PADDING = re.compile(r"(?<=\S) {3,}")
 

@@ -142,4 +142,6 @@ def fit_output(record: Record, room: int) -> list[str]:
         level = "" if log.level == "print" else f"{log.level}: "
         rows.append((seconds(log.time), clean(log.host, 40), clean(level + log.text)))
     heading = "Output of the hosts:" if len(kept) >= len(record.logs) else "Output of the hosts (-v shows more):"
-    return [heading, *fit_lines(indent_lines(columns(rows)), room - 1)]
+    lines = indent_lines(columns(rows))
+    text_column = len(lines[0]) - len(rows[0][-1].rstrip())
+    return [heading, *fit_lines(lines, room - 1, indent=text_column + 2)]

@@ -16,6 +16,8 @@ __all__ = ["MAIN_ROWS", "SourceLine", "Story", "StoryRow", "fact_lines", "fit_st
 
 MAIN_ROWS = 12
 """The most rows of a short report."""
+_REACTION = 32
+"""The columns for the reaction of a long row, which are enough for the sender and the type of a message."""
 _FRAMES = 3
 """The most frames that a row shows."""
 _WIDTH = 140
@@ -167,7 +169,10 @@ def _fit_row(start: str, row: StoryRow, *, can_wrap: bool) -> list[str]:
         place = f" [{short(PurePath(row.stack[0].file).name, 32)}:{row.stack[0].line}]"
         function = f" [{clean(str(row.stack[0]))}]"
     with_reaction = f"{clean(row.reaction)}: {text}" if row.reaction else text
-    for line in with_reaction + function, with_reaction + place, text + function, text + place:
+    choices = [with_reaction + function, with_reaction + place]
+    if can_wrap and row.reaction:
+        text = f"{short(row.reaction, _REACTION)}: {text}"
+    for line in *choices, text + function, text + place:
         if len(start + line) <= WIDTH:
             return [start + line]
     indent = len(start) + 2

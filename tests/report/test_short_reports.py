@@ -90,6 +90,21 @@ def test_hosts_that_do_the_same_share_a_row():
     assert [row.name_hosts() for row in rows if "alone" in row.text] == ["n3"]
 
 
+def test_a_key_that_is_deleted_and_set_again_is_an_overwrite():
+    data = {}
+
+    async def store(_host):
+        nonlocal data
+        data = {"key": "new"}
+        await trio.sleep(0.5)
+        del data["key"]
+        data["key"] = "old"
+        await trio.sleep(0.1)
+        raise ValueError
+
+    assert "data['key'] 'new' -> 'old'" in "\n".join(explain_programs({"a": store}).lines("Schedule"))
+
+
 def test_an_exception_has_its_own_frame_instead_of_a_traceback():
     async def parse(_host):
         try:

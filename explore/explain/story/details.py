@@ -176,6 +176,8 @@ def _classify_change(change: Change) -> str:
     old, new = change.old, change.new
     if change.initial or _is_plumbing(old) or _is_plumbing(new):
         return ""
+    if len(change.name) == 1 and type(new) is int and is_installed(change.stack[0].file):  # a loop counter of a library
+        return ""
     if isinstance(new, float):
         return "time"
     if _decreases(old, new):

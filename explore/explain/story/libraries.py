@@ -1,7 +1,8 @@
 """Decide which effects inside installed packages a story may show.
 
 A library's internals are shown only in the functions that handle the violation's values.  A package that is the system under test is
-not a library.  It is recognized by what it does: it speaks a protocol that is not decoded, writes files itself, or crashes.
+not a library.  It is recognized by what it does: it speaks a protocol that is not decoded, writes files itself, or crashes.  A stall has no
+values, so it shows the counters and flags of the objects that a server's own code calls, such as a lock or a pool.
 """
 
 from __future__ import annotations
@@ -26,6 +27,8 @@ def find_library_routine(context: Context, effects: Sequence[Effect]) -> set[int
     installed = {place: effect for place, effect in enumerate(effects) if effect.stack and is_installed(effect.stack[0].file)}
     handling = {place for place, effect in installed.items() if _handles_item(context, place, effect)}
     handlers = {_identify_call(effects[place]) for place in handling}
+    failure = context.record.failure
+    is_stall = failure is not None and failure.evidence is not None and failure.evidence.kind.startswith("no-progress")
     routine = set()
     for place, effect in installed.items():
         package = _name_package(effect.stack[0].file)
@@ -35,6 +38,8 @@ def find_library_routine(context: Context, effects: Sequence[Effect]) -> set[int
             is_shown = True
         elif package in tested:
             is_shown = not effect.time == context.trace[0].time < context.trace[-1].time  # the first start is the same in every run
+        elif is_stall and effect.host not in context.clients and _is_called_state(effect, package):
+            is_shown = effect.index >= context.first_action
         else:
             is_shown = place in handling or (isinstance(effect, Decision) and _identify_call(effect) in handlers)
         if not is_shown:
@@ -45,6 +50,14 @@ def find_library_routine(context: Context, effects: Sequence[Effect]) -> set[int
 def _name_package(file: str) -> str:
     """Return the installed package of a file, or "" for the user's own code."""
     return strip_site_packages(file).partition("/")[0] if is_installed(file) else ""
+
+
+def _is_called_state(effect: Effect, package: str) -> bool:
+    """Return True if an integer or boolean attribute changes in a package that the user's own code has called directly."""
+    if not isinstance(effect, Change) or not isinstance(effect.new, int) or "." not in effect.name:
+        return False
+    callers = (_name_package(line.file) for line in effect.stack)
+    return next((caller for caller in callers if caller != package), None) == ""
 
 
 def _identify_call(effect: Effect) -> Hashable:

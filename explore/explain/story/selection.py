@@ -30,7 +30,7 @@ _FLOOR = 0.4
 """The weight below which a row is left out even if there is room."""
 _NEXT_TOPIC = 0.5
 """The factor by which each further topic of a row counts less."""
-_QUOTAS = {"fault": 2, "call": 1, "event": 4, "item": 4}
+_QUOTAS = {"fault": 2, "call": 1, "event": 4, "item": 4, "message": 2}
 """How many rows of a kind rank before the rare steps, among which the bug usually is.  The schedule and the evidence have the others."""
 _MANY_HOSTS = 3
 """The fewest hosts that share a row.  Two hosts that do the same are often the bug, as two leaders are."""

@@ -7,12 +7,15 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
+from msgspec.structs import replace
+
 from ....report.failures.story import StoryRow
 from ....report.formatting import value_text
 from ....report.messages import Arrow
 from ....report.segments import is_bare, segment_of
 from ....sim.recording.trace import TraceEvent
 from ..changes.recorder import Change, Decision, Effect, Output
+from ..changes.snapshots import Node
 from .details import Detail, describe_effect, weigh_effects
 from .events import describe_message
 from .selection import ESSENTIAL, FAULT, ITEM, Candidate, Context
@@ -51,6 +54,7 @@ def propose_steps(context: Context) -> Iterator[Candidate]:
     suspects = {event.host for event in trace if event.index in context.named} - context.clients - {None}
     has_servers = any(effect.host not in context.clients for effect in context.recording.effects)
     for step in _group_steps(context, weigh_effects(context, context.recording)):
+        step.details = _join_overwrites(step.details)
         shown = _choose_details(step.details)
         if not shown:
             continue
@@ -96,6 +100,8 @@ def _group_steps(context: Context, details: list[Detail]) -> list[_Step]:
         trigger = newest = triggers[effect.host][place - 1] if place else None
         if trigger is not None and effect.time - trigger.time > _INSTANT:
             trigger = None
+        if trigger is not None and trigger.kind == "start" and effect.host in context.clients:  # a client reacts to its call
+            trigger = None
         step = latest.get((effect.host, effect.task))
         if step is None or not _continues(step.details[-1].effect, effect, trigger):
             step = latest[effect.host, effect.task] = _Step(trigger)
@@ -114,6 +120,29 @@ def _continues(previous: Effect, effect: Effect, trigger: TraceEvent | None) -> 
     if _is_output(effect, "disk"):
         return effect.time - previous.time <= _DISK_WAIT
     return effect.time - previous.time <= _INSTANT and (trigger is None or trigger.index <= previous.index)
+
+
+def _join_overwrites(details: list[Detail]) -> list[Detail]:
+    """Replace the deletion of a key and its immediate insertion with one change.  The deletion alone would read as a loss."""
+    joined: list[Detail] = []
+    for detail in details:
+        first, second = joined[-1].effect if joined else None, detail.effect
+        if isinstance(first, Change) and isinstance(second, Change) and _is_overwrite(first, second):
+            heavier = max(joined[-1], detail, key=lambda each: each.weight)
+            joined[-1] = heavier._replace(effect=replace(second, old=first.old))
+        else:
+            joined.append(detail)
+    return joined
+
+
+def _is_overwrite(first: Change, second: Change) -> bool:
+    if first.variable != second.variable or first.new != second.old:
+        return False
+    states = [dict(state.items) for state in (first.old, first.new, second.new) if isinstance(state, Node) and state.kind == "dict"]
+    match states:
+        case [before, between, after]:
+            return len(between) < len(before) and before.keys() == after.keys() and before != after
+    return False
 
 
 def _choose_details(details: list[Detail]) -> list[Detail]:
