@@ -116,7 +116,6 @@ class Shapes(Scenario):
     faults = faults.partitions()
     properties = (Linearizable(KeyValue(), functions=frozenset({"put", "get"})),)
     liveness = (Progress(),)
-    tolerates = 1
     calm = 1.0
     mutants = planted(__name__, "Stall", "LongRun", "ManyNodes")
 
@@ -139,7 +138,7 @@ class Shapes(Scenario):
 class Stall(Shapes):
     """An aborted write leaves the primary busy for ever."""
 
-    hosts = _hosts(_Stall)
+    hosts = _hosts(_Stall, 3)
 
 
 class LongRun(Shapes):
