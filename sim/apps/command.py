@@ -10,23 +10,28 @@ import site
 import sys
 import sysconfig
 from collections.abc import Hashable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from importlib import metadata
 from importlib.machinery import PathFinder
+from importlib.util import find_spec
 from pathlib import Path
 
 from ..base.restart_policy import NEVER, RestartPolicy
 from ..interpose.filesystem.project_files import ProjectFiles, find_project, is_hidden
+from ..processes.errors import ServerError
 from ..processes.protocol import HOME
 from ..processes.read_cache import ReadCache
 from .sources import find_start_folder
 
-__all__ = ["GUEST", "Command"]
+__all__ = ["COMMAND_NAME", "GUEST", "Command"]
 
+COMMAND_NAME = r"\w[\w.+-]*"
 GUEST = Path(__file__).resolve().parents[1] / "processes" / "guest"
 
 _DEFAULTS = {"HOME": "/", "LANG": "C.UTF-8", "PATH": "/usr/local/bin:/usr/bin:/bin"}
+_DAEMON_PATH = "/usr/local/sbin:/usr/sbin:/sbin"
+"""Distributions install servers here, and leave these folders out of an ordinary user's `PATH`."""
 _INHERITED = ("KILLPOINT_", "PYTHONBREAKPOINT")
 """The prefixes of the real variables that every app gets."""
 _INHERITED_BY_PROCESSES = ("PYTHONPYCACHEPREFIX", "PYTHONHOME")
@@ -52,12 +57,16 @@ class Command:
     restart: RestartPolicy = NEVER
     env_files: tuple[Path, ...] = ()
     """The files whose variables `env` includes."""
+    prepare: tuple[str | Path, tuple[str, ...]] | None = None
+    """The target and the arguments of the command that prepares the files."""
+    start_folder: str | None = None
+    """The folder in which the command starts, if its target does not decide that."""
 
     @cached_property
     def digest(self) -> str:
         """Identifies the command."""
         fields = str(self.target), self.args, sorted(self.env.items()), sorted(self.files.items()), sorted(self.reload), self.hide
-        return hashlib.sha256(ascii((fields, self.folders)).encode()).hexdigest()
+        return hashlib.sha256(ascii((fields, self.folders, self.prepare)).encode()).hexdigest()
 
     @cached_property
     def folders(self) -> tuple[str, ...]:
@@ -69,7 +78,17 @@ class Command:
         """Return a value that is equal for commands that can share a zygote.  It includes the inherited environment variables."""
         return self.digest, self.preload, self.restart, tuple(self.merge_environment({}).items())
 
+    @cached_property
+    def preparation(self) -> Command | None:
+        """The command in `prepare`, with this one's environment, files and working directory."""
+        if self.prepare is None:
+            return None
+        target, args = self.prepare
+        return replace(self, target=target, args=args, prepare=None, preload=False, restart=NEVER, start_folder=self.folders[0])
+
     def _find_start_folder(self) -> str:
+        if self.start_folder is not None:
+            return self.start_folder
         is_executable = isinstance(self.target, Path) and self.target.suffix not in (".py", ".sh")
         start = None if is_executable else find_start_folder(self.target)
         return start or str(self.folder)
@@ -81,18 +100,41 @@ class Command:
 
     @cached_property
     def entry_point(self) -> str:
-        """The target, with a console script replaced by its function and an executable by its path.  A module that can be run comes first."""
+        """The target, with a console script replaced by its function and an executable by its path.  A module that can be run comes first.
+
+        Raises:
+            ServerError: The target is neither a module nor a command.
+        """
         target = str(self.target)
-        if not re.fullmatch(r"[\w-]+", target):
+        is_submodule = "." in target and all(part.isidentifier() for part in target.split("."))
+        if is_submodule or not re.fullmatch(COMMAND_NAME, target):
             return target
-        spec = PathFinder.find_spec(target, [*self.folders, *sys.path])
+        spec = None if "." in target else PathFinder.find_spec(target, [*self.folders, *sys.path])
         places = None if spec is None else spec.submodule_search_locations
         if spec is not None and (places is None or PathFinder.find_spec("__main__", list(places))):
             return target
         scripts = metadata.entry_points(group="console_scripts", name=target)
         for script in scripts:
             return f"{script.module}:{script.attr}"
-        return shutil.which(target, path=self.build_environment()["PATH"]) or target
+        folders = self.build_environment()["PATH"].split(":")
+        if "PATH" not in self.env:
+            folders += os.get_exec_path()
+        searched = ":".join(dict.fromkeys(folders))
+        executable = shutil.which(target, path=searched)
+        if executable is not None:
+            return str(Path(executable).absolute())
+        if spec is None and self._may_import(target):
+            return target
+        advice = "install it, give its path, or set PATH in `env`"
+        raise ServerError(f"app(): {target!r} is neither a module that can be run nor a command in {searched}; {advice}")
+
+    def _may_import(self, name: str) -> bool:
+        """Return True if a host may find a module that is not on `sys.path`: in `files`, on `PYTHONPATH` or through an import hook."""
+        if "." in name:
+            return False
+        if any(f"/{path}".endswith((f"/{name}.py", f"/{name}/__main__.py")) for path in self.files):
+            return True
+        return name in sys.modules or bool(PathFinder.find_spec(name, self.module_path) or find_spec(name))
 
     @cached_property
     def module_path(self) -> tuple[str, ...]:
@@ -111,7 +153,7 @@ class Command:
 
     def build_environment(self) -> dict[str, str]:
         """Return the environment variables of a process host.  Each host adds its `HOSTNAME`."""
-        env = {"HOME": HOME, "TZ": "UTC", "PATH": f"{Path(sys.executable).parent}:{_DEFAULTS['PATH']}"}
+        env = {"HOME": HOME, "TZ": "UTC", "PATH": f"{Path(sys.executable).parent}:{_DEFAULTS['PATH']}:{_DAEMON_PATH}"}
         env |= {"TMPDIR": "/var/tmp", "PYTHONHASHSEED": "0", "PYTHONUNBUFFERED": "1"}  # noqa: S108  # the host's own
         env |= {"OPENBLAS_NUM_THREADS": "1", "OMP_NUM_THREADS": "1"}  # their pools start at import, and wait in busy loops
         env |= {"GRPC_DNS_RESOLVER": "native"}  # the default resolver would ask a name server

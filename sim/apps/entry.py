@@ -25,7 +25,7 @@ from ..machine import Machine, SimHost
 from ..scenario import ScenarioError
 from ..threaded.context import as_real_thread
 from ..threaded.engine import ThreadEngine
-from .command import Command
+from .command import COMMAND_NAME, Command
 from .env_file import read_env_files
 from .interpreter_state import InterpreterState
 from .process_app import ProcessApp
@@ -53,6 +53,7 @@ def app(
     process: bool = False,
     preload: bool = True,
     restart: str = "no",
+    prepare: str | Sequence[str | os.PathLike[str]] | None = None,
 ) -> App | ProcessApp:
     """Return a host program that runs an existing entry point as if it had its own process.
 
@@ -64,7 +65,8 @@ def app(
     Args:
         target: `"package.module:function"` to call a function without arguments, `"package.module"` to run a module like `python -m`, or
             the path of a `.py` script.  An `async def` function runs on the scenario's `loop`.  A relative path starts at the folder of the
-            calling file, or else at the working directory.  With `process`, it may also be a `.sh` script, or the name of a command on `PATH`.
+            calling file, or else at the working directory.  With `process`, it may also be a `.sh` script, the path of an executable, or
+            the name of a command.
         args: The command-line arguments, `sys.argv[1:]`.
         env: Environment variables, in addition to `HOME`, `HOSTNAME`, `LANG` and `PATH`.  Of the real environment, only
             `KILLPOINT_*` and `PYTHONBREAKPOINT` are inherited, and by a process host also `PYTHONHOME` and `PYTHONPYCACHEPREFIX`.
@@ -78,6 +80,8 @@ def app(
         preload: With `process`, import installed modules once for all starts.  With False, each start imports everything, which is slower.
         restart: When the app starts again after it has ended: `"no"`, `"on-failure"`, `"on-failure:N"`, `"always"` or `"unless-stopped"`.
             A failed assertion and a crash loop still fail the run.
+        prepare: With `process`, a command that creates more initial files, such as an empty database.  It is a string for `sh -e`, or a
+            list of a target and its arguments.  It runs once, with the app's `env` and `files`, and its result is cached.
 
     Returns:
         A program for `Scenario.hosts`, `outsiders`, `spares` or `versions`.
@@ -103,6 +107,8 @@ def app(
             raise ScenarioError(f"app(): `{name}` must be True or False, not {switch!r}")
     if not preload and not process:
         raise ScenarioError("app(): preload=False needs process=True; without it, name the packages in `reload`")
+    if prepare is not None and not process:
+        raise ScenarioError("app(): `prepare` needs process=True; without it, give the content in `files`")
     resolved, checked = _resolve_target(target, folder, process=process), _check_files(files or {})
     policy = parse_restart_policy(restart)
     if policy is None:
@@ -118,7 +124,7 @@ def app(
         return App(command)
     if any("/" in pattern.rstrip("/") for pattern in hide):
         raise ScenarioError("app(): with process=True, `hide` applies only to names in the working directory, so it cannot have a '/'")
-    return ProcessApp(command)
+    return ProcessApp(replace(command, prepare=_resolve_prepare(prepare, folder)))
 
 
 def list_started_apps(machines: Iterable[Machine]) -> dict[str, float]:
@@ -127,18 +133,48 @@ def list_started_apps(machines: Iterable[Machine]) -> dict[str, float]:
 
 
 def _resolve_target(target: object, folder: Path, *, process: bool) -> str | Path:
-    """Return the absolute path of a script, or the validated name of a module or function."""
+    """Return the absolute path of a script or an executable, or the validated name of a module, a function or a command."""
     text = os.fspath(target) if isinstance(target, os.PathLike) else target
     if isinstance(text, str) and text.endswith((".py", ".sh") if process else ".py"):
         for path in (folder / text, Path(text)):
             if path.is_file():
                 return path.resolve()
         raise ScenarioError(f"app(): there is no script {text} in {folder} or in the working directory")
-    if process and isinstance(text, str) and re.fullmatch(r"\w[\w-]*", text):
-        return text
+    if process and isinstance(text, str):
+        if "/" in text or isinstance(target, os.PathLike):
+            return _resolve_executable(text, folder)
+        if re.fullmatch(COMMAND_NAME, text):
+            return text
     if not isinstance(text, str) or not re.fullmatch(f"{_NAME}(?::{_NAME})?", text):
         raise ScenarioError(f'app(): the target must be "package.module:function", "package.module" or "script.py", not {target!r}')
     return text
+
+
+def _resolve_executable(name: str, folder: Path) -> Path:
+    for path in (folder / name, Path(name)):
+        if os.path.isfile(path):  # noqa: PTH113  # never raises OSError
+            if not os.access(path, os.X_OK):
+                raise ScenarioError(f"app(): {path} is not executable; allow that with `chmod +x`")
+            return path.parent.resolve() / path.name  # a program may act on the name of its link
+    where = "" if name.startswith("/") else f" in {folder} or in the working directory"
+    raise ScenarioError(f"app(): there is no executable {name!r}{where}; the target is only the path, and arguments belong in `args`")
+
+
+def _resolve_prepare(given: object, folder: Path) -> tuple[str | Path, tuple[str, ...]] | None:
+    """Return the target and the arguments of the command in `prepare`."""
+    if given is None:
+        return None
+    if isinstance(given, str) and given.strip():
+        note_arguments(given.split())
+        return Path("/bin/sh"), ("-ec", given)
+    if not isinstance(given, list | tuple) or not given or not all(isinstance(each, str | os.PathLike) for each in given):
+        raise ScenarioError(f'app(): `prepare` must be a shell command, or a list such as ["manage.py", "migrate"], not {given!r}')
+    args = tuple(os.fspath(each) for each in given[1:])
+    note_arguments(args)
+    try:
+        return _resolve_target(given[0], folder, process=True), args
+    except ScenarioError as error:
+        raise ScenarioError(f"{error} (the first item of `prepare`)") from None
 
 
 def _resolve_env_files(given: object, folder: Path) -> tuple[Path, ...]:

@@ -7,6 +7,7 @@ servers.  That run has a fixed seed, so every process gets the same zygote.  Its
 
 from __future__ import annotations
 
+import os
 import re
 import socket
 import time
@@ -31,7 +32,9 @@ from ..processes.protocol import HOME, Flag
 from ..processes.read_cache import Entry
 from ..processes.setup import open_setup_world
 from ..processes.shadow import Shadow
+from ..processes.tracing import is_trace_complete
 from .command import Command
+from .prepared import PreparedFiles, Tree, compare_trees, read_tree
 from .sources import find_sources
 from .zygotes import Preload, plan_preload, start_zygote
 
@@ -42,9 +45,16 @@ __all__ = ["ProcessApp", "TracedApp", "is_learning", "learning_imports"]
 
 _VISITOR = "killpoint-visitor"
 _LEARNING_SECONDS = 6.0
+_PREPARER = "killpoint-setup"
+_PREPARE_LINES = 50
+"""The lines of output that a failed `prepare` shows.  Installers print a page of advice after their error."""
+_MOST_PREPARED = 8
+"""The number of results of `prepare` that stay in memory.  Each may be a whole database."""
 
 _learners: dict[Hashable, TracedApp] = {}
 """The programs that run in place of the apps during a learning run, by `Command.identify`."""
+_prepared: dict[Hashable, PreparedFiles] = {}
+"""The results of `prepare` commands by `Command.identify`, the least recently used first."""
 
 
 class ProcessApp(ProcessProgram):
@@ -59,6 +69,7 @@ class ProcessApp(ProcessProgram):
         """The preload and the state of its sources, for each kind of scenario."""
         self._zygotes: dict[str, Callable[[tuple[str, ...]], ForkServer]] = {}
         self._obstacles: dict[str, list[str]] = {}
+        self._prepared: PreparedFiles | None = None
 
     def __repr__(self) -> str:
         return f"app({str(self.command.target)!r}, process=True)"
@@ -77,14 +88,34 @@ class ProcessApp(ProcessProgram):
                 Path(folder, entry).exists() for folder in self.command.folders for entry in (name, f"{name}.py")
             ):
                 found |= find_sources(name)
+        preparation = self.command.preparation
+        if preparation is not None and str(preparation.target).endswith((".py", ".sh")):
+            found |= find_sources(preparation.target)
         return found | set(self.command.env_files)
+
+    def prepare_files(self) -> str:
+        """Run the `prepare` command, unless its result is known and current.  Return the digest of its files, or "" without one.
+
+        Raises:
+            ServerError: The command failed, or did not end.
+        """
+        command = self.command.preparation
+        if command is None:
+            return ""
+        files = _prepared.pop(command.identify(), None)
+        if files is None or not files.is_current():
+            files = PreparedFiles(_load_or_prepare(command, f"the `prepare` command of {self}"))
+        self._prepared = _prepared[command.identify()] = files
+        if len(_prepared) > _MOST_PREPARED:
+            del _prepared[next(iter(_prepared))]
+        return files.digest
 
     def prepare_among(self, name: str, programs: Mapping[str, object], loop: str) -> None:
         """Start the app's zygote, and a new one if a module of the user's has been edited since."""
         servers = {host: program for host, program in programs.items() if isinstance(program, ProcessProgram) and not program.is_app}
         first = next((host for host, program in programs.items() if program is self), name)  # its hosts share one zygote
         command = self.command
-        key = command.identify(), first, loop, tuple(f"{host} {program}" for host, program in servers.items())
+        key = command.identify(), self.prepare_files(), first, loop, tuple(f"{host} {program}" for host, program in servers.items())
         preload, states = self._preloads.get(key, (None, []))
         if preload is None or states != preload.read_states():
             preload = self._find_preload(first, servers, loop) if command.preload else Preload()
@@ -94,6 +125,7 @@ class ProcessApp(ProcessProgram):
 
     def prepare_zygote(self, name: str, loop: str, preload: Preload) -> None:
         """Give the host `name` a zygote with this preload.  Hosts and scenarios share equal zygotes."""
+        self.prepare_files()
         key = self.command.identify(), loop, msgspec.json.encode(preload), *preload.read_states()
         self._zygotes[name] = partial(self._find_zygote, key, loop, preload)
         self._zygotes[name](self.prepared_ids)
@@ -107,7 +139,7 @@ class ProcessApp(ProcessProgram):
 
     def describe_start(self, name: str) -> object:  # noqa: ARG002  # all hosts start alike
         """Return the name that the command has in any checkout."""
-        return self.command.open_cache(repr(self.command.restart)).name
+        return self.command.open_cache((repr(self.command.restart), self.prepare_files())).name
 
     def create_engine(self, machine: Machine) -> LockstepEngine:
         """Return the engine for a new incarnation."""
@@ -115,7 +147,8 @@ class ProcessApp(ProcessProgram):
         return LockstepEngine(machine, program)
 
     def _find_preload(self, name: str, servers: Mapping[str, Any], loop: str) -> Preload:
-        cache = self.command.open_cache(("imports/3", name, loop, [f"{host} {program}" for host, program in servers.items()]))
+        others = [f"{host} {program}" for host, program in servers.items()]
+        cache = self.command.open_cache(("imports/3", name, loop, others, self.prepare_files()))
         entry = cache.load()
         if entry is not None:
             with suppress(msgspec.ValidationError):
@@ -147,6 +180,8 @@ class ProcessApp(ProcessProgram):
             instance.installed.add(command.digest)
             instance.stop()
             self._install(instance.folder)
+            if self._prepared is not None:
+                self._prepared.install(instance.folder.root, instance.prepared)
             shadow.load()
         elif not shadow.is_current:
             shadow.load()
@@ -179,6 +214,7 @@ class TracedApp(ProcessApp):
     def __init__(self, command: Command, loop: str, *, learns: bool = False) -> None:
         super().__init__(command)
         self.notes: dict[tuple[str, str], None] = {}
+        self.prepare_files()
         self._zygote = start_zygote(command, loop, Preload(), learns=learns)
 
     def start(self, machine: Machine, engine: LockstepEngine) -> None:
@@ -191,6 +227,36 @@ class TracedApp(ProcessApp):
 
     def check_output(self, purpose: str) -> None:
         """Raise `ServerError` if the output shows a failure that the exit status does not.  `purpose` is the subject of its message."""
+
+
+class _Preparation(TracedApp):
+    """One run of a `prepare` command.  `before` has the files with which it began."""
+
+    before: Tree
+
+    def _install(self, folder: DataFolder) -> None:
+        super()._install(folder)
+        self.before = dict(read_tree(folder.root))
+
+
+def _load_or_prepare(command: Command, purpose: str) -> Entry:
+    """Run a `prepare` command alone in a setup world, unless its result is on disk and nothing that it has read has changed."""
+    umask = os.umask(0o077)  # only setting it returns it
+    os.umask(umask)
+    cache = command.open_cache(("prepare/1", os.geteuid(), os.getegid(), umask))  # these decide the owners and the modes
+    entry = cache.load()
+    if entry is not None:
+        return entry
+    began = time.time()
+    with closing(_Preparation(command, "asyncio")) as program, open_setup_world({_PREPARER: program}) as setup:
+        machine = setup.world.machines[_PREPARER]
+        setup.await_end(machine, purpose, _PREPARE_LINES)
+        assert isinstance(machine.instance, Instance)
+        entry = compare_trees(program.before, dict(read_tree(machine.instance.folder.root)))
+    entry = entry._replace(inputs=read_inputs(command.list_dependencies(program.notes)))
+    if is_trace_complete(program.notes, command.list_real_paths):
+        cache.store(entry, began)
+    return entry
 
 
 @contextmanager

@@ -34,6 +34,7 @@ class Instance:
         has_started: Whether a start has succeeded.
         is_used: Whether a client has connected.
         installed: The digests of the programs whose initial files the folder has received.
+        prepared: The paths below its root that the `prepare` commands of those programs have supplied.
         shadow: The tie between an app's folder and its machine's disk.  A server has none.
         unmodelled_sync: The way of syncing that a server has used and that `durability.py` does not know, or "".
         stale_files: The files of the working directory that a power loss removes.
@@ -50,6 +51,7 @@ class Instance:
         self.known_accounts: set[bytes] = set()
         self.has_started = self.is_used = False
         self.installed: set[str] = set()
+        self.prepared: set[str] = set()
         self.shadow: Shadow | None = None
         self.unmodelled_sync = ""
         self.stale_files: Collection[str] = ()

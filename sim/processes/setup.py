@@ -39,8 +39,8 @@ class SetupWorld:
         failures = self._failures
         self.world.errors.call_on_report(lambda error: failures.append(_describe(error)))
 
-    def await_end(self, machine: Machine, purpose: str) -> None:
-        """Run until a host's program has ended.  `purpose` is the subject of error messages.
+    def await_end(self, machine: Machine, purpose: str, lines: int = 5) -> None:
+        """Run until a host's program has ended.  `purpose` is the subject of error messages, which end with `lines` of output.
 
         Raises:
             ServerError: A program failed, or this one did not end.
@@ -51,12 +51,12 @@ class SetupWorld:
             failures.append(world.event_log.inconclusive.reason)
         crashes = [event.detail for event in world.event_log.history if isinstance(event, Incident) and event.kind == "crash"]
         failures += [f"{crash['error']}: {crash['message']}" for crash in crashes]
+        output = [line.text for line in world.event_log.logs[-lines:]]
         if failures:
-            output = [line.text for line in world.event_log.logs[-5:]]
             raise ServerError("\n".join([f"{purpose} failed: {failures[0]}", *output]))
         if not has_ended:
             where = machine.engine.where() if machine.engine is not None else "nowhere"
-            raise ServerError(f"{purpose} did not end in {_TIME_LIMIT:g} virtual seconds; it waits at {where}")
+            raise ServerError("\n".join([f"{purpose} did not end in {_TIME_LIMIT:g} virtual seconds; it waits at {where}", *output]))
 
 
 @contextmanager

@@ -120,7 +120,7 @@ def _run_psql(path: Path, content: bytes, database: Database) -> Snapshot:
 
 def _run_command(command: Command, database: Database, kind: type[TracedApp] = TracedApp) -> Snapshot:
     """Run a command as a process host, unless its result is on disk and nothing that it has read has changed."""
-    cache = command.open_cache(("schema", database.host, database.identity))
+    cache = command.open_cache(("schema", database.host, database.identity, ProcessApp(command).prepare_files()))
     empty = database.empty.files
     entry = cache.load()
     if entry is not None:
