@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from .explore.catalog import UnknownScenarioError
     from .explore.drills import Drill, ends, observes
     from .loading import load
-    from .properties._support.masking import show_secrets
+    from .properties._secrets.masking import show_secrets
     from .recorder import Recorder
     from .run import Run
     from .sim import faults
@@ -107,7 +107,7 @@ _HOMES = {
     "visualize": ("Picture", "draw"),
     "recorder": ("Recorder",),
     "loading": ("load",),
-    "properties._support.masking": ("show_secrets",),
+    "properties._secrets.masking": ("show_secrets",),
     "run": ("Run",),
     "sim.apps.entry": ("app",),
     "sim.budget": ("affords",),

@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from html import escape
 from typing import TYPE_CHECKING, Any, ClassVar, TypeVar, overload
 
-from .properties._support.masking import mask
+from .properties._secrets.masking import mask
 from .properties.history import Value, render
 from .report.formatting import clean
 

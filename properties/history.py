@@ -31,7 +31,7 @@ from typing import TypeAlias, overload
 
 import msgspec
 
-from ._support.masking import LONGEST_SECRET, mask_bytes, mask_ends
+from ._secrets.masking import LONGEST_SECRET, mask_bytes, mask_ends
 
 __all__ = [
     "FAIL",

@@ -18,7 +18,7 @@ from typing import Any, Protocol, runtime_checkable
 
 import msgspec
 
-from ._support.masking import mask
+from ._secrets.masking import mask
 from .history import EVENTS, Event, History, Observe, normalize_event
 
 __all__ = [

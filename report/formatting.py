@@ -10,7 +10,7 @@ import re
 from collections.abc import Mapping
 from typing import cast
 
-from ..properties._support.masking import LONGEST_SECRET, mask, mask_ends, note_variable
+from ..properties._secrets.masking import LONGEST_SECRET, mask, mask_ends, note_variable
 from ..properties._support.phrases import escape_unprintable
 from ..properties.history import Value, render
 from ..sim.recording.trace import TraceEvent

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from ..properties._support.masking import mask, mask_document
+from ..properties._secrets.masking import mask, mask_document
 from .formatting import clean, short
 from .json_text import encode_json
 

@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from ..properties._support.masking import mask_bytes
+from ..properties._secrets.masking import mask_bytes
 from ..properties.history import Value
 
 __all__ = ["Payload", "read_payload"]

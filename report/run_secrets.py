@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 
-from ..properties._support.masking import note_settings, note_text, note_variable
+from ..properties._secrets.masking import note_settings, note_text, note_variable
 from ..properties.history import safe_repr
 from ..sim.record import Record
 from ..sim.recording.trace import TracedSegment

@@ -42,7 +42,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar, overload
 
 import msgspec
 
-from ..properties._support.masking import mask
+from ..properties._secrets.masking import mask
 from ..properties.history import Value
 from ..properties.verdict import Property
 from .base.frames import defined_at

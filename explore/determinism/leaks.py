@@ -7,7 +7,7 @@ from itertools import count
 from random import Random
 from types import CellType, FunctionType, ModuleType
 
-from ...properties._support.masking import mask
+from ...properties._secrets.masking import mask
 from ...sim.state import (
     MISSING,
     SCALARS,

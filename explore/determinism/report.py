@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ...properties._support.masking import mask
+from ...properties._secrets.masking import mask
 from .compare import DeterminismReport, Divergence
 from .job import Event
 

@@ -9,8 +9,8 @@ from contextlib import suppress
 from pathlib import Path
 from types import MappingProxyType
 
+from ...properties._secrets.masking import mask
 from ...properties._support.atomic_write import write_atomically
-from ...properties._support.masking import mask
 from ...sim import codec
 from ...sim.processes import find_process_hosts
 from ...sim.record import Record

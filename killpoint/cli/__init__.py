@@ -61,7 +61,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def _print_masked(message: str) -> None:
-    from ..properties._support.masking import mask_document  # noqa: PLC0415  # slow to import
+    from ..properties._secrets.masking import mask_document  # noqa: PLC0415  # slow to import
 
     print(mask_document(message), file=sys.stderr)  # noqa: T201
 
@@ -84,7 +84,7 @@ def _run(arguments: Sequence[str] | None) -> int:
     if getattr(options, "escapes", None):
         os.environ["KILLPOINT_ESCAPES"] = options.escapes  # child processes inherit it
     if getattr(options, "show_secrets", False):
-        from ..properties._support.masking import show_secrets  # noqa: PLC0415  # slow to import
+        from ..properties._secrets.masking import show_secrets  # noqa: PLC0415  # slow to import
 
         show_secrets()
     # Find scenarios in the working directory, as `python -m` and pytest do.

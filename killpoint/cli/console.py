@@ -19,7 +19,7 @@ from rich.text import Text
 
 from ..explore.campaign.check_timeout import CheckTimer, monitor_checks
 from ..explore.support.throttle import LOG_INTERVAL, Throttle
-from ..properties._support.masking import mask, mask_document
+from ..properties._secrets.masking import mask, mask_document
 from ..properties.verdict import Status, Verdict
 from ..report.json_text import encode_json
 from .arguments import FAILED, UNKNOWN, VALID, UsageError

@@ -20,8 +20,8 @@ from ..explore.drills.drill import Drill, DrillError, drills_of, resolve_drill_s
 from ..explore.drills.plan import planned
 from ..explore.drills.runner import Ended, StoppedError, conduct, simulated
 from ..explore.storage.schedule_files import sanitize_name
+from ..properties._secrets.masking import mask, mask_document
 from ..properties._support.atomic_write import write_atomically
-from ..properties._support.masking import mask, mask_document
 from ..properties.readers.jsonl import write_history
 from ..properties.verdict import Status
 from ..real.run import FolderError, run_for_real

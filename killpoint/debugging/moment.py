@@ -19,7 +19,7 @@ from typing import Any
 import msgspec
 
 from ..explore.support.user_modules import short_path
-from ..properties._support.masking import mask, mask_bytes, note_variable
+from ..properties._secrets.masking import mask, mask_bytes, note_variable
 from ..properties.history import Value, render
 from ..report.formatting import clean, instant
 from ..sim.base.frames import is_program

@@ -23,7 +23,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     """Apply the option."""
     if config.getoption("killpoint_show_secrets"):
-        from ..properties._support.masking import show_secrets  # noqa: PLC0415  # heavy
+        from ..properties._secrets.masking import show_secrets  # noqa: PLC0415  # heavy
 
         show_secrets()
 
@@ -35,7 +35,7 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
     has_text = report.longrepr or report.sections or report.user_properties
     if not has_text or not _uses_killpoint(item, call):
         return report
-    from ..properties._support.masking import mask_document  # noqa: PLC0415  # heavy
+    from ..properties._secrets.masking import mask_document  # noqa: PLC0415  # heavy
 
     places = [(report, name) for name in ("longrepr", "sections", "user_properties")] + list(_list_text_fields(report.longrepr))
     texts = mask_document([getattr(owner, name) for owner, name in places])

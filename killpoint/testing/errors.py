@@ -7,7 +7,7 @@ import warnings
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from ..properties._support.masking import mask, mask_document
+from ..properties._secrets.masking import mask, mask_document
 
 if TYPE_CHECKING:
     from ..sim.record import Record

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 
+from .._secrets.masking import mask
 from ..history import Value, render
-from .masking import mask
 from .phrases import join_first
 
 __all__ = ["describe_difference", "list_differing"]

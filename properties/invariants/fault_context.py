@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from .._support.masking import mask
+from .._secrets.masking import mask
 from ..history import Event, Incident, Observe, Value, render
 from .selectors import SHOWN
 

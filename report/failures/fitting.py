@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Sequence
 
-from ...properties._support.masking import mask
+from ...properties._secrets.masking import mask
 from ..formatting import format_count, short
 
 __all__ = ["WIDTH", "fit_lines", "note_omission", "wrap_line", "wrap_lines"]

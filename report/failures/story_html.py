@@ -10,7 +10,7 @@ from math import inf
 from pathlib import PurePath
 from textwrap import dedent
 
-from ...properties._support.masking import mask
+from ...properties._secrets.masking import mask
 from ..formatting import clean, format_count, seconds
 from ..page import asset, escape_html
 from .story import SourceLine, Story, StoryRow, story_heading

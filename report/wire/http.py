@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from math import inf
 from urllib.parse import unquote
 
-from ...properties._support.masking import mask
+from ...properties._secrets.masking import mask
 from ...sim.recording.trace import TRACED_BYTES, ServerSegment, TracedSegment, TraceEvent
 from .text import abbreviate, reveal_value
 

@@ -16,7 +16,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
-from ...properties._support.masking import mask
+from ...properties._secrets.masking import mask
 from .exchanges import Decoder, Exchange
 from .postgres_values import format_value
 from .sql import controls_transaction, find_tables, find_verb, format_sql, is_setup, name_query, shorten_sql, sleeps

@@ -10,7 +10,7 @@ from datetime import datetime, timedelta
 from decimal import Decimal
 from uuid import UUID
 
-from ...properties._support.masking import mask_bytes
+from ...properties._secrets.masking import mask_bytes
 from .text import abbreviate, format_bytes
 
 __all__ = ["format_value"]

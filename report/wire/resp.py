@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import NamedTuple
 
-from ...properties._support.masking import mask
+from ...properties._secrets.masking import mask
 from .text import format_bytes
 
 __all__ = ["RespValue", "format_reply", "format_word", "parse_value", "split_inline"]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from ...properties._support.masking import mask
+from ...properties._secrets.masking import mask
 from .text import BRIEF_WIDTH, abbreviate
 
 __all__ = ["controls_transaction", "find_tables", "find_verb", "format_sql", "is_setup", "name_query", "shorten_sql", "sleeps"]

@@ -6,7 +6,7 @@ import re
 from base64 import b64decode
 from collections.abc import Iterable
 
-from ...properties._support.masking import mask, mask_bytes
+from ...properties._secrets.masking import mask, mask_bytes
 
 __all__ = [
     "BRIEF_WIDTH",

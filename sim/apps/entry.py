@@ -16,7 +16,7 @@ from pathlib import Path, PurePosixPath
 from typing import Any, NamedTuple, Protocol
 from weakref import WeakKeyDictionary
 
-from ...properties._support.masking import note_arguments, note_settings
+from ...properties._secrets.masking import note_arguments, note_settings
 from ..base.restart_policy import parse_restart_policy
 from ..interpose import current as running
 from ..interpose.filesystem.host_files import files_of

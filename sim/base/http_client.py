@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import trio
 
-from ...properties._support.masking import note_variable
+from ...properties._secrets.masking import note_variable
 from .frames import ADVICE
 from .login_pages import LoginRedirect, find_login_redirect
 from .outcomes import Failed, Unknown

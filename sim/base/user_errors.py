@@ -6,7 +6,7 @@ source line and the cause.
 
 from __future__ import annotations
 
-from ...properties._support.masking import mask
+from ...properties._secrets.masking import mask
 from ...properties.history import HistoryError
 from .frames import innermost_user_frame, is_checker
 

@@ -28,7 +28,7 @@ from errno import EAGAIN, ECONNREFUSED, ECONNRESET, EPIPE, ETIMEDOUT
 from math import inf
 from typing import TYPE_CHECKING
 
-from ...properties._support.masking import LONGEST_SECRET, note_text
+from ...properties._secrets.masking import LONGEST_SECRET, note_text
 from .address import Endpoint
 from .errors import raise_errno
 from .segment import ACK, DATA, FIN, RST, SYN, SYN_ACK, Segment

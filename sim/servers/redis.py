@@ -9,7 +9,7 @@ from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from ...properties._support.masking import note_settings
+from ...properties._secrets.masking import note_settings
 from ..processes.errors import ServerError
 from ..processes.folders import Snapshot
 from ..processes.fork_server import build_preload

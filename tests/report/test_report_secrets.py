@@ -11,8 +11,8 @@ from urllib.parse import quote
 import pytest
 
 import killpoint
-from killpoint.properties._support import masking
-from killpoint.properties._support.masking import mask, mask_bytes, mask_document, note_arguments, note_settings
+from killpoint.properties._secrets import masking
+from killpoint.properties._secrets.masking import mask, mask_bytes, mask_document, note_arguments, note_settings
 from killpoint.properties.history import render
 from killpoint.report.formatting import clean, short
 

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from enum import Enum
 from typing import Any, NamedTuple
 
-from ....properties._support.masking import mask, mask_bytes, note_variable
+from ....properties._secrets.masking import mask, mask_bytes, note_variable
 from ....report.formatting import short
 from ....sim.cpython.operands import EMPTY
 from .places import Layouts

@@ -6,7 +6,7 @@ import ast
 import linecache
 from types import CodeType
 
-from ....properties._support.masking import mask, mask_bytes
+from ....properties._secrets.masking import mask, mask_bytes
 from ....sim.cpython.bytecode import Instruction
 from .timeline import WHOLE, Access
 from .variables import ObjectKey
