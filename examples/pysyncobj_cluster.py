@@ -17,11 +17,11 @@ PORT = 4321
 
 
 class ReplicatedValue(SyncObj):
-    def __init__(self, host: Host) -> None:
+    def __init__(self, host: Host, **settings: object) -> None:
         def report_role(_old: int, new: int) -> None:
             host.observe(role=("follower", "candidate", "leader")[new], term=self.raftCurrentTerm)
 
-        conf = SyncObjConf(connectionRetryTime=0.5, onStateChanged=report_role)
+        conf = SyncObjConf(connectionRetryTime=0.5, onStateChanged=report_role, **settings)
         super().__init__(f"{host.name}:{PORT}", [f"{peer}:{PORT}" for peer in host.peers], conf)
         self.value = None
 
@@ -34,8 +34,8 @@ class ReplicatedValue(SyncObj):
         return self.value
 
 
-def node(host: Host) -> None:
-    register = ReplicatedValue(host)
+def node(host: Host, **settings: object) -> None:
+    register = ReplicatedValue(host, **settings)
     seen = set()
 
     def answer(message, result: int | None, error: int) -> None:
@@ -86,3 +86,10 @@ class LocalReads(Cluster):
     @operation(final=True, weight=1.0, timeout=4.0)
     def read(self, client: Client) -> int | None:
         return ask(client, "read-local")
+
+
+class JournalOnly(Cluster):
+    """Nodes with a journal and no `fullDumpFile` recover from kills only until the journal is trimmed."""
+
+    hosts = dict.fromkeys(("n1", "n2", "n3"), partial(node, journalFile="journal"))
+    faults = faults.kills()

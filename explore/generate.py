@@ -32,7 +32,8 @@ from .inspection.arguments import argument_drawer, draw_argument
 from .nemeses.base import Nemesis, NemesisLike
 from .nemeses.calls import Arguments, drop_placeholders
 from .nemeses.context import MAX_ACTIONS, Context, fault_mix, find_contract
-from .nemeses.default import DEFAULT, DIRECTED, LONG, is_directed, is_long, select_rehearsed
+from .nemeses.default import DEFAULT, DIRECTED, LONG, find_share, is_directed, is_long, select_rehearsed
+from .nemeses.long_runs.nemesis import can_run_long, long_runs
 from .nemeses.rehearsed.nemesis import REHEARSED
 from .nemeses.selection import LASTING, THEFT, is_built_in, requested, select
 from .nemeses.starts import limit_starts
@@ -165,6 +166,9 @@ def draw_schedule(
         return Generated(own, ())
     ctx = _make_context(calibration, seed, number, mutant, budget, where, live=live)
     ctx.calls.arguments = arguments or ctx.calls.arguments
+    has_default_nemeses = nemesis is None and scenario.mutant(mutant).nemesis is None
+    period = find_share(LONG).one_in if has_default_nemeses else 1
+    ctx.turn = seed + number // (period or 1)  # short searches with different seeds try different plans
     schedule = apply_nemesis(ctx, DEFAULT if ctx.calibrating else select(scenario.mutant(mutant), nemesis))
     if not ctx.calibrating and schedule.noise.threads:
         schedule = plan_preemptions(schedule, calibration.find_targets(mutant), ctx.stream("planned preemptions"))
@@ -188,6 +192,8 @@ def check_nemesis(scenario: type[Scenario], nemesis: str | None, *, mutant: str 
     for each in requested(owner, nemesis):
         for number in range(50):
             ctx = _make_context(calibrate(scenario), 0, number, mutant, None, None)
+            if each.draw is long_runs.draw and can_run_long(ctx):  # a trial could take minutes
+                break
             apply_nemesis(ctx, select(owner, each.name))
             if each.name in ctx.used:
                 break

@@ -680,7 +680,13 @@ class Session:
         return Prober(self.world, self._clients, self.operations, self._list_used(), self._recovery_began, self._unread.keys)
 
     def _check_recovery(self, record: Record) -> Verdict | Doubt | None:
-        stall = hangs.find_stall(self.world, self._create_prober(), self._recovery, self._tear_down)
+        calls = self._clients.started
+
+        def catch_up(waited: float) -> None:
+            if not self._header.catch_up:  # otherwise the system has had that time before the verdicts
+                let_catch_up(self.world, self._strikes, calls, self.scenario.calm, waited)
+
+        stall = hangs.find_stall(self.world, self._create_prober(), self._recovery, catch_up, self._tear_down)
         if stall is None:
             return None
         self.close()  # the control run needs the modules in their original state

@@ -131,6 +131,8 @@ class Context:
         self.calls = CallDrawer(scenario, operations, self.swarm.weights, arguments, KeyDrawer(self._operations, self.stream("keys")))
         self.backgrounds: list[Callable[[Context], Iterable[Action] | None]] = []
         """The background nemeses that have not drawn their faults yet."""
+        self.turn = seed
+        """Selects among plans that are taken in turn.  In a search, it grows by one from each long run to the next."""
         self.record: Record | None = None
         """The run that the director has made to draw this schedule."""
         self.used: list[str] = []

@@ -88,7 +88,10 @@ def _describe_share(runs: int, counts: Counts) -> str:
 
 
 def _list_run_doubts(counts: Counts) -> Iterator[Doubt]:
+    has_hung = bool(counts.properties.get("NoHang", {}).get("invalid"))
     for code, doubt in sorted(counts.run_doubts.items()):
+        if has_hung and code == "no-recovery":  # its remedy is how to get that failure
+            continue
         if counts.schedules == 1:
             yield doubt
         else:

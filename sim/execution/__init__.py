@@ -6,7 +6,7 @@ from .availability import find_patience, list_promises
 from .call_targets import ClientSendTrace
 from .catch_up import measure_longest_outage
 from .duration import await_programs, find_returned, is_server
-from .hangs import find_silence, limit_loads
+from .hangs import find_silence, has_brief_stall, has_lasting_stall, limit_loads
 from .hash_seed import require_hash_seed
 from .keys import (
     is_known_write,
@@ -17,6 +17,7 @@ from .keys import (
     list_read_back,
     list_readers,
     list_writers,
+    may_remove,
     name_arguments,
     takes_keys,
 )
@@ -35,21 +36,12 @@ from .stuck import CycleWatch, describe_call, report_busy, report_stuck
 from .unique_values import count_unused, has_unique, map_unique, number_in_order, renew_unique
 from .validation import first_scenario_problem, list_properties_in, list_spelling_warnings
 
-__all__ = ["ClientSendTrace", "CycleWatch", "await_programs", "describe_call", "find_returned", "find_silence", "find_stateful_packages"]
-__all__ += ["find_apps", "find_unknown_names", "find_unknown_names_in", "first_scenario_problem", "is_pool", "is_read", "is_server"]
-__all__ += ["list_chosen_keys", "list_pooled_keys", "list_properties_in", "list_readers", "list_spelling_warnings", "list_writers"]
-__all__ += ["classify_message", "limit_loads", "may_start_apps", "report_busy", "report_stuck", "require_hash_seed", "shared_state_of"]
-__all__ += [
-    "MARKER_SETTINGS",
-    "can_share",
-    "describe_place",
-    "is_known_write",
-    "list_misplaced",
-    "measure_longest_outage",
-    "share_arguments",
-]
-__all__ += ["fill", "fill_keys", "find_keys", "find_layout", "has_unique", "list_leaves", "list_parts", "list_placeholders"]
-__all__ += ["list_read_back", "map_unique", "matches", "renew_unique", "replace_keys", "replace_parts", "takes_keys"]
-__all__ += ["can_last", "find_patience", "list_promises"]
-__all__ += ["POOL", "allows_fault", "argument_pool", "count_unused", "number_in_order", "prepare_hosts", "restrict_noise"]
-__all__ += ["name_arguments"]
+__all__ = ["MARKER_SETTINGS", "POOL", "ClientSendTrace", "CycleWatch", "allows_fault", "argument_pool", "await_programs", "can_last"]
+__all__ += ["can_share", "classify_message", "count_unused", "describe_call", "describe_place", "fill", "fill_keys", "find_apps"]
+__all__ += ["find_keys", "find_layout", "find_patience", "find_returned", "find_silence", "find_stateful_packages", "find_unknown_names"]
+__all__ += ["find_unknown_names_in", "first_scenario_problem", "has_brief_stall", "has_lasting_stall", "has_unique", "is_known_write"]
+__all__ += ["is_pool", "is_read", "is_server", "limit_loads", "list_chosen_keys", "list_leaves", "list_misplaced", "list_parts"]
+__all__ += ["list_placeholders", "list_pooled_keys", "list_promises", "list_properties_in", "list_read_back", "list_readers"]
+__all__ += ["list_spelling_warnings", "list_writers", "map_unique", "matches", "may_remove", "may_start_apps", "measure_longest_outage"]
+__all__ += ["name_arguments", "number_in_order", "prepare_hosts", "renew_unique", "replace_keys", "replace_parts", "report_busy"]
+__all__ += ["report_stuck", "require_hash_seed", "restrict_noise", "share_arguments", "shared_state_of", "takes_keys"]

@@ -51,21 +51,25 @@ def measure_longest_outage(strikes: Iterable[Strike], now: float) -> float:
     return longest
 
 
-def let_catch_up(world: World, strikes: Iterable[Strike], calls: int, calm: float) -> None:
-    """Advance a world whose faults have ended.  End the run as `unknown` if the event limit leaves too little time."""
+def let_catch_up(world: World, strikes: Iterable[Strike], calls: int, calm: float, waited: float = 0.0) -> None:
+    """Advance a world whose faults have ended, and that has already had `waited` seconds to catch up.
+
+    End the run as `unknown` if the event limit leaves too little time.
+    """
     log = world.event_log
-    outage = measure_longest_outage(world.fault_ends.annotate(strikes), world.now)
+    began, work_before = world.now - waited, log.work
+    outage = measure_longest_outage(world.fault_ends.annotate(strikes), began)
     owed = _CALMS * calm + _BACK_OFF * outage + _PER_CALL * calls
-    began, work_before = world.now, log.work
     observed: dict[tuple[str, str], object] = {}
+    has_changed = True
     while not world.stopped and log.digest.length < _MOST_ENTRIES:
-        has_changed = _watch_changes(world, max(calm, _STEP), observed)
-        waited = world.now - began
         is_copying = has_changed and waited < owed + _PER_CALL_IF_CHANGING * calls
         is_cheap = waited < _IDLE_SECONDS and log.work - work_before < _IDLE_WORK
         if waited >= owed and not is_copying and not is_cheap:
             return
-    if not world.stopped and world.now - began < owed:
+        has_changed = _watch_changes(world, max(calm, _STEP), observed)
+        waited = world.now - began
+    if not world.stopped and waited < owed:
         reason = f"the system was owed {owed:,.0f} s to catch up, but the run neared its event limit; limit the faults with `longest`"
         log.give_up(Verdict("NoHang", Status.UNKNOWN, reason))
 

@@ -4,7 +4,7 @@ After the other verdicts, `probes.py` calls the system's operations.  A run with
 first, and now answers nothing.  After faults, a run fails only if all of these hold:
 
 1. The scenario owes recovery from those faults.
-2. No call succeeds for ten minutes, or an acknowledged key stays unreadable that long.
+2. No call succeeds for ten minutes, or an acknowledged key stays unreadable that long.  A long run also gets its time to catch up.
 3. Restarted clients fare no better, so the test's own connections are not to blame.
 4. The system works in a **control run**, which has the same calls and no faults.  A shop that is sold out refuses calls in both runs.
 
@@ -35,7 +35,8 @@ if TYPE_CHECKING:
     from ..world import World
 
 __all__ = ["CycleWatch", "Recovery", "Stall", "add_waits", "check_silence", "classify_recovery", "find_silence", "find_stall"]
-__all__ += ["judge_stall", "limit_loads", "make_control", "probe_control", "report_busy", "report_stuck"]
+__all__ += ["has_brief_stall", "has_lasting_stall", "judge_stall", "limit_loads", "make_control", "probe_control", "report_busy"]
+__all__ += ["report_stuck"]
 
 _PATIENCE = 600.0
 """The virtual seconds that a system gets to recover.  Few leases, back-offs and failure detectors take longer."""
@@ -141,6 +142,7 @@ class Stall:
 
     Attributes:
         seconds: The virtual time that it was given.
+        is_cut_short: Whether a limit on work left it less time than a failure needs.
         is_owed: Whether it had to recover.
         is_total: Whether no call succeeded.
         is_answered: Whether any call was accepted or refused.
@@ -153,6 +155,7 @@ class Stall:
     """
 
     seconds: float
+    is_cut_short: bool
     is_owed: bool
     is_total: bool
     is_answered: bool
@@ -164,14 +167,21 @@ class Stall:
     hosts: tuple[str, ...]
 
 
-def find_stall(world: World, prober: Prober, recovery: Recovery, tear_down: Callable[[], None]) -> Stall | None:
-    """Probe a system after its faults.  If it works, call `tear_down` and return None."""
+def find_stall(
+    world: World, prober: Prober, recovery: Recovery, catch_up: Callable[[float], None], tear_down: Callable[[], None]
+) -> Stall | None:
+    """Probe a system after its faults.  If it works, call `tear_down` and return None.
+
+    `catch_up` takes the seconds that the probes have waited, and waits for any further time that the system is owed.
+    """
+
+    def may_fail() -> bool:
+        return recovery is Recovery.OWED and (bool(prober.missing) or not prober.succeeded)
 
     def is_done() -> bool:
         if prober.works():
             return True
-        may_fail = recovery is Recovery.OWED and (bool(prober.missing) or not prober.succeeded)
-        if may_fail and prober.seconds < _PATIENCE:
+        if may_fail() and prober.seconds < _PATIENCE:
             return prober.work >= _MOST_WORK
         return _is_brief_over(prober)
 
@@ -179,6 +189,13 @@ def find_stall(world: World, prober: Prober, recovery: Recovery, tear_down: Call
     with prober.detach():
         prober.call_pending()
         prober.call_in_rounds(is_done)
+        waited = prober.seconds
+        is_cut_short = waited < _PATIENCE
+        if may_fail() and not is_cut_short and not world.stopped:
+            catch_up(waited)
+            is_cut_short = world.event_log.inconclusive is not None
+            if prober.seconds > waited:
+                prober.call_round(prober.works)
         if prober.works():
             tear_down()  # entering the drive once more would cost as much as the probes
             return None
@@ -194,6 +211,7 @@ def find_stall(world: World, prober: Prober, recovery: Recovery, tear_down: Call
             prober.check_steady()
     return Stall(
         seconds=seconds,
+        is_cut_short=is_cut_short,
         is_owed=recovery is Recovery.OWED,
         is_total=not prober.succeeded,
         is_answered=prober.is_answered,
@@ -204,6 +222,19 @@ def find_stall(world: World, prober: Prober, recovery: Recovery, tear_down: Call
         symptoms=lines,
         hosts=tuple(world.system),
     )
+
+
+def has_lasting_stall(record: Record) -> bool:
+    """Return True if probes have failed for all the time that the system is owed, or for all the work that they may cost."""
+    failure = record.failure
+    if failure is None:
+        return any(doubt.code == "recovery-unconfirmed" for doubt in record.doubts)
+    return failure.name == "NoHang" and failure.evidence is not None and failure.evidence.kind in ("no-recovery", "unreadable-key")
+
+
+def has_brief_stall(record: Record) -> bool:
+    """Return True if probes have given a warning, for which they wait only briefly."""
+    return any(doubt.code in ("no-recovery", "stuck-clients", "stuck-operation") for doubt in record.doubts)
 
 
 def limit_loads(record: Record) -> list[Action]:
@@ -277,8 +308,9 @@ def _judge_failure(stall: Stall, record: Record, kind: str, problem: str, errors
         return Doubt(
             "no-recovery", Severity.WARNING, message, "The run was not limited by `tolerates`.  To fail it, set `survives_outages`."
         )
-    if stall.seconds < _PATIENCE:
-        remedy = f"The system could not be simulated for {_PATIENCE:.0f} s.  Add a `final` operation and Progress(), or raise `calm`."
+    if stall.is_cut_short:
+        needed = f"{_PATIENCE:.0f} s" if stall.seconds < _PATIENCE else "its time to catch up"
+        remedy = f"The system could not be simulated for {needed}.  Add a `final` operation and Progress(), or raise `calm`."
         return Doubt("recovery-unconfirmed", Severity.UNKNOWN, message, remedy)
     lines = (*errors, *stall.symptoms, f"the system works after the same calls without faults; {_OPT_OUT}")
     calls: Sequence[Operation] = record.history.operations

@@ -85,6 +85,12 @@ def test_the_cluster_with_local_reads_fails(tmp_path):
     assert "Linearizable(Register) fails" in output
 
 
+def test_a_cluster_without_dump_files_does_not_recover_from_trimmed_journals():
+    code, output = run_killpoint("replay", "examples/schedules/pysyncobj-trimmed-journal.json")
+    assert code == 1, output
+    assert "Progress" in output
+
+
 @pytest.mark.parametrize("schedule", SCHEDULES)
 def test_the_old_release_fails(schedule, old_packages):
     code, output = run_killpoint("replay", f"examples/schedules/{schedule}", packages=old_packages)

@@ -4,7 +4,9 @@ It draws a schedule by running it, because only the run shows how many calls and
 
 | module | job |
 | --- | --- |
-| `rounds` | the order of ageing, outages and the faults that expose their damage |
+| `plans` | the choice and order of rounds |
+| `rounds` | ageing, outages and the faults that expose their damage |
+| `transfers` | the faults that interrupt a host's catching up |
 | `traffic` | the loads |
 | `nemesis` | the entry points, the budget, and the time to catch up |
 """

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from ....properties import Agreement, Isolation, Lease, Linearizable, Monotonic, NoCrash, NoDuplicates, UniqueIds
 from ....properties.history import Incident
 from ....properties.verdict import Status
+from ....sim.execution import has_brief_stall, has_lasting_stall
 from ....sim.record import Record
 from ....sim.scenario import OperationSpec, Scenario
 from ....sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Inject, Noise
@@ -20,12 +21,13 @@ from ..base import built_in
 from ..context import MAX_ACTIONS, Context
 from ..director.allowed_faults import list_examples
 from ..director.live_run import LiveRun
+from .plans import FIRST_PLANS, Exposure, draw_plans
 from .rounds import LongRun
 from .traffic import Traffic
 
-__all__ = ["long_runs", "play_long_run"]
+__all__ = ["can_run_long", "long_runs", "play_long_run"]
 
-_SIZES = (8, 8, 12, 12, 16, 16, 48)
+_SIZES = (12, 16, 12, 12, 16, 12, 48)
 """The budgets, in ordinary runs.  With one long run in 40, what they spend is about a quarter of a search.
 
 The largest lets a system with costly calls pass its thresholds now and then.
@@ -40,10 +42,18 @@ _MOST_WORK = 700_000
 _SAFETY = (Agreement, Isolation, Lease, Linearizable, Monotonic, NoCrash, NoDuplicates, UniqueIds)
 """The properties that hold at every moment.  Any other may judge the final state, which can be incomplete while hosts catch up."""
 
-_UNLIMITED = 0.15
-"""The share of runs without a fault budget.  It is small because most need the liveness properties."""
+_UNLIMITED = 0.1
+"""The share of runs without a fault budget, beside those with a blackout.  It is small because most need the liveness properties."""
 _NOISES = (Noise(), Noise(), Noise(latency=0.5), Noise(latency=0.5, loss=0.002, duplicate=0.002))
 """Thousands of calls meet even rare losses, and more noise would spend the budget on timeouts."""
+
+
+def can_run_long(ctx: Context) -> bool:
+    """Return True if `long_runs` applies.  This runs nothing."""
+    if ctx.calibrating:
+        return False
+    has_duration = bool(ctx.scenario.mutant(ctx.header.mutant)._duration())
+    return ctx.has_calls or (bool(ctx.kinds) and has_duration)
 
 
 @built_in("operations, or faults and `run_for`")
@@ -51,21 +61,25 @@ def long_runs(ctx: Context) -> Sequence[Action] | None:
     """Age the system with thousands of calls, and inject outages of up to ten minutes."""
     scenario = ctx.scenario.mutant(ctx.header.mutant)
     until = scenario._duration() or inf
-    has_work = ctx.has_calls or (bool(ctx.kinds) and until < inf)
-    if ctx.calibrating or not has_work:
+    if not can_run_long(ctx):
         return None
+    plans = draw_plans(ctx.random, ctx.turn)
     if ctx.budget_is_free:
+        can_crash = any("crash" in fault.tagged() for fault in list_examples(ctx.kinds, ctx.cast))
+        has_blackout = can_crash and plans[0].exposure is Exposure.BLACKOUT
         needs_room = bool(ctx.kinds) and not scenario.survives()
+        if has_blackout and scenario.survives() < len(ctx.hosts):
+            needs_room = True
         ctx.header = ctx.header.replace(budget=UNLIMITED if needs_room or ctx.random.random() < _UNLIMITED else QUORUM_SAFE)
     ctx.header = ctx.header.replace(noise=ctx.random.choice(_NOISES), overrides=())
     background = ctx.draw_backgrounds()
-    work = _draw_budget(ctx)
+    work = _choose_budget(ctx)
     _ = ctx.election_seconds  # measuring it takes runs of its own
     ctx.calls.collect_examples()
 
     def play(session: Session, *, is_light: bool = False) -> None:
         live = LiveRun(session, ctx.contract, MAX_ACTIONS, until, background)
-        LongRun(ctx, live, Traffic(ctx, live, session.operations, is_light=is_light), work, until).play()
+        LongRun(ctx, live, Traffic(ctx, live, session.operations, is_light=is_light), work, until).play(plans)
         live.apply_remaining()
         session.end_faults_at(min(round(session.now + 0.001, 4), until))
 
@@ -85,13 +99,14 @@ def play_long_run(ctx: Context, session: Session, operations: Mapping[str, Opera
     live = LiveRun(session, ctx.contract, MAX_ACTIONS, until)
     if live.is_over:
         return
-    long_run = LongRun(ctx, live, Traffic(ctx, live, operations), _draw_budget(ctx), until)
+    long_run = LongRun(ctx, live, Traffic(ctx, live, operations), _choose_budget(ctx), until)
     with session.world.drive:  # `LiveRun` processes events without entering it
-        long_run.play()
+        long_run.play(draw_plans(ctx.random, ctx.turn))
 
 
-def _draw_budget(ctx: Context) -> float:
-    work: float = ctx.random.choice(_SIZES) * ctx.calibration.usual_work
+def _choose_budget(ctx: Context) -> float:
+    cycles, place = divmod(ctx.turn, len(FIRST_PLANS))  # each plan gets the next size in the next cycle
+    work: float = _SIZES[(cycles + place) % len(_SIZES)] * ctx.calibration.usual_work
     work = work * _EXPENSIVE_SHARE if is_expensive(ctx.scenario) else max(work, _LEAST_WORK)
     return min(work, _MOST_WORK)
 
@@ -104,7 +119,7 @@ def _is_too_hard(record: Record, scenario: type[Scenario]) -> bool:
 
 def _confirm(record: Record, scenario: type[Scenario]) -> Record:
     """Repeat a run that did not pass with time to catch up.  Waiting in every run would triple the cost of an outage."""
-    if record.status is Status.VALID and not record.doubts and not record.statistics.unreadable:
+    if not _may_need_time(record):
         return record
     schedule = record.schedule.replace(catch_up=True)
     if not any(isinstance(event, Incident) and event.kind == "calm" for event in record.history):
@@ -113,6 +128,13 @@ def _confirm(record: Record, scenario: type[Scenario]) -> Record:
     if again.failure is None and _is_inexcusable(record, scenario):
         return record
     return again
+
+
+def _may_need_time(record: Record) -> bool:
+    """Return True if time to catch up could change the result of a run."""
+    if has_lasting_stall(record):
+        return False
+    return record.status is not Status.VALID or has_brief_stall(record) or bool(record.statistics.unreadable)
 
 
 def _is_inexcusable(record: Record, scenario: type[Scenario]) -> bool:

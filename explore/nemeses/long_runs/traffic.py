@@ -7,12 +7,13 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Collection, Mapping, Sequence
+from itertools import cycle
 from statistics import median
 
 from msgspec.structs import replace
 
 from ....properties.history import INFO, OK, Complete, Invoke
-from ....sim.execution import is_pool, is_read, list_chosen_keys
+from ....sim.execution import is_pool, is_read, list_chosen_keys, may_remove
 from ....sim.scenario import OperationSpec
 from ....sim.schedule import MAX_COUNT, Call, Load
 from ..context import Context
@@ -21,7 +22,11 @@ from ..director.live_run import LiveRun
 
 __all__ = ["Traffic"]
 
-_OLD_KEYS = range(1, 7)
+_OLD_KEYS = range(1, 9)
+_BUSY_KEYS, _QUIET_KEYS = _OLD_KEYS[:4], _OLD_KEYS[4:]
+"""Quiet keys change only once in a round, so that no later write repairs a host that has missed the change."""
+_SHORT_WRITES = 6
+"""The writes of a short load.  Some of them overwrite each other."""
 _FIRST_BULK_KEY = 1001
 """It is above the keys that other nemeses and rules draw."""
 
@@ -56,13 +61,14 @@ class Traffic:
         self._is_light = is_light
         self._ctx = ctx
         self._run = run
+        self.operations = operations
         self._writers, self._readers = divide_operations(operations)
         self._next_key = _FIRST_BULK_KEY
         self._extra_work = 0.0
         self._events_seen = 0
         self._invoked_at: dict[int, float] = {}
         self._latencies: deque[float] = deque(maxlen=_TIMED_CALLS)
-        self._succeeded = 0
+        self.succeeded = 0
         self._unanswered = 0
 
     @property
@@ -73,13 +79,26 @@ class Traffic:
     def write_old_keys(self, avoided: Collection[str] = ()) -> None:
         """Make a few writes, if possible not through the `avoided` hosts."""
         if self._writers:
-            keys = self._ctx.random.choices(_OLD_KEYS, k=len(_OLD_KEYS))
+            keys = self._ctx.random.choices(_BUSY_KEYS, k=_SHORT_WRITES)
             self._call_each([self._draw_call(self._writers, key, avoided) for key in keys])
 
+    def create_quiet_keys(self) -> None:
+        """Give each quiet key a value."""
+        if specs := [spec for spec in self._writers if not may_remove(spec)]:
+            self._call_each([self._draw_call(specs, key) for key in _QUIET_KEYS])
+
+    def change_quiet_keys(self, avoided: Collection[str] = ()) -> None:
+        """Change each quiet key.  The operations take turns whatever their weights, removals first."""
+        specs = self._ctx.random.sample(self._writers, len(self._writers))
+        specs.sort(key=may_remove, reverse=True)
+        if specs:
+            self._call_each([self._draw_call([spec], key, avoided) for key, spec in zip(_QUIET_KEYS, cycle(specs))])
+
     def read_old_keys(self) -> None:
-        """Read each old key twice.  A scenario without reads writes instead."""
+        """Read each old key twice.  A scenario without reads writes the busy keys instead."""
+        keys = _OLD_KEYS if self._readers else _BUSY_KEYS
         if specs := self._readers or self._writers:
-            self._call_each([self._draw_call(specs, key) for key in (*_OLD_KEYS, *_OLD_KEYS)])
+            self._call_each([self._draw_call(specs, key) for key in (*keys, *keys)])
 
     def call_in_bulk(self, calls: int, seconds: float, work: float, avoided: Collection[str] = (), *, is_spread: bool = False) -> None:
         """Call until `calls` writes have succeeded, or the `seconds` or the `work` are spent.  With `is_spread`, the calls fill the time."""
@@ -124,7 +143,7 @@ class Traffic:
 
     def _apply(self, load: Load, calls: int, seconds: float, work: float) -> None:
         run = self._run
-        last_call, last_work = self._succeeded + calls, self.work + work
+        last_call, last_work = self.succeeded + calls, self.work + work
         deadline = run.world.now + min(seconds, load.count * load.gap)
         self._unanswered = 0
         number = self._run.apply(load)
@@ -134,7 +153,7 @@ class Traffic:
             run.wait(min(_TURNS_PER_LOOK * load.gap, deadline - run.world.now))
             self._extra_work += 1
             self._count_calls()
-            if self._succeeded >= last_call or self.work >= last_work or self._unanswered >= _MOST_UNANSWERED:
+            if self.succeeded >= last_call or self.work >= last_work or self._unanswered >= _MOST_UNANSWERED:
                 break
         run.session.end_load(number)
 
@@ -155,7 +174,7 @@ class Traffic:
 
     def _count_outcome(self, end: Complete) -> None:
         if end.outcome is OK:
-            self._succeeded += 1
+            self.succeeded += 1
             self._latencies.append(end.time - self._invoked_at[end.operation])
         self._unanswered = self._unanswered + 1 if end.outcome is INFO else 0
 

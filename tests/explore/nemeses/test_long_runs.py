@@ -1,21 +1,24 @@
 """Long runs pass production thresholds, keep to the declaration, and wait for a system that catches up."""
 
 import json
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import ClassVar
 
 import pytest
 import trio
+from msgspec.structs import replace
 
-from killpoint import Call, ClusterMachine, Inject, PropertyFailedError, Scenario, faults, operation, unique
+from killpoint import Call, ClusterMachine, Inject, PropertyFailedError, Scenario, any_key, faults, operation, unique
 from killpoint.explore.campaign.fault_free import find_fault_free_failure
 from killpoint.explore.campaign.loop import search
-from killpoint.explore.generate import generate_named
+from killpoint.explore.generate import check_nemesis, generate_named
 from killpoint.explore.nemeses.default import is_long
+from killpoint.explore.nemeses.long_runs import nemesis, plans
 from killpoint.properties import Converges, Durable, Status, Verdict
 from killpoint.report.campaigns.stats import Tally, as_json
 from killpoint.sim import codec
 from killpoint.sim.execution import catch_up
+from killpoint.sim.record import Doubt, Severity
 from killpoint.sim.schedule import Load, Schedule, find_last_time
 from killpoint.sim.session import Session, run
 
@@ -138,6 +141,95 @@ def test_a_hang_that_needs_only_a_load_is_found_in_a_run_with_faults():
     assert find_fault_free_failure(Clogged, 32, run(OUTAGE, Clogged)).failure.name == "NoHang"
 
 
+def test_checking_the_name_plays_no_long_run(monkeypatch):
+    monkeypatch.delattr(nemesis, "run_with")
+    check_nemesis(Log, "long-runs")
+
+
+@pytest.mark.parametrize(("code", "is_repeated"), [("stuck-operation", True), ("unseen-files", False), ("recovery-unconfirmed", False)])
+def test_only_a_doubt_that_time_can_settle_repeats_the_run(code, is_repeated):
+    record = replace(run(Schedule("Log", 0, ()), Log), doubts=(Doubt(code, Severity.WARNING, "", ""),))
+    assert nemesis._confirm(record, Log).schedule.catch_up == is_repeated
+
+
+def make_store(bug):
+    """Return a store whose backup polls a log, and gets a snapshot once it has missed 1,000 changes."""
+
+    def change(data, key, value):
+        data[key] = value
+        if value is None:
+            del data[key]
+
+    async def lead(host):
+        data, log, is_sending = {}, [], False
+        while True:
+            message = await host.receive()
+            if message.sender != "backup":
+                log.append(message.body)
+                change(data, *message.body)
+                host.observe(size=len(data))
+                message.reply(None)
+            elif len(log) - message.body < 1000:
+                is_sending = False
+                message.reply(("log", len(log), tuple(log[message.body :])))
+            elif not is_sending:
+                is_sending = bug == "sent-once"
+                message.reply(("snapshot", len(log), tuple(data.items())))
+
+    async def follow(host):
+        data, position = {}, 0
+        while True:
+            host.observe(size=len(data))
+            await trio.sleep(1.0)
+            with suppress(trio.TooSlowError):
+                kind, position, changes = await host.request("primary", position, timeout=0.5)
+                if kind == "snapshot" and bug != "merged":
+                    data.clear()
+                for key, value in changes:
+                    change(data, key, value)
+
+    class Store(Scenario):
+        hosts: ClassVar = {"primary": lead, "backup": follow}
+        tolerates = 2
+        faults = (faults.kills() | faults.partitions()).limit(hosts=["backup"])
+        properties = (Converges("size"),)
+
+        @operation(key=any_key, value=unique)
+        async def put(self, client, key, value):
+            await client.request("primary", (key, value), timeout=1.0)
+
+        @operation(key=any_key, weight=0.001)
+        async def delete(self, client, key):
+            await client.request("primary", (key, None), timeout=1.0)
+
+    return Store
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("bug", "place"), [("merged", 0), ("sent-once", 3)])
+def test_a_planned_round_finds_its_snapshot_bug(monkeypatch, bug, place):
+    monkeypatch.setattr(nemesis, "draw_plans", lambda *_: [plans.FIRST_PLANS[place]])
+    store = make_store(bug)
+    record = search(store, seed=1, examples=3, nemesis="long-runs")
+    assert run(record.schedule, store).digest == record.digest
+    assert run(record.schedule, make_store(None)).status == "valid"
+
+
+@pytest.mark.parametrize(("chosen", "numbers"), [(None, (32, 72, 112)), ("long-runs", (0, 1, 2))])
+@pytest.mark.slow
+def test_consecutive_long_runs_take_the_plans_in_turn(monkeypatch, chosen, numbers):
+    turns = []
+
+    def note_turn(_random, turn):
+        turns.append(turn)
+        return [plans.Plan(plans.Stress.REST, plans.Return.READS, plans.Exposure.READS)]
+
+    monkeypatch.setattr(nemesis, "draw_plans", note_turn)
+    for number in numbers:
+        generate_named(Log, 5, number, nemesis=chosen)
+    assert turns == [5, 6, 7]
+
+
 def test_payloads_count_as_work():
     def measure(item):
         with closing(Session(Log)) as session:
@@ -215,8 +307,8 @@ def test_a_history_that_exceeds_a_checkers_budget_is_drawn_again_shorter():
     class Hard(Log):
         properties = (Impatient(),)
 
-    assert len(draw(Log, 0).history.operations) > 500
-    assert draw(Hard, 0).status == "valid"
+    assert len(draw(Log, 1).history.operations) > 500
+    assert draw(Hard, 1).status == "valid"
 
 
 @pytest.mark.slow

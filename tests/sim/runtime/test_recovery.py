@@ -7,6 +7,7 @@ import trio
 from hypothesis import strategies as st
 
 from killpoint import Failed, Scenario, Schedule, Unknown, any_key, faults, operation, unique
+from killpoint.report.campaigns.stats import Tally
 from killpoint.sim.execution import hangs
 from killpoint.sim.schedule import Call, Inject
 from killpoint.sim.session import run
@@ -145,6 +146,23 @@ def test_a_client_that_never_reconnects_is_a_warning():
 )
 def test_a_cluster_owes_recovery_from_unlimited_faults_only_if_it_says_so(members, expected):
     assert summarize(play(after_restart("status 500"), others=["n2", "n3"], **members)) == expected
+
+
+def test_a_failure_to_recover_replaces_the_warning_of_other_runs():
+    tally = Tally()
+    tally.add(play(after_restart("status 500"), others=["n2", "n3"]))
+    assert "no-recovery" in [doubt.code for doubt in tally.doubts]
+    tally.add(play(after_restart("status 500")))
+    assert "no-recovery" not in [doubt.code for doubt in tally.doubts]
+
+
+@pytest.mark.parametrize(("outage", "seconds", "fails"), [(1.0, 1000, True), (600.0, 1000, False), (600.0, 2000, True)])
+def test_probes_wait_longer_after_a_long_outage(monkeypatch, outage, seconds, fails):
+    monkeypatch.setattr(hangs, "_BRIEF_WORK", 0)  # an idle system would get over an hour
+    kill = Inject(1.0, faults.Kill(target="db", duration=outage))
+    record = play(after_restart("status 500", seconds=seconds), PUT, kill, Call(outage + 2, "c1", "get", {"key": "k1"}))
+    assert (record.failure is not None) == fails
+    assert hangs.has_lasting_stall(record) == fails
 
 
 def test_a_system_without_any_intact_host_owes_nothing():

@@ -1,0 +1,57 @@
+"""Interrupt the transfer with which a host catches up.
+
+A transfer takes milliseconds, so a fault at a random time misses it.  Each new kind of message to the host marks one of its stages, such
+as a handshake, a snapshot or the rest of a log.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+
+from msgspec.structs import replace
+
+from ....sim.schedule import Boundary
+from ..rehearsed.rehearsal import CLIENT, Rehearsal, Step
+
+__all__ = ["interrupt_transfer"]
+
+_MOST_STAGES = 5
+"""Bounds the faults if a protocol has many kinds of message."""
+_LATER_STEPS = (0, 0, 0, 1, 2, 3, 5)
+"""The host's steps from a message to the crash.  With 0 the message is lost, and otherwise it may be half applied."""
+
+
+def interrupt_transfer(rehearsal: Rehearsal, host: str, patience: float, downtime: float) -> None:
+    """Crash or cut off a host for `downtime` seconds at each stage, until none has begun for `patience` seconds."""
+    seen: set[Hashable] = set()
+    with rehearsal.observe():
+        for _ in range(_MOST_STAGES):
+            _aim_at_next_stage(rehearsal, host, seen, downtime)
+            rehearsal.watch(patience, rehearsal.has_hit)
+            if not rehearsal.has_hit():
+                return
+            rehearsal.run.wait(downtime)
+
+
+def _aim_at_next_stage(rehearsal: Rehearsal, host: str, seen: set[Hashable], downtime: float) -> None:
+    random = rehearsal.ctx.random
+    crashes = rehearsal.list_faults(host, "crash")
+    remaining = random.choice(_LATER_STEPS) if crashes else 0
+    has_begun = False
+
+    def on_step(step: Step, boundary: Boundary) -> bool:
+        nonlocal remaining, has_begun
+        if has_begun and step.host == host:
+            remaining -= 1
+        is_incoming = step.peer == host and step.host != CLIENT
+        if not has_begun and is_incoming and step.content not in seen:
+            seen.add(step.content)
+            has_begun = True
+        if not has_begun or remaining:
+            return False
+        faults = [replace(crash, target=host) for crash in crashes] or rehearsal.list_cuts(step)
+        if faults:
+            rehearsal.run.inject_here(replace(random.choice(faults), duration=downtime), boundary)
+        return True
+
+    rehearsal.aim(on_step)
