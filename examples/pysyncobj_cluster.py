@@ -91,5 +91,5 @@ class LocalReads(Cluster):
 class JournalOnly(Cluster):
     """Nodes with a journal and no `fullDumpFile` recover from kills only until the journal is trimmed."""
 
-    hosts = dict.fromkeys(("n1", "n2", "n3"), partial(node, journalFile="journal"))
+    hosts = dict.fromkeys(("n1", "n2", "n3"), partial(node, journalFile="journal", logCompactionMinTime=10))  # the default is 300 s
     faults = faults.kills()

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from ....sim.budget import affords
 from ....sim.fault import Fault, draw_from_mix
-from ....sim.faults import Partition, Pause, RemoveHost
+from ....sim.faults import Partition, Pause, PowerLoss, RemoveHost
 from ....sim.faults.disk import Scar
 from ....sim.schedule import Inject
 from ...calibration import log_uniform
@@ -43,6 +43,8 @@ _ROUND_SHARE = 0.9
 """The most that one round takes of the remaining work, and of the rest of `run_for`."""
 _LOAD_SHARE = 0.85
 """The most that the load takes of an outage's work.  The rest lets time pass."""
+_COPY_SHARE = 0.05
+"""The most of a round's work in which new keys may reach every replica.  Gossip can need all of `calm`."""
 _LEAST_SHARE = 0.15
 """No round begins with less than this share of the budget."""
 
@@ -50,7 +52,7 @@ _OUTAGE_TAGS = ("crash", "halt", "cut")
 _CANDIDATES = (1, 3)
 """The faults that are drawn for one outage.  The most complete one is taken."""
 _MANY_CANDIDATES = 40
-"""Among this many faults, nearly every mix has one that makes a host miss all messages."""
+"""Among this many faults, a mix nearly always shows its most complete outage or crash."""
 _ATTEMPTS = 4
 """The faults that are tried until one strikes."""
 _SEVERAL_HOSTS = 0.25
@@ -129,7 +131,7 @@ class LongRun:
             self._wait_until(run.world.now + self._draw_seconds(plan), traffic.work + work)
             return ()
         traffic.create_quiet_keys()
-        run.wait(min(self._settling / _SETTLE_UNITS, self._time_left / 4))  # the keys reach every replica
+        self._wait_until(run.world.now + min(self._ctx.scenario.calm, self._time_left / 4), traffic.work + _COPY_SHARE * work)
         if plan.stress is Stress.LOAD:
             traffic.change_quiet_keys()
             self._age(work)
@@ -267,7 +269,8 @@ class LongRun:
         failover = self._settling / _SETTLE_UNITS
         self._traffic.write_old_keys()
         for host in self._ctx.hosts:
-            fault = self._allowed.draw_for(host, "power-loss", _DOWNTIME) or self._allowed.draw_for(host, "crash", _DOWNTIME)
+            # One host that keeps its unsynced changes would repair all others.
+            fault = max((self._allowed.draw_for(host, "crash", _DOWNTIME) for _ in range(_MANY_CANDIDATES)), key=_loses_all_unsynced)
             if fault is not None:
                 self._run.inject(fault)
         for _ in range(_SETTLE_UNITS):
@@ -287,6 +290,10 @@ class LongRun:
         if fault is not None:
             self._run.inject(fault)
             self._run.wait(_DOWNTIME + self._settling / _SETTLE_UNITS)
+
+
+def _loses_all_unsynced(fault: Fault | None) -> bool:
+    return isinstance(fault, PowerLoss) and fault.keep == "none"
 
 
 def _is_outage(fault: Fault) -> bool:

@@ -164,7 +164,9 @@ def make_store(bug):
         data, log, is_sending = {}, [], False
         while True:
             message = await host.receive()
-            if message.sender != "backup":
+            if isinstance(message.body, str):
+                message.reply(data.get(message.body))
+            elif message.sender != "backup":
                 log.append(message.body)
                 change(data, *message.body)
                 host.observe(size=len(data))
@@ -201,6 +203,10 @@ def make_store(bug):
         @operation(key=any_key, weight=0.001)
         async def delete(self, client, key):
             await client.request("primary", (key, None), timeout=1.0)
+
+        @operation(key=any_key)
+        async def get(self, client, key):
+            return await client.request("primary", key, timeout=1.0)
 
     return Store
 
