@@ -214,6 +214,7 @@ class TracedApp(ProcessApp):
     def __init__(self, command: Command, loop: str, *, learns: bool = False) -> None:
         super().__init__(command)
         self.notes: dict[tuple[str, str], None] = {}
+        self.is_tool = not learns
         self.prepare_files()
         self._zygote = start_zygote(command, loop, Preload(), learns=learns)
 

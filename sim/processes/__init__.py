@@ -9,6 +9,7 @@
 | `relay.py` | joins the processes' sockets to simulated ones |
 | `output.py`, `notes.py`, `stacks.py` | read what the processes print and report |
 | `failures.py` | judges their exceptions |
+| `stuck.py`, `runtimes.py` | notice a process that keeps its turn, and an executable that cannot run |
 | `folders.py`, `real_files.py`, `instance.py` | keep a machine's files across restarts |
 | `shadow.py`, `changes.py` | repeat an app's changes on its simulated disk, which has the files' times and decides power losses |
 | `durability.py` | keeps the synced content of a server's files |

@@ -20,7 +20,7 @@ from ..recording.digest import Tag
 from ..runtime.driving import outside
 from ..runtime.engine import LivelockError
 from .changes import Changes
-from .errors import HostKilledError, StuckError
+from .errors import HostKilledError, StuckError, UnsupportedProgramError
 from .fork_server import ForkServer, HostGroup
 from .instance import Instance
 from .links import Link
@@ -29,6 +29,7 @@ from .notes import Notes
 from .output import PipeReader
 from .protocol import NEVER, Answer, Flag, Message, Report
 from .relay import Relay
+from .runtimes import RuntimeWatch
 from .stacks import describe_threads, describe_wait, list_sites
 from .steps import Steps
 from .stuck import TurnWatch
@@ -51,6 +52,7 @@ class LockstepEngine:
     relay: Relay
     notes: Notes
     instance: Instance
+    _runtimes: RuntimeWatch
     _steps: Steps
     _changes: Changes
 
@@ -81,7 +83,9 @@ class LockstepEngine:
         lockstep = self.lockstep = Lockstep(group, TurnWatch(program.find_time_limit(), self._keep_waiting))
         self.instance, instance.stop = instance, self._stop
         self.relay = Relay(machine, lockstep)
-        self.notes = Notes(machine, instance, self._first_pid)
+        self._runtimes = RuntimeWatch(instance.folder.root, program.stuck_executables, is_tool=program.is_tool)
+        lockstep.on_end = self._runtimes.check_end
+        self.notes = Notes(machine, instance, self._first_pid, self._runtimes)
         self._steps = Steps(machine, self, self._first_pid)
         if instance.shadow is not None:
             self._changes = Changes(instance.shadow)
@@ -138,7 +142,11 @@ class LockstepEngine:
             except HostKilledError:
                 pass
             except StuckError as error:
-                self._give_up(str(error))
+                self._give_up(self._describe_stuck(str(error)))
+            except UnsupportedProgramError as error:
+                for reader in self._readers[:-1]:  # its last output, without the notes
+                    reader.read()
+                self._give_up(f"on {self._machine.name}, {error}; replace it with a stand-in")
             except AuthorError as error:
                 self.poison()
                 self._machine.world.drive.abort(error)
@@ -163,6 +171,9 @@ class LockstepEngine:
         lockstep.set_time(round(clock.wall() * 1e6) * 1000, round(clock.monotonic() * 1e6) * 1000, is_frozen=clock.is_frozen)
         try:
             self._give_turns()
+        except StuckError as error:
+            self._runtimes.check_stuck(error.pid)
+            raise
         finally:
             machine.world.wall_lead += lockstep.ticks / 1e9
 
@@ -301,12 +312,14 @@ class LockstepEngine:
         for reader in self._readers:
             reader.drain()
 
-    def _give_up(self, activity: str) -> None:
+    def _describe_stuck(self, activity: str) -> str:
+        subject = f"{self.instance.version or self.where()} on {self._machine.name} did not yield"
+        advice = "time stands still while a process computes, so it must not wait for the clock; KILLPOINT_WATCHDOG sets the limit"
+        return f"{subject}: {activity}; {advice}" if "computing" in activity else f"{subject}: {activity}"
+
+    def _give_up(self, reason: str) -> None:
         """Stop the run with an `unknown` verdict."""
         machine, program = self._machine, self._program
-        subject = f"{self.instance.version or self.where()} on {machine.name} did not yield"
-        advice = "time stands still while a process computes, so it must not wait for the clock; KILLPOINT_WATCHDOG sets the limit"
-        reason = f"{subject}: {activity}; {advice}" if "computing" in activity else f"{subject}: {activity}"
         machine.world.event_log.give_up(Verdict("ProcessYields" if program.is_app else "ServerYields", Status.UNKNOWN, reason))
         self.poison()
         self._stop()

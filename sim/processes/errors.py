@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from pathlib import PurePosixPath
+
 from ..base.user_errors import AuthorError
 
-__all__ = ["HostKilledError", "ServerError", "StuckError"]
+__all__ = ["HostKilledError", "ServerError", "StuckError", "UnsupportedProgramError"]
 
 
 class ServerError(AuthorError):
@@ -12,7 +14,18 @@ class ServerError(AuthorError):
 
 
 class StuckError(Exception):
-    """A process computes for too long, or waits in a call that the preloaded library does not replace."""
+    """A process computes for too long, or waits in a call that the preloaded library does not replace.  `pid` is its real id."""
+
+    def __init__(self, activity: str, pid: int) -> None:
+        super().__init__(activity)
+        self.pid = pid
+
+
+class UnsupportedProgramError(Exception):
+    """A host has started an executable that cannot run in lock-step."""
+
+    def __init__(self, path: str, reason: str) -> None:
+        super().__init__(f"{PurePosixPath(path).name} cannot be simulated: {reason}")
 
 
 class HostKilledError(Exception):

@@ -93,7 +93,8 @@ class DataFolder:
         self._owner = find_server_user() if for_server else None
         self._written: dict[str, tuple[int, bytes | Path]] = {}
         """The inode and the content of each restored file.  Its modification time is set to 0, so that any write shows."""
-        top.chmod(0o711)
+        if for_server:  # an app's processes inherit a descriptor of the root, so no other user needs a way to it
+            top.chmod(0o711)
         self._make_skeleton(self.root)
         self.make_folder(HOME)
 
@@ -104,6 +105,8 @@ class DataFolder:
     def reset_root(self, visible: Collection[str] = ()) -> None:
         """Remove everything outside the working directory, and create the temporary folders.  The real ones in `visible` are left out."""
         self.make_folder(HOME)  # the previous host may have changed its mode
+        if not self._for_server and os.geteuid() == 0:
+            os.chown(self.path, 0, os.getegid())
         _remove_attributes(self.path)
         for folder in (self.root, self.path.parent):
             for entry in folder.iterdir():

@@ -70,6 +70,7 @@ class Lockstep:
         starts: The number of processes and programs that have started.
         answer: Answers the questions that are not about threads.
         choose_order: Takes the number of runnable threads, and returns their order or None for oldest first.
+        on_end: Takes the real id of a process that has become a zombie, and whether it is the first process.
         is_halted: Set it to end a batch after the current turn.
         has_changed: A callback sets it if it has read or closed a descriptor, which may have made a thread runnable.
         ticks: The nanoseconds by which readings have advanced the wall clock since `set_time`.
@@ -82,6 +83,7 @@ class Lockstep:
         self.starts = 0
         self.answer: Callable[[Message], Answer] = lambda _message: 0
         self.choose_order: Callable[[int], Sequence[int] | None] = lambda _count: None
+        self.on_end: Callable[[int, bool], None] = lambda _pid, _is_first: None
         self.is_halted = self.is_querying = self.has_changed = False
         self.runnable: dict[int, _Thread] = {}
         self._group = group
@@ -298,6 +300,7 @@ class Lockstep:
         """Wait until a process is a zombie.  Only then are its descriptors closed, and its parent's SIGCHLD pending."""
         for pid in (process.pid, *process.stubs):
             await_end(pid, None, self._watch)
+        self.on_end(process.pid, process.number == 0)
         del self.processes[process.number]
         for thread in process.threads[:]:
             self._remove_thread(thread)

@@ -14,6 +14,7 @@ from ..base.decisions import CodeUse
 from ..recording.outcomes import Handling
 from .failures import Failures, GuestError
 from .instance import Instance
+from .runtimes import RuntimeWatch
 from .stacks import Frame, is_dump, parse_dump
 
 if TYPE_CHECKING:
@@ -35,12 +36,13 @@ class Notes:
         on_dump: Receives the stacks that a process writes when it is killed at a step.
     """
 
-    def __init__(self, machine: Machine, instance: Instance, first_pid: int) -> None:
+    def __init__(self, machine: Machine, instance: Instance, first_pid: int, runtimes: RuntimeWatch) -> None:
         self.failures = Failures(machine, first_pid, self._locate)
         self.list_real_paths: Callable[[str], Iterable[str]] = lambda _path: ()
         self.on_dump: Callable[[str], None] = lambda _dump: None
         self._machine = machine
         self._instance = instance
+        self._runtimes = runtimes
 
     def handle(self, note: str) -> None:
         """Act on one note.  The program can write to the pipe too, so a malformed note is ignored."""
@@ -54,6 +56,10 @@ class Notes:
             self._refuse(f"the Unix socket {text}", f"{self._machine.name}, outside its own folder", text, EACCES)
         elif kind == "missing":
             self._refuse(text, self._machine.name, text, ENOSYS)
+        elif kind == "executes":
+            self._runtimes.check_start(text)
+        elif kind == "user" and text.isdecimal() and self._instance.shadow is not None:
+            self._instance.shadow.admit_user(int(text))
         elif kind == "sync":
             self._instance.unmodelled_sync = text
         elif kind == "differs":

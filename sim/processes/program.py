@@ -5,6 +5,7 @@ from __future__ import annotations
 import signal
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Mapping
+from functools import cached_property
 from math import inf
 from typing import TYPE_CHECKING, ClassVar
 
@@ -30,6 +31,13 @@ class ProcessProgram(ABC):
     """The real time that one turn may take, as a multiple of the watchdog's limit."""
     prepared_ids: tuple[str, ...] = ()
     """The `repeatable_ids` for which an app prepares its zygote.  A run with others has to start its own."""
+    is_tool = False
+    """Whether the program only prepares files, and is not under test."""
+
+    @cached_property
+    def stuck_executables(self) -> set[str]:
+        """The static executables that have not ended in time, for which later runs do not wait again."""
+        return set()
 
     @property
     def has_steps(self) -> bool:

@@ -50,6 +50,7 @@ class Shadow:
         self.oversized: set[Node] = set()
         self.written: set[Node] = set()
         self._unseen: dict[str, Node | None] = {}
+        self._given_away: set[Node] = set()
         self._machine = machine
         self._nodes: dict[tuple[int, int], Node] = {}
         self._has_seen_writes = False
@@ -99,6 +100,28 @@ class Shadow:
         if size > CAPACITY:
             self.oversized.add(inode)
         return inode not in self.oversized
+
+    def admit_user(self, user: int) -> None:
+        """Give root's initial files and folders to a user that a process becomes.  A second user shares them with the first.
+
+        The machine's other users gain nothing, because only root can enter the folder above `root`.
+        """
+        for name, node in walk(self.disk.root):
+            is_system = bool(node.mode & stat.S_ISVTX)  # a temporary folder, or one that only leads to others
+            if not node.permanent or is_system or isinstance(node, Symlink) or node.owner == user:
+                continue
+            path = self.root / name
+            with suppress(OSError, OverflowError):  # the kernel refuses such an id to the process too
+                if self.find(path.lstat()) is not node:
+                    continue
+                if node.owner == 0:
+                    os.lchown(path, user, -1)
+                    node.owner = user
+                    self._given_away.add(node)
+                elif node in self._given_away:
+                    rights = node.mode & stat.S_IRWXU
+                    node.mode |= rights >> 3 | rights >> 6
+                    path.chmod(node.mode)
 
     # -- from the folder to the disk --------------------------------------------------------------
 

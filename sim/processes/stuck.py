@@ -62,9 +62,9 @@ class TurnWatch:
             self._blocked = 0
         self._blocked += 1
         if self._blocked >= _BLOCKED_LOOKS:
-            raise StuckError(f"it waits in {_name_call(pid)}, which cannot wait in virtual time")
+            raise StuckError(f"it waits in {_name_call(pid)}, which cannot wait in virtual time", pid)
         if looks * PATIENCE >= self._limit:
-            raise StuckError(f"it was still computing after {self._limit:g} s of real time")
+            raise StuckError(f"it was still computing after {self._limit:g} s of real time", pid)
 
 
 def _read_state(task: str) -> bytes:

@@ -6,11 +6,12 @@ import re
 from collections.abc import Callable, Iterable
 from pathlib import Path
 
+from .runtimes import read_runtime
+
 __all__ = ["is_trace_complete"]
 
 _HEADER_BYTES = 1 << 16
 _LOADER = b"/ld-linux"
-_GO_NOTE = b"\4\0\0\0Go\0\0"
 _UNTRACED_CALLS = re.compile(rb"\0(?:scandirat|glob|n?ftw|fts_open|fts64_open|wordexp)(?:64)?\0")
 """Functions that open files inside the C library, as names in the symbol table at the start of an executable."""
 
@@ -38,4 +39,4 @@ def _reads_unseen(program: Path) -> bool:
         return True
     if not header.startswith(b"\x7fELF"):
         return False
-    return _LOADER not in header or _GO_NOTE in header or _UNTRACED_CALLS.search(header) is not None
+    return _LOADER not in header or read_runtime(program) is not None or _UNTRACED_CALLS.search(header) is not None

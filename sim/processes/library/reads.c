@@ -19,8 +19,18 @@ void note_read_at(const char *kind, int folder, const char *path) {
     errno = error;
 }
 
+/* Let runtimes.py look at an executable first, because it may never report anything itself. */
+static void announce_program(const char *name) {
+    char absolute[2 * PATH_MAX] = "";
+    if (*name != '/' && sys(SYS_getcwd, absolute, PATH_MAX) > 0) strcat(absolute, "/");
+    hide_root(absolute);
+    note("executes", strncat(absolute, name, PATH_MAX - 2));
+    ask(FLUSH, 0, 0);
+}
+
 /* Report an executable that is about to start.  The C library searches PATH for a bare name with calls that cannot be replaced. */
 void note_program(const char *name) {
+    if (is_app()) announce_program(name);
     if (!(shared->flags & NOTES_READS)) return;
     note_read("program", name);
     if (strchr(name, '/')) return;
