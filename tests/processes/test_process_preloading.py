@@ -6,7 +6,7 @@ import textwrap
 
 import pytest
 from hypothesis import strategies
-from process_runs import declare, play, printed
+from process_runs import REAL_LIBC, declare, play, printed
 
 from killpoint import Call, Inject, ScenarioError, Schedule, app, faults, operation
 from killpoint.report.campaigns.threaded_code import describe_slow_starts
@@ -248,10 +248,10 @@ def test_an_import_has_its_effects_when_the_app_makes_it(script, install):
 
 def test_an_import_reaches_no_real_folder_or_socket(script, install, tmp_path):
     path = str(tmp_path / "log")
-    attempt = "import contextlib, ctypes, os, socket\nwith contextlib.suppress(OSError): "
+    attempt = "import contextlib, os, socket\nwith contextlib.suppress(OSError): "
     install(
         folder=f"{attempt}os.mkdir('{tmp_path}/cache')",
-        direct="" if list_missing_guards() else f"{attempt}ctypes.CDLL('libc.so.6').mkdir(b'{tmp_path}/cache', 0o700)",
+        direct="" if list_missing_guards() else f"{REAL_LIBC}{attempt}real('mkdir')(b'{tmp_path}/cache', 0o700)",
         sender=f"{attempt}socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendto(b'x', {path!r})",
     )
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as log:

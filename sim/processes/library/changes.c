@@ -8,7 +8,7 @@
 int has_shadow(void) { return is_scheduled() && is_app(); }
 
 /* The time is only a shortcut: most files that a program looks at were installed before the run. */
-static int may_be_own(const struct stat *status) { return status->st_ctime >= shared->real_start; }
+int may_be_own(const struct stat *status) { return status->st_ctime >= shared->real_start; }
 
 static int is_own_regular(int file, struct stat *status) {
     return sys(SYS_fstat, file, status) == 0 && S_ISREG(status->st_mode) && is_own(file, NULL, CHANGES);

@@ -10,6 +10,10 @@
 #define ROUNDING (2 * MICROSECOND) /* the most by which the rounding of a new turn sets the wall clock back */
 #define REPORTED_TICKS (20 * MICROSECOND) /* the lead at which the clocks of the other hosts follow */
 #define YIELD (100 * MICROSECOND)
+#define FREE_READINGS 50000 /* more than a turn makes unless it spins, and few enough to take only some real milliseconds */
+#define READINGS_PER_PAUSE 1000 /* each further reading takes a microsecond, as one of the wall clock does */
+#define LEAST_CYCLES 20 /* about the cost of a real reading of the cycle counter */
+#define JITTER_BITS 6
 
 static int is_wall(clockid_t clock) { return clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE || clock == CLOCK_TAI; }
 
@@ -50,9 +54,25 @@ static int64_t read_raw(void) {
     return shared->last_raw = shared->last_raw < shared->monotonic ? shared->monotonic : shared->last_raw + 1;
 }
 
+/* Let time pass for a thread that spins until a clock moves, as the JVM does before it sleeps.
+ * `close` restarts the count.  Otherwise it would include the locks of Python's imports, which depend on the cache of bytecode. */
+static void count_reading(void) {
+    if (!is_scheduled() || !is_app() || ++thread.readings <= FREE_READINGS) return;
+    pause_for(READINGS_PER_PAUSE * MICROSECOND);
+    thread.readings = FREE_READINGS - READINGS_PER_PAUSE;
+}
+
+/* Return the cycle counter, which runs at 1 GHz.  Its steps vary, because collectors of entropy reject a timer without jitter. */
+uint64_t read_cycles(void) {
+    count_reading();
+    if (shared->last_cycles < shared->monotonic) shared->last_cycles = shared->monotonic;
+    return shared->last_cycles += LEAST_CYCLES + (mix_bits(shared->last_cycles) >> (64 - JITTER_BITS));
+}
+
 static int64_t take_reading(clockid_t clock) {
     if (is_wall(clock)) return read_wall();
     if (is_processor(clock)) return 0;
+    count_reading();
     return clock == CLOCK_MONOTONIC_RAW ? read_raw() : shared->monotonic;
 }
 
@@ -73,6 +93,7 @@ int gettimeofday(struct timeval *result, void *zone) {
 
 time_t time(time_t *result) {
     touches++;
+    count_reading();
     if (result) *result = shared->wall / SECOND;
     return shared->wall / SECOND;
 }

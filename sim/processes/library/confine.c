@@ -37,6 +37,7 @@ void forbid_calls(void) {
         REFUSE_CALL(SYS_ptrace, EPERM),
         REFUSE_CALL(SYS_setsid, EPERM),
         REFUSE_CALL(IO_URING_SETUP, ENOSYS),
+        REFUSE_CALL(SYS_io_setup, ENOSYS), /* asynchronous I/O would end in real time, and programs fall back to plain calls */
         ALLOW,
     };
     struct sock_fprog filter = {COUNT(steps), steps};

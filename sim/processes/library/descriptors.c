@@ -3,6 +3,7 @@
 
 #include <spawn.h>
 #include <sys/file.h>
+#include <sys/ioctl.h>
 
 #define MAX_RESERVED 65536
 #define LONGEST_RETRY (50 * MILLISECOND)
@@ -58,6 +59,7 @@ void release_other_threads(void) {
 int close(int descriptor) {
     step_at_file(STEP_CLOSE, descriptor);
     if (is_reserved(descriptor)) return fail(EBADF);
+    thread.readings = 0; /* see `count_reading` */
     record_close(descriptor);
     return sys(SYS_close, descriptor);
 }
@@ -126,18 +128,30 @@ int fcntl(int file, int command, ...) {
     void *argument = va_arg(arguments, void *);
     va_end(arguments);
     if (is_reserved(file)) return fail(EBADF);
+    pid_t owner = (intptr_t)argument;
+    if (command == F_SETOWN) return set_owner_id(file, &owner);
+    if (command == F_GETOWN) return get_owner_id(file, &owner) ?: owner;
+    if (command == F_SETOWN_EX) return argument ? set_owner(file, argument) : fail(EFAULT);
+    if (command == F_GETOWN_EX) return argument ? get_owner(file, argument) : fail(EFAULT);
     if (!is_scheduled()) return sys(SYS_fcntl, file, command, argument);
     step_at_fcntl(file, command, argument);
     if (command == F_SETLKW) return await_file_lock(SYS_fcntl, file, F_SETLK, argument);
     if (command == F_OFD_SETLKW) return await_file_lock(SYS_fcntl, file, F_OFD_SETLK, argument);
     if (command == F_GETLK || command == F_OFD_GETLK) return find_lock(file, command, argument);
-    if (command == F_SETOWN || command == F_SETOWN_EX) { /* the id would name a real process */
-        note("missing", "F_SETOWN");
-        return fail(EPERM);
-    }
     return sys(SYS_fcntl, file, command, argument);
 }
 ALIAS(fcntl64, fcntl);
+
+int ioctl(int file, unsigned long request, ...) {
+    va_list arguments;
+    va_start(arguments, request);
+    void *argument = va_arg(arguments, void *);
+    va_end(arguments);
+    if (request == FIOSETOWN || request == SIOCSPGRP) return argument ? set_owner_id(file, argument) : fail(EFAULT);
+    if (request == FIOGETOWN || request == SIOCGPGRP) return argument ? get_owner_id(file, argument) : fail(EFAULT);
+    if (is_interface_request(request)) return answer_interface_request(request, argument);
+    return sys(SYS_ioctl, file, request, argument);
+}
 
 int lockf(int file, int command, off_t length) {
     if (command == F_TLOCK || command == F_ULOCK) step_at_file(command == F_ULOCK ? STEP_UNLOCK : STEP_LOCK, file);

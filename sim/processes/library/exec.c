@@ -62,13 +62,13 @@ static const char *find_command(const char *name, char *buffer) {
 typedef int executor(const char *, char *const[], char *const[]);
 
 static int execute(executor *real, const char *path, char *const arguments[], char *const given[]) {
-    if (!is_scheduled()) return real(path, arguments, given);
+    if (!is_scheduled()) return WITHOUT_TRAP(real(path, arguments, given));
     char *variables[count_entries(given) + 3], state[STATE_SIZE], room[PATH_MAX];
     note_program(path);
     extend(variables, given, state, self, &thread);
     set_inheritable(&thread, 1);
     enlarge_output(STDOUT_FILENO);
-    real(locate(path, room), arguments, variables);
+    WITHOUT_TRAP(real(locate(path, room), arguments, variables));
     set_inheritable(&thread, 0);
     return -1;
 }
@@ -80,18 +80,32 @@ int execvpe(const char *name, char *const arguments[], char *const variables[]) 
 int execv(const char *path, char *const arguments[]) { return execve(path, arguments, environ); }
 int execvp(const char *name, char *const arguments[]) { return execvpe(name, arguments, environ); }
 
-#define RETURN_EXECUTED(function, path, first)                                                   \
+int execveat(int folder, const char *path, char *const arguments[], char *const variables[], int flags) {
+    struct stat status;
+    if (fstatat(folder, path, &status, flags)) return -1;
+    if (S_ISLNK(status.st_mode)) return fail(ELOOP);
+    if (folder == AT_FDCWD || *path == '/') return execve(path, arguments, variables);
+    char joined[PATH_MAX];
+    snprintf(joined, sizeof joined, "/proc/self/fd/%d%s%s", folder, *path ? "/" : "", path);
+    return execve(joined, arguments, variables);
+}
+int fexecve(int file, char *const arguments[], char *const variables[]) { return execveat(file, "", arguments, variables, AT_EMPTY_PATH); }
+
+/* `environment` may read the argument after the list from `rest`. */
+#define RETURN_EXECUTED(function, path, first, environment)                                      \
     char *arguments[256] = {(char *)(first)};                                                    \
     va_list rest;                                                                                \
     va_start(rest, first);                                                                       \
     for (size_t index = 1; index < COUNT(arguments) - 1 && arguments[index - 1]; index++) {      \
         arguments[index] = va_arg(rest, char *);                                                 \
     }                                                                                            \
+    char **variables = environment;                                                              \
     va_end(rest);                                                                                \
-    return function(path, arguments)
+    return function(path, arguments, variables)
 
-int execl(const char *path, const char *first, ...) { RETURN_EXECUTED(execv, path, first); }
-int execlp(const char *name, const char *first, ...) { RETURN_EXECUTED(execvp, name, first); }
+int execl(const char *path, const char *first, ...) { RETURN_EXECUTED(execve, path, first, environ); }
+int execle(const char *path, const char *first, ...) { RETURN_EXECUTED(execve, path, first, va_arg(rest, char **)); }
+int execlp(const char *name, const char *first, ...) { RETURN_EXECUTED(execvpe, name, first, environ); }
 
 /* The child stays in the host's real session and process group. */
 static int spawn(__typeof__(posix_spawn) *real, pid_t *pid, const char *path, const posix_spawn_file_actions_t *actions,
@@ -115,7 +129,7 @@ static int spawn(__typeof__(posix_spawn) *real, pid_t *pid, const char *path, co
     extend(variables, given, state, child.number, &child);
     set_inheritable(&child, 1);
     pid_t started;
-    int error = real(&started, locate(path, room), actions, &attributes, arguments, variables);
+    int error = WITHOUT_TRAP(real(&started, locate(path, room), actions, &attributes, arguments, variables));
     release(child.channel);
     if (!error) announce(&child, scheduler_end, child.number, started);
     release(scheduler_end);

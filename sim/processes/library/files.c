@@ -2,8 +2,8 @@
 #include "lockstep.h"
 
 #include <dirent.h>
-#include <sys/statfs.h>
 #include <sys/statvfs.h>
+#include <sys/sysmacros.h>
 #include <sys/time.h>
 #include <utime.h>
 
@@ -64,8 +64,6 @@ DIR *opendir(const char *path) {
 int chdir(const char *path) { LOCATE(path); return sys(SYS_chdir, path); }
 int faccessat(int folder, const char *path, int mode, int flags) { LOCATE_AT(folder, path); step_at_path(STEP_STAT, folder, path); return REAL(faccessat)(folder, path, mode, flags); }
 int access(const char *path, int mode) { LOCATE(path); step_at_path(STEP_STAT, AT_FDCWD, path); return sys(SYS_faccessat, AT_FDCWD, path, mode); }
-int statfs(const char *path, struct statfs *status) { LOCATE(path); return sys(SYS_statfs, path, status); }
-ALIAS(statfs64, statfs);
 int statvfs(const char *path, struct statvfs *status) { LOCATE(path); return REAL(statvfs)(path, status); }
 ALIAS(statvfs64, statvfs);
 
@@ -208,6 +206,7 @@ int fstatat(int folder, const char *path, struct stat *status, int flags) {
     step_at_path(STEP_STAT, folder, path);
     if (sys(SYS_newfstatat, folder, path, status, flags)) return -1;
     if (S_ISLNK(status->st_mode)) note_project_link("link-seen", folder, path);
+    status->st_dev = find_device(folder, path, status, flags);
     replace_times(folder, path, status, flags);
     return 0;
 }
@@ -226,12 +225,16 @@ static struct statx_timestamp widen(struct timespec time) { return (struct statx
 int statx(int folder, const char *path, int flags, unsigned mask, struct statx *status) {
     LOCATE(path);
     step_at_path(STEP_STAT, folder, path);
-    if (sys(SYS_statx, folder, path, flags, mask | STATX_TYPE | STATX_CTIME, status)) return -1;
-    struct stat times = {.st_mode = status->stx_mode, .st_ctim.tv_sec = status->stx_ctime.tv_sec};
-    if (!replace_times(folder, path, &times, flags)) return 0;
-    status->stx_atime = widen(times.st_atim);
-    status->stx_mtime = widen(times.st_mtim);
-    status->stx_ctime = widen(times.st_ctim);
+    if (sys(SYS_statx, folder, path, flags, mask | STATX_TYPE | STATX_INO | STATX_CTIME, status)) return -1;
+    struct stat plain = {.st_ino = status->stx_ino, .st_mode = status->stx_mode, .st_ctim.tv_sec = status->stx_ctime.tv_sec};
+    plain.st_dev = makedev(status->stx_dev_major, status->stx_dev_minor);
+    dev_t device = find_device(folder, path, &plain, flags);
+    status->stx_dev_major = major(device);
+    status->stx_dev_minor = minor(device);
+    if (!replace_times(folder, path, &plain, flags)) return 0;
+    status->stx_atime = widen(plain.st_atim);
+    status->stx_mtime = widen(plain.st_mtim);
+    status->stx_ctime = widen(plain.st_ctim);
     status->stx_btime = (struct statx_timestamp){0};
     status->stx_mask &= ~STATX_BTIME;
     return 0;

@@ -43,6 +43,8 @@
 #define ALIAS(name, target) __asm__(".globl " #name "\n.type " #name ", %function\n.set " #name ", " #target)
 #define LOCATED(path) locate(path, (char[PATH_MAX]){0}) /* valid until the end of the block */
 #define SIGNAL_BIT(number) (1ULL << ((number) - 1))
+#define INTERNAL_SIGNALS (SIGNAL_BIT(32) | SIGNAL_BIT(33)) /* glibc's setuid waits until every thread has handled one of these */
+#define WITHOUT_TRAP(call) ({ set_cycle_trap(0); __auto_type untrapped = (call); set_cycle_trap(1); untrapped; }) /* see cycles.c */
 
 /* Make a system call without the C library, whose `syscall` is replaced too.  Return -1 and set errno on failure. */
 #define sys(...) sys_padded(__VA_ARGS__, 0, 0, 0, 0, 0, 0, 0)
@@ -93,7 +95,7 @@ struct waiter { int thread, process; uint64_t key; };
 /* The state that the processes of a host share.  It needs no lock, because only one thread runs. */
 struct host {
     int64_t ticks; /* the nanoseconds that readings have added to the wall clock, and that lockstep.py does not know yet */
-    int64_t last_wall, last_raw; /* the latest readings */
+    int64_t last_wall, last_raw, last_cycles; /* the latest readings */
     int is_frozen, has_entropy_file;
     int64_t wall, monotonic;
     int64_t real_start; /* the real Unix time from which the host's files have their real time stamps */
@@ -107,14 +109,17 @@ struct host {
     struct process processes[MAX_THREADS];
 };
 
-/* `poller` is an epoll object with the descriptors that the parked thread waits for.  lockstep.py polls it. */
-struct thread { int number, channel, poller, is_main, spins, skips_steps; };
+/* `poller` is an epoll object with the descriptors that the parked thread waits for.  lockstep.py polls it.
+ * `spins` and `readings` count the polls and clock readings of a busy loop.  `blocks_trap` is set if the program has asked to block SIGSEGV. */
+struct thread { int number, channel, poller, is_main, spins, readings, skips_steps, blocks_trap; };
 
 /* One call that may wait.  `mask` replaces the signal mask meanwhile.  With `restarts`, a handler with SA_RESTART does not end it. */
 struct wait { int64_t deadline; const struct pollfd *files; nfds_t count; const sigset_t *mask; int restarts, is_interrupted; };
 
 /* What a call does to a path. */
 enum access { CREATES = 1, CHANGES = 2, FOLLOWS = 4 };
+
+int __sigaction(int number, const struct sigaction *given, struct sigaction *previous); /* the real function */
 
 #pragma GCC visibility push(hidden)
 
@@ -166,6 +171,21 @@ void exclude_socket_from_steps(int socket);
 int64_t nanoseconds_of(const struct timespec *time);
 int64_t deadline_at(clockid_t clock, const struct timespec *end);
 void check_alarm(void);
+uint64_t read_cycles(void);
+
+/* cycles.c */
+extern uint64_t trap_mask; /* the bit of SIGSEGV if this process traps the cycle counter, and else 0 */
+void start_cycle_trap(void);
+void set_cycle_trap(int is_on);
+void unblock_trap(void);
+int set_action(int number, struct sigaction *given, struct sigaction *previous);
+int change_mask(int how, const void *given, void *previous);
+
+/* owners.c */
+int set_owner(int file, const void *given);
+int get_owner(int file, void *result);
+int set_owner_id(int file, const void *given);
+int get_owner_id(int file, void *result);
 
 /* descriptors.c */
 int reserve(int descriptor);
@@ -214,9 +234,15 @@ void note_program(const char *name);
 int is_own(int folder, const char *path, enum access access);
 int refuse_write(int folder, const char *path, enum access access);
 void hide_root(char *path);
+int is_below_root(const char *real);
+void read_real_path(int file, char *real);
+
+/* mounts.c */
+dev_t find_device(int folder, const char *path, const struct stat *status, int flags);
 
 /* changes.c */
 int has_shadow(void);
+int may_be_own(const struct stat *status);
 void record(enum change change, int file, int64_t first, int64_t second);
 int record_path(int result, enum change change, int folder, const char *path, int flags);
 int open_parent(int folder, const char *path);
@@ -230,6 +256,7 @@ int replace_times(int folder, const char *path, struct stat *status, int flags);
 /* machine.c */
 int open_entropy(int flags);
 int is_entropy_file(int file);
+uint64_t mix_bits(uint64_t bits);
 unsigned draw_below(unsigned limit);
 
 /* threads.c */
@@ -261,6 +288,14 @@ int64_t ask_socket(enum report kind, int descriptor, int64_t value, void *data, 
 int open_simulated(enum report kind, int64_t origin, int type, void *address, socklen_t *size);
 int restore_address(int result, struct sockaddr *address, socklen_t *size, socklen_t room);
 int locate_socket(const struct sockaddr **address, socklen_t *size, struct sockaddr_storage *buffer);
+
+/* names.c */
+int resolve(const char *name, int family, char *text);
+
+/* interfaces.c */
+int is_interface_request(unsigned request);
+int answer_interface_request(unsigned request, void *argument);
+int shows_real_interfaces(const char *path);
 
 /* confine.c */
 void forbid_calls(void);

@@ -5,13 +5,6 @@
 #include <spawn.h>
 #include <sys/inotify.h>
 
-/* The loader takes RUNPATH and $ORIGIN from the library that calls it.  So this must end in a tail call, which a local buffer would prevent. */
-void *dlopen(const char *path, int flags) {
-    static char room[PATH_MAX];
-    if (path && strchr(path, '/')) path = locate(path, room);
-    return REAL(dlopen)(path, flags);
-}
-
 int inotify_add_watch(int watcher, const char *path, uint32_t events) { return sys(SYS_inotify_add_watch, watcher, LOCATED(path), events); }
 
 int euidaccess(const char *path, int mode) { return faccessat(AT_FDCWD, path, mode, AT_EACCESS); }

@@ -12,13 +12,14 @@
 #define DEVICE_BYTES 65536 /* the content of /dev/urandom for other calls than `read`, which never reaches an end */
 #define DEVICE_MODE 01666
 
-/* The generator is SplitMix64. */
-static uint64_t draw(void) {
-    uint64_t bits = shared->entropy += 0x9E3779B97F4A7C15;
+uint64_t mix_bits(uint64_t bits) {
     bits = (bits ^ (bits >> 30)) * 0xBF58476D1CE4E5B9;
     bits = (bits ^ (bits >> 27)) * 0x94D049BB133111EB;
     return bits ^ (bits >> 31);
 }
+
+/* The generator is SplitMix64. */
+static uint64_t draw(void) { return mix_bits(shared->entropy += 0x9E3779B97F4A7C15); }
 
 unsigned draw_below(unsigned limit) {
     touches++;

@@ -4,8 +4,8 @@
 #include <arpa/inet.h>
 #include <netdb.h>
 
-/* Write a host's address as text.  Return 0 if no host has the name. */
-static int resolve(const char *name, int family, char text[INET6_ADDRSTRLEN]) {
+/* Write a host's address as text of at most INET6_ADDRSTRLEN bytes.  Return 0 if no host has the name. */
+int resolve(const char *name, int family, char *text) {
     struct message message = {.kind = RESOLVE, .first = family};
     size_t size = strlen(name);
     touches++;

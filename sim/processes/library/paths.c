@@ -70,13 +70,14 @@ const char *locate(const char *path, char *buffer) {
     note_read("path", path);
     if (!is_attached()) return path;
     if (*path != '/' || strlen(path) + sizeof ROOT_PATH > PATH_MAX) return path;
+    if (shows_real_interfaces(path)) return "";
     if (starts_with(path, "/proc/")) return locate_in_proc(path, buffer);
     int error = errno, is_redirected = leads_to_host(path, buffer);
     errno = error;
     return is_redirected ? strcat(strcpy(buffer, ROOT_PATH), path) : path;
 }
 
-static int is_below_root(const char *real) {
+int is_below_root(const char *real) {
     size_t size = strlen(shared->root);
     return size && strncmp(real, shared->root, size) == 0 && real[size] == '/';
 }
@@ -86,10 +87,17 @@ void hide_root(char *path) {
     if (is_below_root(path)) memmove(path, path + strlen(shared->root), strlen(path) - strlen(shared->root) + 1);
 }
 
-static int is_own_file(int file) {
-    char link[32], real[PATH_MAX] = "";
+/* Write the kernel's name for an open file, or "".  `real` has PATH_MAX bytes. */
+void read_real_path(int file, char *real) {
+    char link[32];
     snprintf(link, sizeof link, "/proc/self/fd/%d", file);
-    sys(SYS_readlinkat, AT_FDCWD, link, real, sizeof real - 1);
+    long size = sys(SYS_readlinkat, AT_FDCWD, link, real, PATH_MAX - 1);
+    real[size < 0 ? 0 : size] = 0;
+}
+
+static int is_own_file(int file) {
+    char real[PATH_MAX];
+    read_real_path(file, real);
     return *real != '/' || is_below_root(real) || starts_with(real, "/memfd:") || strcmp(real, "/dev/null") == 0;
 }
 

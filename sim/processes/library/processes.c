@@ -30,7 +30,7 @@ int create_thread(struct thread *created, int *scheduler_end) {
     int ends[2];
     if (shared->count == MAX_THREADS || sys(SYS_socketpair, AF_UNIX, SOCK_SEQPACKET, 0, ends)) return fail(EAGAIN);
     *scheduler_end = reserve(ends[0]);
-    *created = (struct thread){.number = shared->count, .channel = reserve(ends[1])};
+    *created = (struct thread){.number = shared->count, .channel = reserve(ends[1]), .blocks_trap = thread.blocks_trap};
     created->poller = reserve(sys(SYS_epoll_create1, 0));
     if (*scheduler_end < 0 || created->channel < 0 || created->poller < 0) {
         release(*scheduler_end);
@@ -60,7 +60,9 @@ void adopt_child(void) {
     forked = NULL;
     self = thread.number;
     thread.is_main = 1;
+    block_signals();
     await_turn(0);
+    unblock_trap();
 }
 
 pid_t fork(void) {
@@ -73,6 +75,7 @@ pid_t fork(void) {
     uint64_t mask = block_signals();
     shared->processes[child.number].mask = mask;
     forked = &child;
+    unblock_trap();
     pid_t real = REAL(fork)();
     forked = NULL;
     if (real) {

@@ -92,7 +92,6 @@ static void call_handler(int number, siginfo_t *details, void *context) {
 }
 
 int sigaction(int number, const struct sigaction *given, struct sigaction *previous) {
-    extern int __sigaction(int, const struct sigaction *, struct sigaction *);
     if (number < 1 || number >= NSIG) return fail(EINVAL);
     detailed_handler *earlier = handlers[number];
     struct sigaction action = given ? *given : (struct sigaction){0};
@@ -100,7 +99,7 @@ int sigaction(int number, const struct sigaction *given, struct sigaction *previ
         handlers[number] = action.sa_sigaction;
         action.sa_sigaction = call_handler;
     }
-    if (__sigaction(number, given ? &action : NULL, previous)) return -1;
+    if (set_action(number, given ? &action : NULL, previous)) return -1;
     if (previous && previous->sa_sigaction == call_handler) previous->sa_sigaction = earlier;
     return 0;
 }

@@ -142,6 +142,7 @@ __attribute__((constructor)) static void start(int count, char **arguments) {
     if (state) {
         take_variable("LD_PRELOAD=");
         continue_thread(state);
+        start_cycle_trap();
         restore_guest(arguments);
         offer_takeover(count, arguments);
         return;
@@ -163,6 +164,7 @@ __attribute__((constructor)) static void start(int count, char **arguments) {
     if (is_app()) {
         confine_files(folders); /* hosts inherit this limit, so it must leave them their folders */
         sys(SYS_close, folders);
+        start_cycle_trap();
         return; /* zygote.py calls lockstep_serve after its imports */
     }
     hook_postgres();

@@ -34,6 +34,11 @@ long syscall(long number, ...) {
     case SYS_kill: return kill(given[0], given[1]);
     case SYS_tgkill: return kill(given[0], given[2]);
     case SYS_statx: return statx(given[0], given[1] ? (const char *)given[1] : "", given[2], given[3], (struct statx *)given[4]);
+    case SYS_execve: return execve((const char *)given[0], (char **)given[1], (char **)given[2]);
+    case SYS_execveat: return WITHOUT_TRAP(sys(number, given[0], given[1], given[2], given[3], given[4]));
+    case SYS_rt_sigprocmask:
+        if (given[0] == SIG_BLOCK || given[0] == SIG_UNBLOCK || given[0] == SIG_SETMASK) return change_mask(given[0], (void *)given[1], (void *)given[2]);
+        break; /* unwinders test addresses with an invalid operation */
     case SYS_fsync: return fsync(given[0]);
     case SYS_fdatasync: return fdatasync(given[0]);
     case SYS_syncfs: return syncfs(given[0]);

@@ -15,6 +15,7 @@ static void end_thread(void *given) {
     wake_key(self, (uintptr_t)pthread_self(), INT_MAX);
     free(given);
     block_signals();
+    unblock_trap();
     struct thread ended = thread;
     report(THREAD_ENDED, sys(SYS_gettid), 0);
     thread.channel = 0; /* lockstep.py waits until the kernel has ended the thread, so its destructors run alone */
@@ -26,6 +27,7 @@ static void *run_thread(void *given) {
     struct start *start = given;
     void *result;
     thread = start->thread;
+    block_signals();
     await_turn(0);
     set_mask(start->mask);
     pthread_cleanup_push(end_thread, start);
@@ -46,6 +48,7 @@ int pthread_create(pthread_t *id, const pthread_attr_t *attributes, void *(*func
     start->function = function;
     start->argument = argument;
     start->mask = block_signals();
+    unblock_trap();
     int error = REAL(pthread_create)(id, attributes, run_thread, start);
     if (!error) announce(&start->thread, scheduler_end, self, 0);
     release(scheduler_end);

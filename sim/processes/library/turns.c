@@ -6,7 +6,6 @@
 #include <sys/epoll.h>
 
 #define MAX_SPINS 1000
-#define INTERNAL_SIGNALS (SIGNAL_BIT(32) | SIGNAL_BIT(33)) /* glibc's setuid waits until every thread has handled one of these */
 
 int has_parked;
 __thread struct thread thread;
@@ -46,7 +45,7 @@ void await_turn(int64_t deadline) {
         shared->wall = message.first + shared->ticks;
         shared->monotonic = message.second;
         if (message.third) signal_process(self, message.third);
-        thread.spins = 0;
+        thread.spins = thread.readings = 0;
         return;
     }
 }
@@ -95,6 +94,7 @@ static void park(struct wait *wait) {
     int error = errno;
     uint64_t mask = block_signals(), meanwhile = mask;
     if (wait->mask) memcpy(&meanwhile, wait->mask, sizeof meanwhile);
+    meanwhile &= ~trap_mask;
     if (thread.is_main) shared->processes[self].mask = meanwhile;
     if (!wait->mask || !is_interrupted(wait, meanwhile)) {
         int64_t deadline = earlier_of(wait->deadline, shared->processes[self].alarm);
