@@ -19,9 +19,39 @@ jobs:
       - uses: actions/setup-python@v5
         with:
           python-version: |
+            3.15
             3.14
             3.13
             3.12
             3.11
-      - run: sudo apt-get update && sudo apt-get install --no-install-recommends postgresql redis-server pgbouncer
+      - uses: mamba-org/setup-micromamba@v2
+      - run: >-
+          sudo apt-get update && sudo apt-get install --yes --no-install-recommends postgresql redis-server pgbouncer
+          mariadb-server zookeeper mosquitto nginx-light memcached haproxy nodejs qemu-user
       - run: NIGHTLY=1 .ci/run
+
+  platforms:
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          # Many of the other tests expect the names and the behaviour of Linux.
+          - runner: macos-latest
+            tests: tests/sim/test_sim_*.py tests/sim/faults tests/sim/net tests/test_civictrust_invariants.py
+          - runner: ubuntu-24.04-arm
+            tests: tests/sim tests/testing tests/plugin tests/processes/test_process_trees.py
+    name: ${{ matrix.runner }}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.13"
+      - run: pip install -e '.[test,sqlite,statehouse,shardex]' trustme
+      - name: Find, shrink and confirm the failure of the README
+        run: |
+          pytest examples/test_register_invariants.py --killpoint-seed=1 | tee "$RUNNER_TEMP/report" || true
+          grep 'confirmed in a fresh process' "$RUNNER_TEMP/report"
+      - run: killpoint determinism civictrust --seeds 20
+      - run: pytest -n 2 -m 'not slow' ${{ matrix.tests }}

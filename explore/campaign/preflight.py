@@ -7,11 +7,12 @@ from collections.abc import Iterator
 from ...properties.invariants.recovery import Progress
 from ...report.doubts import format_doubt
 from ...sim.base.doubts import Doubt, Severity, list_waived
+from ...sim.control.patching import find_hook_doubts
 from ...sim.execution import list_read_back, list_spelling_warnings
 from ...sim.processes import find_process_hosts, list_missing_guards, list_refused_kinds
 from ...sim.scenario import Scenario
 
-__all__ = ["find_declaration_doubts", "list_guard_warnings", "preflight_warnings"]
+__all__ = ["find_declaration_doubts", "find_guard_doubts", "list_guard_warnings", "preflight_warnings"]
 
 ALONE = {
     "disk-swap": "there is no other disk to swap with; use disk-loss to give the host an empty disk",
@@ -27,6 +28,13 @@ def list_guard_warnings(scenario: type[Scenario]) -> tuple[str, ...]:
     return ()
 
 
+def find_guard_doubts(scenario: type[Scenario]) -> Iterator[Doubt]:
+    """Yield a doubt for each guard of the scenario's hosts that is off on this machine."""
+    yield from find_hook_doubts()
+    for warning in list_guard_warnings(scenario):
+        yield Doubt("guard-off", Severity.NOTE, f"On this machine, {warning}.", "Run the test on a kernel with that feature too.")
+
+
 def preflight_warnings(scenario: type[Scenario]) -> list[str]:
     """Return the lines to show before a search, so that the user need not wait for its summary to correct a mistake."""
     doubts = [*_check_settings(scenario), *_check_progress(scenario)]
@@ -35,8 +43,9 @@ def preflight_warnings(scenario: type[Scenario]) -> list[str]:
 
 
 def find_declaration_doubts(scenario: type[Scenario]) -> Iterator[Doubt]:
-    """Yield a doubt for each setting that has no effect, and if there are no faults or no properties."""
+    """Yield a doubt for each setting that has no effect, for each guard that is off, and if there are no faults or no properties."""
     yield from _check_settings(scenario)
+    yield from find_guard_doubts(scenario)
     if not scenario._private_hooks().serves_clients:  # a script or a marked test declares neither
         return
     # Programs without operations check themselves, and are often searched only for races.

@@ -12,6 +12,7 @@ from ...sim.base.doubts import Doubt, Severity
 from ...sim.scenario import Scenario
 from ..crashes.results import SweepTally
 from ..crashes.script_schedules import UNFINISHED
+from .preflight import find_guard_doubts
 from .sweep_jobs import SweepStarted
 
 __all__ = ["find_sweep_doubts", "find_workload_doubts"]
@@ -38,6 +39,7 @@ def find_sweep_doubts(scenario: type[Scenario], begun: SweepStarted, tally: Swee
     elif not tally.total:
         message = "No crash was tried: no host reached an injection point."
         yield Doubt("no-crashes", Severity.UNKNOWN, message, "Let the program write a file or send a message.")
+    yield from find_guard_doubts(scenario)
     yield from begun.outcome.doubts
     known = {doubt.code for doubt in begun.outcome.doubts}
     yield from (doubt for doubt in tally.doubts.values() if doubt.code not in known)

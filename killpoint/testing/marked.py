@@ -12,6 +12,7 @@ from traceback import walk_tb
 import pytest
 
 from ..explore.campaign.loop import search
+from ..explore.campaign.preflight import find_guard_doubts
 from ..explore.determinism.compare import check_determinism
 from ..explore.determinism.report import divergence_lines
 from ..explore.findings.regressions import SavedFailure, saved_failures
@@ -333,6 +334,7 @@ class MarkedSearch:
         tally, options = self._tally, self._options
         tally.conditions.clear()  # they are the marker's own, and the gaps describe them
         tally.given_doubts += self._gaps.list_doubts()
+        tally.given_doubts += find_guard_doubts(self._scenario)
         if self._leaks:
             tally.given_doubts.append(Doubt("shared-state", Severity.WARNING, f"It {self._describe_changes()}", _LEAK_REMEDY))
         note_doubts(options, tally.doubts)

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from ..interpose import current as running
 from ..interpose import escapes
 from ..interpose.c_code import c_calls, foreign
+from ..interpose.c_code.c_calls import find_hook_doubts
 from ..interpose.captured import redirect_captured
 from ..interpose.entropy import object_hashes, object_ids, randomness, shared_generators
 from ..interpose.filesystem import descriptors, file_locks, files, listing, memory_maps, metadata, posix, procfs, real_files, temporary
@@ -42,7 +43,7 @@ from ..sqlite import interception
 if TYPE_CHECKING:
     from ..machine import MachineWorld
 
-__all__ = ["Interposition", "rebind_imported_names"]
+__all__ = ["Interposition", "find_hook_doubts", "rebind_imported_names"]
 
 
 _OS_MODULES = (credentials, descriptors, file_locks, listing, metadata, posix)

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from process_runs import declare, play, printed
 
-from killpoint.explore.campaign.preflight import preflight_warnings
+from killpoint.explore.campaign.preflight import find_guard_doubts, preflight_warnings
 from killpoint.report.campaigns.stats import Tally
 from killpoint.sim.processes import guards
 
@@ -90,14 +90,17 @@ attempt(lambda: socket.socket(socket.AF_UNIX).connect("\\0" + sys.argv[2]))
     assert printed(record) == ["refused"] * 3
 
 
-def test_a_missing_guard_is_named_at_the_start(script, monkeypatch):
+def test_a_missing_guard_is_named_at_the_start_and_is_a_doubt(script, monkeypatch):
     monkeypatch.setattr(guards, "_read_landlock_version", lambda: -1)
     guards.list_missing_guards.cache_clear()
     try:
-        warnings = preflight_warnings(declare({"a": script("")}))
+        scenario = declare({"a": script("")})
+        warnings, doubts = preflight_warnings(scenario), list(find_guard_doubts(scenario))
     finally:
         guards.list_missing_guards.cache_clear()
     assert "from writing outside its folder" in warnings[0]
+    assert doubts[0].code == "guard-off"
+    assert warnings[0] in doubts[0].message
 
 
 UNGUARDED = """

@@ -8,46 +8,38 @@ import tomllib
 
 import pytest
 from project_files import ROOT
+from typeshed_names import list_missing_names
 
 from killpoint.sim.base.platform import NEWEST_PYTHON, OLDEST_PYTHON
 
+SYSTEM_MODULES = "errno fcntl mmap os posix resource select selectors signal socket _socket termios time"
+
 # A sitecustomize module, so that child processes lose the names too.
-MACOS = """
-import errno, fcntl, mmap, os, resource, select, selectors, signal, socket, sys, tempfile, time
+IMITATION = """
+import importlib, os, selectors, shutil, sys, tempfile
 import trio  # which has its own back end there
 
 def hide(module, *names):
-    for name in dir(module):
-        if name.startswith(names):
-            delattr(module, name)
-    if hasattr(module, "__all__"):
-        module.__all__ = [name for name in module.__all__ if hasattr(module, name)]
+    namespace = vars(__import__(module))
+    for name in names:
+        namespace.pop(name, None)
+    if "__all__" in namespace:
+        namespace["__all__"] = [name for name in namespace["__all__"] if name in namespace]
 
-hide(select, "epoll", "EPOLL", "POLLRDHUP", "POLLMSG")
-hide(selectors, "EpollSelector")
-hide(socket, "SO_DOMAIN", "SO_PROTOCOL", "SO_PEERCRED", "TCP_USER_TIMEOUT", "TCP_KEEPIDLE", "TCP_CORK", "TCP_QUICKACK", "MSG_MORE")
-hide(os, "fdatasync", "posix_fallocate", "posix_fadvise", "getrandom", "pipe2", "memfd_", "eventfd", "sched_getaffinity", "splice")
-hide(os, "O_TMPFILE", "O_PATH", "O_NOATIME", "O_RSYNC", "copy_file_range", "getxattr", "setxattr", "listxattr", "removexattr")
-del os.O_DIRECT
-tempfile._O_TMPFILE_WORKS = False  # trio has imported it already
-hide(socket, "MSG_CMSG_CLOEXEC", "MSG_NOSIGNAL", "MSG_CONFIRM", "MSG_ERRQUEUE", "MSG_FASTOPEN", "SOCK_CLOEXEC", "SOCK_NONBLOCK")
-hide(socket, "AF_NETLINK", "AF_PACKET", "SCM_CREDENTIALS", "SO_PASS", "SO_MARK", "SO_PRIORITY", "SO_BINDTODEVICE", "SO_INCOMING")
-hide(socket, "TCP_INFO", "TCP_CONGESTION", "TCP_DEFER_ACCEPT", "TCP_LINGER2", "TCP_SYNCNT", "TCP_WINDOW_CLAMP", "IP_BIND", "IP_RECVERR")
-hide(os, "pidfd_", "P_PIDFD", "waitid", "timerfd_", "unshare", "setns", "getres", "setres", "sched_set", "sched_getparam", "sched_getsch")
-hide(os, "XATTR_", "MFD_", "EFD_", "GRND_", "RWF_", "CLONE_", "POSIX_FADV", "O_LARGEFILE", "RTLD_DEEPBIND", "ST_NODEV", "ST_RELATIME")
-hide(fcntl, "F_SETSIG", "F_GETSIG", "F_OFD_", "F_SETPIPE", "F_GETPIPE", "F_ADD_SEALS", "F_GET_SEALS", "F_SEAL", "F_NOTIFY", "FICLONE")
-hide(resource, "prlimit", "RUSAGE_THREAD", "RLIMIT_MSGQUEUE", "RLIMIT_NICE", "RLIMIT_RT", "RLIMIT_SIGPENDING", "RLIMIT_OFILE")
-hide(errno, "EBADFD", "ENONET", "EREMOTEIO", "EUCLEAN", "ENOMEDIUM", "ERESTART", "EDEADLOCK")
-hide(mmap, "MAP_POPULATE", "MAP_STACK", "MADV_HUGEPAGE", "MADV_DONTFORK")
-hide(signal, "sigwaitinfo", "sigtimedwait", "SIGRT", "SIGPWR", "SIGPOLL", "SIGCLD", "SIGSTKFLT", "pidfd_", "struct_siginfo")
-hide(time, "CLOCK_BOOTTIME", "CLOCK_TAI", "pthread_getcpuclockid")
+for module, names in {missing!r}.items():
+    hide(module, *names)
+hide("socket", "MSG_NOSIGNAL")  # older versions of macOS lack it
+importlib.reload(shutil)  # these two have looked for the names already
+importlib.reload(tempfile)
 selectors.DefaultSelector = selectors.SelectSelector
+os.environ["KILLPOINT_C_HOOKS"] = "0"  # they need ELF libraries
 """
+MACOS = IMITATION.format(missing={module: list_missing_names(module, "darwin") for module in SYSTEM_MODULES.split()})
 WINDOWS = f"""{MACOS}
 sys.modules["fcntl"] = sys.modules["resource"] = None
-hide(select, "poll", "POLL")
-hide(os, "fork", "O_ACCMODE")
-hide(signal, "SIGKILL", "SIGSTOP", "SIGALRM", "setitimer")
+hide("select", *{list_missing_names("select", "win32")})
+hide("os", "fork", "forkpty", "O_ACCMODE")
+hide("signal", "SIGKILL", "SIGSTOP", "SIGALRM", "setitimer")
 """
 NEWER = """
 import sys, trio, msgspec  # these choose their code by the real version
@@ -97,12 +89,41 @@ class Echo(Scenario):
         await trio.sleep(0.01)
         return await (await trio.open_tcp_stream("n1", 7000)).receive_some()
 """
+MARKED = """
+import asyncio, pytest
+
+@pytest.mark.killpoint(examples=2)
+def test_streams():
+    async def main():
+        async with await asyncio.start_server(lambda reader, writer: writer.close(), "127.0.0.1", 7000):
+            reader, writer = await asyncio.open_connection("127.0.0.1", 7000)
+            assert await reader.read() == await asyncio.to_thread(bytes)
+            writer.close()
+    asyncio.run(main())
+"""
+SCRIPT = """
+import os, shutil, signal, sqlite3, tempfile
+
+def main():
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+    signal.raise_signal(signal.SIGUSR1)
+    assert signal.sigwait([signal.SIGUSR1]) == signal.SIGUSR1
+    with tempfile.NamedTemporaryFile(dir=".") as file:
+        os.fsync(file.fileno())
+        shutil.copy2(file.name, "copy")
+    sqlite3.connect("copy").execute("create table item (n)")
+
+def check():
+    sqlite3.connect("copy").execute("select * from sqlite_master")
+"""
 
 
 @pytest.fixture
 def run_on(tmp_path):
     (tmp_path / "history.edn").write_text(HISTORY)
     (tmp_path / "echo.py").write_text(SOCKETS)
+    (tmp_path / "test_marked.py").write_text(MARKED)
+    (tmp_path / "script.py").write_text(SCRIPT)
 
     def run(system, line):
         (tmp_path / "sitecustomize.py").write_text(system)
@@ -131,10 +152,30 @@ def test_every_export_and_the_first_example_work_without_the_names_that_only_lin
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("line", ["explore civictrust --examples 2", "explore shardex --examples 2", "explore echo.py:Echo --examples 2"])
+@pytest.mark.parametrize(
+    "line",
+    [
+        "killpoint explore civictrust --examples 2 --seed 1",
+        "killpoint explore shardex --examples 2 --seed 1",
+        "killpoint explore echo.py:Echo --examples 2 --seed 1",
+        "killpoint crashes script.py --jobs 1",
+        "pytest test_marked.py --killpoint-seed=1",
+    ],
+)
 def test_the_simulator_runs_without_the_names_that_only_linux_has(run_on, line):
-    done = run_on(MACOS, f"killpoint {line} --seed 1")
+    done = run_on(MACOS, line)
     assert done.returncode == 0, done.stdout + done.stderr
+    assert "note [guard-off]" in done.stdout
+
+
+@pytest.mark.parametrize(
+    ("module", "missing", "present"),
+    [("os", "fdatasync", "fsync"), ("os", "O_DIRECT", "O_DIRECTORY"), ("select", "epoll", "poll"), ("socket", "AF_PACKET", "AF_UNIX")],
+)
+def test_typeshed_gives_the_functions_constants_classes_and_imports_that_macos_lacks(module, missing, present):
+    names = list_missing_names(module, "darwin")
+    assert missing in names
+    assert present not in names
 
 
 @pytest.mark.parametrize("line", ["killpoint explore civictrust", "killpoint replay x.json"])
@@ -165,7 +206,7 @@ def test_on_windows_recorded_histories_are_checked(run_on, line, code):
 def test_an_unknown_python_is_refused_in_one_sentence(run_on, python):
     done = run_on(UNKNOWN_PYTHONS[python], "killpoint explore civictrust")
     assert (done.returncode, done.stderr.count("\n")) == (3, 1), done.stderr
-    assert f"needs CPython 3.11 to 3.14 (64-bit, with the GIL), and this is {python}:" in done.stderr
+    assert f"needs CPython 3.11 to 3.{NEWEST_PYTHON[1]} (64-bit, with the GIL), and this is {python}:" in done.stderr
 
 
 def test_on_an_unknown_python_recorded_histories_are_checked(run_on):

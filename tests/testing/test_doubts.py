@@ -15,6 +15,7 @@ from killpoint.cli import main
 from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.report.campaigns.stats import Tally
 from killpoint.sim.base.doubts import CODES, Doubt, Severity
+from killpoint.sim.interpose.c_code import c_calls, elf
 from killpoint.testing.errors import UntestedError
 
 pytest_plugins = ["pytester"]
@@ -138,6 +139,15 @@ def test_the_doubts_of_runs_survive_storage_and_merge_in_any_order():
         for part in ordered:
             total.merge(msgspec.json.decode(msgspec.json.encode(part), type=Tally))
         assert list(map(str, total.blocking)) == ["unknown [unseen-files]: b (in 2 of 3 runs).  act."]
+
+
+@pytest.mark.parametrize(("supported", "remedy"), [(True, "Unset KILLPOINT_C_HOOKS"), (False, "on Linux too")])
+def test_a_guard_that_is_off_fails_only_a_strict_test(monkeypatch, supported, remedy):
+    monkeypatch.setattr(c_calls.HOOKS, "enabled", False)
+    monkeypatch.setattr(elf, "SUPPORTED", supported)
+    assert "guard-off" in explore(Bare)
+    with use(ExploreOptions(strict=True)), pytest.raises(UntestedError, match=f"guard-off.*{remedy}"), Cluster(Bare):
+        pass
 
 
 def test_a_strict_script_fails_on_a_warning():

@@ -18,11 +18,12 @@ import errno
 import os
 import re
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import cache, partial, wraps
 from types import FrameType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from ...base.doubts import Doubt, Severity
 from ...cpython.objects import keep_forever
 from ...runtime.patches import Patch, Toggle
 from .. import current as running
@@ -34,7 +35,7 @@ from . import elf
 if TYPE_CHECKING:
     from ...machine import Machine
 
-__all__ = ["HOOKS", "PATCHES", "VARIABLE", "hook_for_cffi"]
+__all__ = ["HOOKS", "PATCHES", "VARIABLE", "find_hook_doubts", "hook_for_cffi"]
 
 VARIABLE = "KILLPOINT_C_HOOKS"
 """The environment variable that turns the hooks off if it is 0."""
@@ -227,6 +228,15 @@ class _Hooks:
 
 
 HOOKS = _Hooks()
+
+
+def find_hook_doubts() -> Iterator[Doubt]:
+    """Yield a doubt if the hooks are off."""
+    if HOOKS.enabled:
+        return
+    message = "The check of C code is off, so an extension could use real files and sockets unnoticed."
+    remedy = f"Unset {VARIABLE}." if elf.SUPPORTED else "Run the test on Linux too, on x86-64 or ARM64."
+    yield Doubt("guard-off", Severity.NOTE, message, remedy)
 
 
 def _then_hook(load: Callable[..., Any]) -> Callable[..., Any]:

@@ -28,6 +28,7 @@ __all__ = ["PATCHES", "status"]
 
 
 _NANO = 1_000_000_000
+_XATTR_CREATE, _XATTR_REPLACE = 1, 2  # `os` has these flags, and the functions that take them, only on Linux
 _LIMITS = {"PC_NAME_MAX": NAME_MAX, "PC_PATH_MAX": PATH_MAX, "PC_LINK_MAX": 65_000, "PC_PIPE_BUF": 4096, "PC_FILESIZEBITS": 64}
 _LIMITS |= {"PC_NO_TRUNC": 1, "PC_CHOWN_RESTRICTED": 1, "PC_MAX_CANON": 255, "PC_MAX_INPUT": 255, "PC_VDISABLE": 0}
 _LIMITS |= dict.fromkeys(("PC_ALLOC_SIZE_MIN", "PC_REC_MIN_XFER_SIZE", "PC_REC_XFER_ALIGN"), BLOCK)
@@ -170,7 +171,7 @@ def _setxattr(machine: Machine, real: Real, path: Any, attribute: Any, value: An
     node, name = _changing(machine, path, None, follow_symlinks), decode(attribute)
     if not name.startswith(("user.", "trusted.", "security.")):
         fail(errno.EOPNOTSUPP, path)
-    if flags & (os.XATTR_CREATE if name in node.extended else os.XATTR_REPLACE):
+    if flags & (_XATTR_CREATE if name in node.extended else _XATTR_REPLACE):
         fail(errno.EEXIST if name in node.extended else errno.ENODATA, path)
     node.extended = {**node.extended, name: bytes(memoryview(value))}
 

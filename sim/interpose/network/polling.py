@@ -6,6 +6,7 @@ whole host pauses for the timeout, as in `time.sleep`.  Simulated files are alwa
 
 from __future__ import annotations
 
+import os
 import select
 import selectors
 from collections.abc import Callable, Iterable
@@ -214,7 +215,7 @@ class Epoll:
     def __init__(self, machine: Machine, sizehint: int = -1, flags: int = 0) -> None:
         if check_int(sizehint) != -1 and sizehint <= 0:
             raise ValueError("negative sizehint")
-        if check_int(flags) not in (0, select.EPOLL_CLOEXEC):
+        if check_int(flags) not in (0, os.O_CLOEXEC):  # Linux defines EPOLL_CLOEXEC as this flag
             raise OSError("invalid flags")
         self._machine = machine
         self._kernel = machine.kernel()

@@ -15,7 +15,7 @@ from .. import current as running
 
 __all__ = ["PATCHES", "adapt_psutil"]
 
-_MODULES = ("psutil._psutil_linux", "psutil._psutil_posix")
+_MODULES = ("psutil._psutil_linux", "psutil._psutil_osx", "psutil._psutil_posix")
 
 
 def _get_priority(pid: int) -> int:
@@ -24,10 +24,6 @@ def _get_priority(pid: int) -> int:
 
 def _set_priority(pid: int, niceness: int) -> None:
     os.setpriority(os.PRIO_PROCESS, pid, niceness)
-
-
-def _set_affinity(pid: int, processors: list[int]) -> None:
-    os.sched_setaffinity(pid, processors)
 
 
 def _refuse_io_priority(*_: int) -> None:
@@ -41,11 +37,19 @@ _FUNCTIONS: dict[str, Callable[..., Any]] = {
     "proc_priority_set": _set_priority,
     "getpriority": _get_priority,  # the names in older versions of psutil
     "setpriority": _set_priority,
-    "proc_cpu_affinity_get": lambda pid: sorted(os.sched_getaffinity(pid)),
-    "proc_cpu_affinity_set": _set_affinity,
     "proc_ioprio_get": lambda _pid: (0, 0),
     "proc_ioprio_set": _refuse_io_priority,
 }
+
+if sys.platform == "linux":
+
+    def _get_affinity(pid: int) -> list[int]:
+        return sorted(os.sched_getaffinity(pid))
+
+    def _set_affinity(pid: int, processors: list[int]) -> None:
+        os.sched_setaffinity(pid, processors)
+
+    _FUNCTIONS.update(proc_cpu_affinity_get=_get_affinity, proc_cpu_affinity_set=_set_affinity)
 
 
 def _dispatch(real: Callable[..., Any], simulated: Callable[..., Any], *args: Any) -> Any:

@@ -278,8 +278,8 @@ def _pause(machine: Machine, thread: SimThread) -> None:
         signals.paused.remove(thread)
 
 
-def _accept(machine: Machine, thread: SimThread, numbers: Iterable[int], seconds: float | None = None) -> Any:
-    """Simulate `signal.sigtimedwait` and `sigwaitinfo`.  The signal's handler is not called."""
+def _accept(machine: Machine, thread: SimThread, numbers: Iterable[int], seconds: float | None = None) -> int | None:
+    """Wait for one of the signals, without calling its handler.  Return its number, or None after `seconds`."""
     if seconds is not None and seconds < 0:
         raise ValueError("timeout must be non-negative")
     signals, accepted = _signals_of(machine), set(map(_check_signal, numbers))
@@ -292,19 +292,31 @@ def _accept(machine: Machine, thread: SimThread, numbers: Iterable[int], seconds
         thread.wait_for(lambda: received, seconds)
     finally:
         waits.remove(wait)
-    return signal.struct_siginfo((received[0], 0, 0, os.getpid(), 0, 0, 0)) if received else None
+    return received[0] if received else None
 
 
 def _sigwait(machine: Machine, thread: SimThread, numbers: Iterable[int]) -> int:
-    return _as_enum(_accept(machine, thread, numbers).si_signo)
+    number = _accept(machine, thread, numbers)
+    assert number is not None
+    return _as_enum(number)
 
 
 def _as_enum(number: int) -> int:
     return signal.Signals(number) if number in set(signal.Signals) else number
 
 
-WAITS: dict[str, Callable[..., Any]] = {"pause": _pause, "sigwait": _sigwait, "sigwaitinfo": _accept, "sigtimedwait": _accept}
+WAITS: dict[str, Callable[..., Any]] = {"pause": _pause, "sigwait": _sigwait}
 """The functions of `signal` that wait, by name.  Each takes the machine and the calling thread first."""
+
+if sys.platform != "darwin":
+
+    def _sigtimedwait(
+        machine: Machine, thread: SimThread, numbers: Iterable[int], seconds: float | None = None
+    ) -> signal.struct_siginfo | None:
+        number = _accept(machine, thread, numbers, seconds)
+        return None if number is None else signal.struct_siginfo((number, 0, 0, os.getpid(), 0, 0, 0))
+
+    WAITS.update(sigwaitinfo=_sigtimedwait, sigtimedwait=_sigtimedwait)
 
 
 def _nothing(_machine: Machine, *_: Any) -> None:
