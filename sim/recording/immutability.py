@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import dataclasses
 import gc
+import struct
 from collections.abc import Sequence
 from enum import Enum
 from operator import attrgetter
@@ -16,7 +17,16 @@ from typing import Any, get_type_hints
 
 import msgspec
 
-from ..cpython.objects import read_item_addresses
+from ..base.platform import UnsupportedPlatformError
+
+try:
+    from ..cpython.objects import read_item_addresses
+except UnsupportedPlatformError:  # `killpoint check` imports this package on any platform
+
+    def read_item_addresses(items: tuple[object, ...]) -> bytes:
+        """Return the addresses of a tuple's items without reading the interpreter's memory."""
+        return struct.pack(f"{len(items)}P", *map(id, items))
+
 
 __all__ = ["SCALARS", "is_deeply_immutable"]
 
