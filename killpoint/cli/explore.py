@@ -39,6 +39,7 @@ from ..report.campaigns.summary import short_summary, summary_table
 from ..report.doubts import make_stale_doubt
 from ..report.formatting import clean, format_count, format_speed
 from ..sim.base.user_errors import AuthorError
+from ..sim.processes import PROCESS_YIELDS
 from ..sim.record import Record
 from ..sim.runtime.debugging import is_traced
 from ..sim.scenario import Scenario
@@ -52,6 +53,9 @@ from .scenarios import load_valid_scenario
 from .shrink import shrinker_with_progress
 
 __all__ = ["refuse_unwritable_folder", "run"]
+
+_FUTILE_RUNS = 5
+"""A timed search ends after this many runs if a process host could be simulated in none of them."""
 
 MINUTE = 60.0
 """The default length of a campaign, in wall-clock seconds."""
@@ -103,7 +107,8 @@ class _Campaign:
         owed = self.next  # always run this schedule, however long calibration took
 
         def stop() -> bool:
-            return interrupt() or (self._timed and self.next != owed and time.monotonic() - self._started >= MINUTE)
+            is_over = time.monotonic() - self._started >= MINUTE or self._is_futile()
+            return interrupt() or (self._timed and self.next != owed and is_over)
 
         def is_out_of_time() -> bool:
             return interrupt() or (self._timed and time.monotonic() - self._started >= MINUTE)
@@ -156,6 +161,10 @@ class _Campaign:
             each=self._count,
             stop=stop,
         )
+
+    def _is_futile(self) -> bool:
+        given_up = self.tally.properties.get(PROCESS_YIELDS, {}).get("unknown", 0)
+        return given_up >= max(self.tally.schedules, _FUTILE_RUNS)
 
     def _is_worth_workers(self) -> bool:
         if self._calibrating is None:  # this process needs the calibration too, to rerun and shrink a failure

@@ -20,7 +20,7 @@
 The rest of the simulator uses only the names below, `Machine.processes` and `Machine.instance`.
 """
 
-from .engine import find_work
+from .engine import PROCESS_YIELDS, find_work
 from .faults import find_refusal, list_refused_kinds
 from .guards import list_missing_guards
 from .program import ProcessProgram, find_process_hosts, prepare_process_hosts
@@ -28,6 +28,7 @@ from .steps import LONGEST_DELAY, read_steps
 
 __all__ = [
     "LONGEST_DELAY",
+    "PROCESS_YIELDS",
     "ProcessProgram",
     "find_process_hosts",
     "find_refusal",

@@ -38,7 +38,10 @@ if TYPE_CHECKING:
     from ..machine import Machine
     from .program import ProcessProgram
 
-__all__ = ["LockstepEngine", "find_work"]
+__all__ = ["PROCESS_YIELDS", "LockstepEngine", "find_work"]
+
+PROCESS_YIELDS = "ProcessYields"
+"""The name of the verdict of a run in which an app could not be simulated."""
 
 _MAX_BATCHES = 200_000
 _FIRST_PID, _PID_RANGE = 100, 30_000
@@ -146,7 +149,7 @@ class LockstepEngine:
             except UnsupportedProgramError as error:
                 for reader in self._readers[:-1]:  # its last output, without the notes
                     reader.read()
-                self._give_up(f"on {self._machine.name}, {error}; replace it with a stand-in")
+                self._give_up(f"on {self._machine.name}, {error}")
             except AuthorError as error:
                 self.poison()
                 self._machine.world.drive.abort(error)
@@ -320,7 +323,7 @@ class LockstepEngine:
     def _give_up(self, reason: str) -> None:
         """Stop the run with an `unknown` verdict."""
         machine, program = self._machine, self._program
-        machine.world.event_log.give_up(Verdict("ProcessYields" if program.is_app else "ServerYields", Status.UNKNOWN, reason))
+        machine.world.event_log.give_up(Verdict(PROCESS_YIELDS if program.is_app else "ServerYields", Status.UNKNOWN, reason))
         self.poison()
         self._stop()
 

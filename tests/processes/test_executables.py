@@ -1,5 +1,6 @@
 """Find the executable of an app, and recognize one that cannot run."""
 
+import json
 import shutil
 import subprocess
 import sys
@@ -75,6 +76,16 @@ def test_only_one_run_waits_for_a_static_executable(script, build, monkeypatch):
 def test_a_static_tool_does_not_hide_the_crash_of_another_program(script, build, wrapper):
     build("int main(int count, char **words) { return count > 1 && execv(words[1], words + 1); }", "-static")
     assert play({"a": script(wrapper, "start.sh", preload=False)}).status == "invalid"
+
+
+@pytest.mark.slow
+def test_a_search_stops_early_if_its_program_never_runs(build):
+    project = build(GO_NOTE + IDLE).parent
+    source = "from killpoint import Scenario, app\nclass Queue(Scenario):\n    hosts = {'a': app('./broker', process=True)}"
+    (project / "scenario.py").write_text(source)
+    command = [sys.executable, "-m", "killpoint", "explore", "scenario.py:Queue", "--jobs", "1", "--json"]
+    result = json.loads(subprocess.run(command, cwd=project, capture_output=True, check=False).stdout)
+    assert (result["verdict"], result["schedules"]) == ("unknown", 5)
 
 
 def test_ordinary_and_damaged_files_are_not_refused(tmp_path):
