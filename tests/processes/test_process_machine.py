@@ -38,6 +38,17 @@ def test_only_shared_memory_looks_like_memory(script):
     assert printed(play({"a": script(source)})) == ["True True"] * 3 + ["False False"] * 2
 
 
+def test_a_relative_path_leads_from_a_real_folder_into_the_hosts_own(script):
+    source = """
+        import os, subprocess
+        subprocess.run(["mkdir", "-p", "/srv/host/data/a", "/var/tmp/data/b"], check=True)
+        os.mkdir("tmp/data/c", dir_fd=os.open("/var", os.O_RDONLY))
+        os.chdir("/")
+        print(*os.listdir("srv/host/data"), *sorted(os.listdir("/var/tmp/data")), "usr" in os.listdir())
+    """
+    assert printed(play({"a": script(source)})) == ["a b c True"]
+
+
 def test_native_asynchronous_io_is_absent(script):
     source = """
         import ctypes, errno, os

@@ -7,8 +7,9 @@
 #include <sys/time.h>
 #include <utime.h>
 
-#define LOCATE(path) char path##_room[PATH_MAX]; path = locate(path, path##_room)
-#define LOCATE_AT(folder, path) note_read_at("path", folder, path); LOCATE(path)
+#define LOCATE_AT(folder, path) char path##_room[PATH_MAX]; path = locate_at(folder, path, path##_room)
+#define LOCATE(path) LOCATE_AT(AT_FDCWD, path)
+#define NOTE_AND_LOCATE(folder, path) note_read_at("path", folder, path); LOCATE_AT(folder, path)
 #define CHANGE(folder, path, access, call) (refuse_write(folder, path, access) ? -1 : (call))
 #define ENTRY(change, folder, path, call) ({ int holder = open_parent(folder, path); record_entry(call, change, holder, path); })
 
@@ -16,7 +17,7 @@
 
 static int open_at(int folder, const char *path, int flags, mode_t mode) {
     if (strcmp(path, "/dev/urandom") == 0 || strcmp(path, "/dev/random") == 0) return open_entropy(flags);
-    LOCATE_AT(folder, path);
+    NOTE_AND_LOCATE(folder, path);
     enum access access = FOLLOWS | (flags & O_CREAT ? CREATES : 0) | (flags & (O_WRONLY | O_RDWR | O_TRUNC) ? CHANGES : 0);
     if (flags & O_EXCL && flags & O_CREAT && is_attached()) access = CREATES;
     if (access != FOLLOWS && refuse_write(folder, path, access)) return -1;
@@ -62,13 +63,13 @@ DIR *opendir(const char *path) {
 /* -- reading names ------------------------------------------------------------------------------- */
 
 int chdir(const char *path) { LOCATE(path); return sys(SYS_chdir, path); }
-int faccessat(int folder, const char *path, int mode, int flags) { LOCATE_AT(folder, path); step_at_path(STEP_STAT, folder, path); return REAL(faccessat)(folder, path, mode, flags); }
+int faccessat(int folder, const char *path, int mode, int flags) { NOTE_AND_LOCATE(folder, path); step_at_path(STEP_STAT, folder, path); return REAL(faccessat)(folder, path, mode, flags); }
 int access(const char *path, int mode) { LOCATE(path); step_at_path(STEP_STAT, AT_FDCWD, path); return sys(SYS_faccessat, AT_FDCWD, path, mode); }
 int statvfs(const char *path, struct statvfs *status) { LOCATE(path); return REAL(statvfs)(path, status); }
 ALIAS(statvfs64, statvfs);
 
 ssize_t readlinkat(int folder, const char *path, char *target, size_t size) {
-    LOCATE_AT(folder, path);
+    NOTE_AND_LOCATE(folder, path);
     char content[PATH_MAX] = "";
     if (sys(SYS_readlinkat, folder, path, content, sizeof content - 1) < 0) return -1;
     note_project_link("link-read", folder, path);
@@ -102,7 +103,7 @@ ALIAS(__getcwd_chk, getcwd);
 /* -- changing names ------------------------------------------------------------------------------ */
 
 int mkdirat(int folder, const char *path, mode_t mode) {
-    LOCATE(path);
+    LOCATE_AT(folder, path);
     step_at_path(STEP_MKDIR, folder, path);
     return CHANGE(folder, path, CREATES, ENTRY(MADE, folder, path, sys(SYS_mkdirat, folder, path, mode)));
 }
@@ -114,7 +115,7 @@ int mkfifo(const char *path, mode_t mode) {
 }
 
 int unlinkat(int folder, const char *path, int flags) {
-    LOCATE(path);
+    LOCATE_AT(folder, path);
     step_at_path(STEP_REMOVE, folder, path);
     return CHANGE(folder, path, CHANGES, ENTRY(REMOVED, folder, path, sys(SYS_unlinkat, folder, path, flags)));
 }
@@ -123,8 +124,8 @@ int rmdir(const char *path) { return unlinkat(AT_FDCWD, path, AT_REMOVEDIR); }
 int remove(const char *path) { return unlink(path) == 0 ? 0 : errno == EISDIR ? rmdir(path) : -1; }
 
 int renameat2(int from, const char *source, int to, const char *target, unsigned flags) {
-    LOCATE(source);
-    LOCATE(target);
+    LOCATE_AT(from, source);
+    LOCATE_AT(to, target);
     step_at_path(STEP_RENAME, to, target);
     if (refuse_write(from, source, CHANGES) || refuse_write(to, target, CREATES | CHANGES)) return -1;
     int parent = open_parent(to, target);
@@ -135,8 +136,8 @@ int renameat(int from, const char *source, int to, const char *target) { return 
 int rename(const char *source, const char *target) { return renameat2(AT_FDCWD, source, AT_FDCWD, target, 0); }
 
 int linkat(int from, const char *source, int to, const char *target, int flags) {
-    LOCATE(source);
-    LOCATE(target);
+    LOCATE_AT(from, source);
+    LOCATE_AT(to, target);
     step_at_path(STEP_LINK, to, target);
     if (refuse_write(from, source, CHANGES | FOLLOWS) || refuse_write(to, target, CREATES)) return -1;
     return ENTRY(LINKED, to, target, sys(SYS_linkat, from, source, to, target, flags));
@@ -147,7 +148,7 @@ int link(const char *source, const char *target) { return linkat(AT_FDCWD, sourc
 int symlinkat(const char *content, int folder, const char *path) {
     char room[PATH_MAX];
     if (*content == '/') content = locate(content, room);
-    LOCATE(path);
+    LOCATE_AT(folder, path);
     step_at_path(STEP_LINK, folder, path);
     return CHANGE(folder, path, CREATES, ENTRY(MADE, folder, path, sys(SYS_symlinkat, content, folder, path)));
 }
@@ -165,14 +166,14 @@ int truncate(const char *path, off_t size) {
 ALIAS(truncate64, truncate);
 
 int fchmodat(int folder, const char *path, mode_t mode, int flags) {
-    LOCATE(path);
+    LOCATE_AT(folder, path);
     return CHANGE(folder, path, access_for(flags), record_path(REAL(fchmodat)(folder, path, mode, flags), SET_STATUS, folder, path, flags));
 }
 int chmod(const char *path, mode_t mode) { return fchmodat(AT_FDCWD, path, mode, 0); }
 int fchmod(int file, mode_t mode) { return CHANGE(file, NULL, CHANGES, record_path(sys(SYS_fchmod, file, mode), SET_STATUS, file, NULL, 0)); }
 
 int fchownat(int folder, const char *path, uid_t user, gid_t group, int flags) {
-    LOCATE(path);
+    LOCATE_AT(folder, path);
     return CHANGE(folder, path, access_for(flags), record_path(sys(SYS_fchownat, folder, path, user, group, flags), SET_STATUS, folder, path, flags));
 }
 int chown(const char *path, uid_t user, gid_t group) { return fchownat(AT_FDCWD, path, user, group, 0); }
@@ -180,7 +181,7 @@ int lchown(const char *path, uid_t user, gid_t group) { return fchownat(AT_FDCWD
 int fchown(int file, uid_t user, gid_t group) { return CHANGE(file, NULL, CHANGES, record_path(sys(SYS_fchown, file, user, group), SET_STATUS, file, NULL, 0)); }
 
 static int set_times(int folder, const char *path, const struct timespec times[2], int flags) {
-    LOCATE(path);
+    LOCATE_AT(folder, path);
     return CHANGE(folder, path, access_for(flags), record_times(sys(SYS_utimensat, folder, path, times, flags), folder, path, times, flags));
 }
 int utimensat(int folder, const char *path, const struct timespec times[2], int flags) { return set_times(folder, path, times, flags); }
@@ -202,7 +203,7 @@ int utime(const char *path, const struct utimbuf *times) {
 /* -- status -------------------------------------------------------------------------------------- */
 
 int fstatat(int folder, const char *path, struct stat *status, int flags) {
-    LOCATE_AT(folder, path);
+    NOTE_AND_LOCATE(folder, path);
     step_at_path(STEP_STAT, folder, path);
     if (sys(SYS_newfstatat, folder, path, status, flags)) return -1;
     if (S_ISLNK(status->st_mode)) note_project_link("link-seen", folder, path);
@@ -223,7 +224,7 @@ static struct statx_timestamp widen(struct timespec time) { return (struct statx
 
 /* The simulated disk has no birth times. */
 int statx(int folder, const char *path, int flags, unsigned mask, struct statx *status) {
-    LOCATE(path);
+    LOCATE_AT(folder, path);
     step_at_path(STEP_STAT, folder, path);
     if (sys(SYS_statx, folder, path, flags, mask | STATX_TYPE | STATX_INO | STATX_CTIME, status)) return -1;
     struct stat plain = {.st_ino = status->stx_ino, .st_mode = status->stx_mode, .st_ctim.tv_sec = status->stx_ctime.tv_sec};

@@ -228,6 +228,7 @@ int is_alive(int process);
 /* paths.c */
 void copy_parent(const char *path, char *parent);
 const char *locate(const char *path, char *buffer);
+const char *locate_at(int folder, const char *path, char *buffer);
 void note_read(const char *kind, const char *path);
 void note_read_at(const char *kind, int folder, const char *path);
 void note_program(const char *name);

@@ -64,18 +64,37 @@ void note_read(const char *kind, const char *path) {
     note(kind, strncat(absolute, path, PATH_MAX - 2));
 }
 
+/* Return the path in the host's folder to which an absolute path leads, or NULL. */
+static const char *redirect(const char *path, char *buffer) {
+    if (strlen(path) + sizeof ROOT_PATH > PATH_MAX || !leads_to_host(path, buffer)) return NULL;
+    return strcat(strcpy(buffer, ROOT_PATH), path);
+}
+
+/* A relative path can lead from a real folder down into the host's.  `mkdir -p` enters /var, and then `tmp`. */
+static const char *redirect_relative(int folder, const char *path, char *buffer) {
+    char absolute[PATH_MAX];
+    if (!is_app() || !path[strspn(path, "./")] || strstr(path, "..")) return NULL;
+    if (folder != AT_FDCWD) read_real_path(folder, absolute);
+    else if (sys(SYS_getcwd, absolute, sizeof absolute) < 0) return NULL;
+    if (*absolute != '/' || is_below_root(absolute) || strlen(absolute) + strlen(path) + sizeof "/" > sizeof absolute) return NULL;
+    if (absolute[1]) strcat(absolute, "/");
+    return redirect(strcat(absolute, path), buffer);
+}
+
 /* Return the path for the kernel.  It may be in `buffer`, which has PATH_MAX bytes. */
-const char *locate(const char *path, char *buffer) {
+const char *locate_at(int folder, const char *path, char *buffer) {
     if (!path || !*path) return path;
     note_read("path", path);
     if (!is_attached()) return path;
-    if (*path != '/' || strlen(path) + sizeof ROOT_PATH > PATH_MAX) return path;
     if (shows_real_interfaces(path)) return "";
     if (starts_with(path, "/proc/")) return locate_in_proc(path, buffer);
-    int error = errno, is_redirected = leads_to_host(path, buffer);
+    int error = errno;
+    const char *redirected = *path == '/' ? redirect(path, buffer) : redirect_relative(folder, path, buffer);
     errno = error;
-    return is_redirected ? strcat(strcpy(buffer, ROOT_PATH), path) : path;
+    return redirected ?: path;
 }
+
+const char *locate(const char *path, char *buffer) { return locate_at(AT_FDCWD, path, buffer); }
 
 int is_below_root(const char *real) {
     size_t size = strlen(shared->root);
