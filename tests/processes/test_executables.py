@@ -1,6 +1,5 @@
 """Find the executable of an app, and recognize one that cannot run."""
 
-import json
 import shutil
 import subprocess
 import sys
@@ -83,9 +82,10 @@ def test_a_search_stops_early_if_its_program_never_runs(build):
     project = build(GO_NOTE + IDLE).parent
     source = "from killpoint import Scenario, app\nclass Queue(Scenario):\n    hosts = {'a': app('./broker', process=True)}"
     (project / "scenario.py").write_text(source)
-    command = [sys.executable, "-m", "killpoint", "explore", "scenario.py:Queue", "--jobs", "1", "--json"]
-    result = json.loads(subprocess.run(command, cwd=project, capture_output=True, check=False).stdout)
-    assert (result["verdict"], result["schedules"]) == ("unknown", 5)
+    command = [sys.executable, "-m", "killpoint", "explore", "scenario.py:Queue", "--jobs", "1"]
+    output = subprocess.run(command, cwd=project, capture_output=True, text=True, check=False).stdout
+    assert " 5 schedules," in output
+    assert "verdict unknown" in output
 
 
 def test_ordinary_and_damaged_files_are_not_refused(tmp_path):
