@@ -65,6 +65,9 @@ def learn_imports() -> None:
         return module
 
     def note_variable(event: str, arguments: tuple[Any, ...]) -> None:
+        if event == "os._clearenv":  # since Python 3.15, `os.environ.clear()` raises only this event
+            for name in list(os.environb):
+                note_variable("os.unsetenv", (name,))
         if event not in ("os.putenv", "os.unsetenv"):
             return
         variable = os.fsdecode(arguments[0])
