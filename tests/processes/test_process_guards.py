@@ -10,7 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from process_runs import declare, play, printed
+from process_runs import REAL_LIBC, declare, play, printed
 
 from killpoint.explore.campaign.preflight import find_guard_doubts, preflight_warnings
 from killpoint.report.campaigns.stats import Tally
@@ -19,8 +19,7 @@ from killpoint.sim.processes import guards
 pytestmark = pytest.mark.slow
 
 ATTEMPTS = """
-import ctypes, os, socket, sqlite3, sys
-libc = ctypes.CDLL("libc.so.6")  # its own functions, and not the preloaded ones
+import os, socket, sqlite3, sys
 def attempt(*calls):
     for call in calls:
         try:
@@ -63,10 +62,10 @@ def test_an_uncaught_refusal_is_a_crash_that_says_what_to_do(script, tmp_path):
 @needs_kernel
 def test_the_kernel_also_stops_code_that_avoids_the_library(script, tmp_path):
     calls = """
-attempt(lambda: libc.mkdir(sys.argv[1].encode(), 0o700), lambda: libc.socket(2, 1, 0), lambda: libc.kill(int(sys.argv[2]), 15))
+attempt(lambda: real("mkdir")(sys.argv[1].encode(), 0o700), lambda: real("socket")(2, 1, 0), lambda: real("kill")(int(sys.argv[2]), 15))
 """
     with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as other:
-        record = play({"a": script(ATTEMPTS + calls, args=[str(tmp_path / "new"), str(other.pid)])})
+        record = play({"a": script(REAL_LIBC + ATTEMPTS + calls, args=[str(tmp_path / "new"), str(other.pid)])})
         assert other.poll() is None
     assert printed(record) == ["refused"] * 3
 

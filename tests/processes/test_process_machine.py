@@ -109,8 +109,8 @@ def test_the_length_of_a_spin_does_not_depend_on_cached_bytecode(script):
     source = """
         import importlib, os, sys, time
         sys.dont_write_bytecode = False
-        sys.path.insert(0, "/tmp")
-        with open("/tmp/fresh.py", "w") as file:
+        sys.path.insert(0, "/run")
+        with open("/run/fresh.py", "w") as file:
             file.write("pass")
         for _ in range(2):
             time.sleep(1)
