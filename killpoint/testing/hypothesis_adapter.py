@@ -26,7 +26,7 @@ _T = TypeVar("_T")
 Function = Callable[..., Any]
 
 OLDEST = (6, 139)
-NEWEST_TESTED = (6, 178)
+NEWEST_TESTED = (6, 179)
 
 _SEED = "_hypothesis_internal_use_seed"
 _REPRODUCE = "_hypothesis_internal_use_reproduce_failure"

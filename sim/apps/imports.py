@@ -16,13 +16,14 @@ import os
 import sys
 from collections.abc import Callable, Container, Iterable
 from contextlib import AbstractContextManager
-from functools import cache
+from functools import cache, partial
 from importlib.machinery import EXTENSION_SUFFIXES, SourceFileLoader
 from itertools import takewhile
 from types import CodeType, ModuleType, SimpleNamespace
 from typing import Any
 
 from ..base.frames import part_of_importlib
+from ..cpython.lazy_imports import PendingSubmodules
 from ..interpose import current as running
 from ..interpose.filesystem.project_files import ProjectFiles
 from ..state.holders import globals_of
@@ -108,6 +109,7 @@ class HostModules:
         self._others: dict[str, ModuleType] = {}
         self._other_names: list[str] = []
         self._scanned = 0, ""
+        self._pending = PendingSubmodules()
         self._found: dict[str, Any] = {}  # the specs of modules that are about to be imported
         self._importers: dict[int, int] = {}  # the simulated identity of each OS thread that imports outside
         self.swaps: tuple[Swap, ...] = (
@@ -127,6 +129,7 @@ class HostModules:
         self._others = _pop_modules(list(filter(modules.__contains__, self._other_names)))
         modules[_MARKER.__name__] = _MARKER
         modules.update(self._own)
+        self._pending.switch()
 
     def uninstall(self) -> None:
         """Undo `install`, and keep the user's modules that the host has imported meanwhile."""
@@ -138,6 +141,7 @@ class HostModules:
         self._own = _pop_modules(recent)
         del modules[_MARKER.__name__]
         modules.update(self._others)
+        self._pending.switch()
         self._scanned = _fingerprint()
         if self._hides and len(sys.meta_path) != self._finders:
             self._drop_repeated_finders()
@@ -180,24 +184,25 @@ class HostModules:
         return spec
 
     @part_of_importlib
-    def _import(self, name: str, import_: Callable[..., Any]) -> Any:
+    def _import(self, name: str, import_: Callable[..., Any], **options: bool) -> Any:
+        load = partial(_load, name, import_, **options)  # Python 3.15 has an option for lazy imports
         if name in sys.modules or self._is_hidden:
-            return _load(name, import_)
+            return load()
         parent = name.rpartition(".")[0]
         if parent and parent not in sys.modules:
             import_(parent)
         if name in sys.modules:
-            return _load(name, import_)
+            return load()
         if self._may_run_in_host(name, parent):
             spec = self._find(name, getattr(sys.modules[parent], "__path__", ()) if parent else None)
             if self._runs_in_host(name, spec):
-                return self._load_found(name, spec, import_)
+                return self._load_found(name, spec, load)
         before, self._importers = self._importers, self._importers | {_real_ident(): self._get_ident()}
         try:
             with self._outside():
                 if self._hides and is_library(name) and not self._is_own(parent, sys.modules.get(parent)):
-                    return self._import_hidden(name, import_)
-                return _load(name, import_)
+                    return self._import_hidden(load)
+                return load()
         finally:
             self._importers = before
 
@@ -212,22 +217,22 @@ class HostModules:
         return self._importers.get(real, real)
 
     @part_of_importlib
-    def _import_hidden(self, name: str, import_: Callable[..., Any]) -> Any:
+    def _import_hidden(self, load: Callable[[], Any]) -> Any:
         """Import a shared module, and give it the shared copy of every package that it imports."""
         self.uninstall()
         self._is_hidden = True
         try:
-            return _load(name, import_)
+            return load()
         finally:
             self._is_hidden = False
             self.install()
 
     @part_of_importlib
-    def _load_found(self, name: str, spec: Any, import_: Callable[..., Any]) -> Any:
+    def _load_found(self, name: str, spec: Any, load: Callable[[], Any]) -> Any:
         """Import a module without searching for it again."""
         self._found[name] = spec
         try:
-            return _load(name, import_)
+            return load()
         finally:
             self._found.pop(name, None)
 

@@ -17,9 +17,10 @@ from contextlib import contextmanager
 from typing import Any
 
 from ..base.frames import part_of_importlib
+from ..cpython.lazy_imports import list_lazy_imports
 from ..interpose import current as running
 from ..state.caches import is_state
-from ..state.holders import SCALARS, Holder
+from ..state.holders import SCALARS, Holder, globals_of
 from ..state.packages import can_reload, is_library, is_user_path
 from ..state.watch import Change, StateWatch, list_standard_objects
 from ..threaded.context import as_real_thread
@@ -178,6 +179,8 @@ class ProbedStart:
             raise
         else:
             self._new.append((package, module))
+            for name in list_lazy_imports(spec, globals_of(module)):
+                self._probe.importers.setdefault(name.partition(".")[0], set()).add(package)
         finally:
             if crosses:
                 self._settle()

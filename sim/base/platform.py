@@ -13,7 +13,7 @@ import sysconfig
 __all__ = ["NEWEST_PYTHON", "OLDEST_PYTHON", "UnsupportedPlatformError", "require_platform"]
 
 OLDEST_PYTHON = (3, 11)
-NEWEST_PYTHON = (3, 14)
+NEWEST_PYTHON = (3, 15)
 
 
 class UnsupportedPlatformError(ImportError):

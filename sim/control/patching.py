@@ -97,7 +97,7 @@ def rebind_imported_names() -> None:
         has_programs = True
         names = getattr(sys.modules[name], "__dict__", None)
         if type(names) is dict:
-            dated = dated or any(value is times.DATETIME or value is times.DATETIME.datetime for value in names.values())
+            dated = dated or times.uses_dates(names.values())
             foreign.guard_all(list(names.values()))
             cffi_functions.guard_cffi(names)
     if dated:

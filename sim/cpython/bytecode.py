@@ -27,7 +27,7 @@ class Instruction(NamedTuple):
     """One instruction.
 
     Attributes:
-        name: Its name in `dis`.  A subscript is `BINARY_SUBSCR` in every version.
+        name: Its name, from `opcodes.name_of`.
         argument: Its numeric argument.
         symbol: The name of the attribute or variable that it concerns, or "".
         line: Its line, or 0 if it has none.
@@ -80,7 +80,7 @@ def _find_exit_calls(listed: list[dis.Instruction]) -> set[int]:
     offsets: set[int] = set()
     for place in range(3, len(listed)):
         arguments, call = listed[place - 3 : place], listed[place]
-        if call.opname not in ("PRECALL", "CALL") or any(each.opname != "LOAD_CONST" or each.argval is not None for each in arguments):
+        if call.opname not in ("PRECALL", "CALL") or any(name_of(each) != "LOAD_CONST" or each.argval is not None for each in arguments):
             continue
         if all(each.positions == call.positions for each in arguments):  # written arguments have their own columns
             offsets.update(each.offset for each in listed[place : place + 2] if each.opname in ("PRECALL", "CALL"))

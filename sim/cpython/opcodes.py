@@ -7,8 +7,9 @@ import sys
 from collections.abc import Container
 from types import CodeType, FrameType
 
-__all__ = ["CALLS", "ENDS", "FIRST_OF_CALL", "ITEM_STORES", "JUMPS", "NAMED_STORES", "RETURNS", "TRUTH_TESTS", "calls_method"]
-__all__ += ["can_switch_after", "find_attribute_lines", "is_discarding", "is_raising", "is_suspending", "line_of", "name_of"]
+__all__ = ["CALLS", "ENDS", "FIRST_OF_CALL", "ITEM_STORES", "ITERATOR_SLOTS", "JUMPS", "NAMED_STORES", "RETURNS", "TRUTH_TESTS"]
+__all__ += ["calls_method", "can_switch_after", "find_attribute_lines", "is_discarding", "is_raising", "is_suspending"]
+__all__ += ["line_of", "name_of"]
 
 CALLS = frozenset(("CALL", "CALL_KW", "CALL_FUNCTION_EX"))
 FIRST_OF_CALL = "PRECALL" if sys.version_info < (3, 12) else "CALL"
@@ -22,6 +23,10 @@ ENDS = RETURNS | _RAISES | {"JUMP_FORWARD", "JUMP_BACKWARD", "JUMP_BACKWARD_NO_I
 """The instructions after which the next one is not executed."""
 JUMPS = frozenset(dis.opname[number] for number in (*dis.hasjrel, *dis.hasjabs)) - {"END_ASYNC_FOR"}
 """The instructions that can jump.  Python 3.14 lists `END_ASYNC_FOR` too, whose argument only locates its loop."""
+ITERATOR_SLOTS = 1 if sys.version_info < (3, 15) else 2
+"""The stack slots of a `for` loop.  Python 3.15 keeps either an iterator and nothing, or a sequence and an index."""
+_COMMON_LITERALS = frozenset(map(repr, (None, "", True, False, -1)))
+"""The literals that Python 3.15 loads with the instruction for built-in names such as `AssertionError`."""
 _AWAIT_RESUME = 2
 """From this value on, the low bits of `RESUME`'s argument mean an `await` or `yield from`."""
 
@@ -39,8 +44,13 @@ def can_switch_after(instruction: dis.Instruction) -> bool:
 
 
 def name_of(instruction: dis.Instruction) -> str:
-    """Return the name of an instruction.  A subscript is `BINARY_SUBSCR` in every version."""
-    return "BINARY_SUBSCR" if instruction.opname == "BINARY_OP" and instruction.argrepr == "[]" else instruction.opname
+    """Return the name of an instruction.  In every version, a subscript is `BINARY_SUBSCR` and a literal such as None is `LOAD_CONST`."""
+    name = instruction.opname
+    if name == "BINARY_OP" and instruction.argrepr == "[]":
+        return "BINARY_SUBSCR"
+    if name == "LOAD_COMMON_CONSTANT" and instruction.argrepr in _COMMON_LITERALS:
+        return "LOAD_CONST"
+    return name
 
 
 def line_of(instruction: dis.Instruction) -> int | None:

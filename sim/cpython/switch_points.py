@@ -19,7 +19,7 @@ from functools import lru_cache, reduce
 from types import CodeType
 from typing import NamedTuple
 
-from .opcodes import CALLS, ENDS, ITEM_STORES, JUMPS, NAMED_STORES, RETURNS, can_switch_after, line_of
+from .opcodes import CALLS, ENDS, ITEM_STORES, JUMPS, NAMED_STORES, RETURNS, can_switch_after, line_of, name_of
 
 __all__ = ["InnerPoint", "Switch", "SwitchPoints", "SwitchState", "find_point_after", "find_switch_points", "list_switching_calls"]
 
@@ -109,10 +109,7 @@ class _Step(NamedTuple):
     instruction: dis.Instruction
     offsets: range
     line: int
-
-    @property
-    def name(self) -> str:
-        return self.instruction.opname
+    name: str
 
 
 @lru_cache(maxsize=4096)
@@ -122,7 +119,7 @@ def find_switch_points(code: CodeType) -> SwitchPoints:
     states, entries = _propagate(steps)
     inner: dict[int, list[InnerPoint]] = {}
     calls = []
-    written = [index for index in range(len(steps)) if _is_written_call(steps, index)]
+    written = _list_written_calls(steps)
     entering = [index for index in range(len(steps)) if _is_entry(steps, index)]
     for index, number in _number_in_lines(steps, written + entering):
         after, is_entry = steps[index + 1], index in entering
@@ -155,7 +152,7 @@ def _list_steps(code: CodeType) -> list[_Step]:
     steps, start = [], 0
     for instruction, end in zip(instructions, ends, strict=True):
         if instruction.opname != "EXTENDED_ARG":
-            steps.append(_Step(instruction, range(start, end), line_of(instruction) or 0))
+            steps.append(_Step(instruction, range(start, end), line_of(instruction) or 0, name_of(instruction)))
             start = end
     return steps
 
@@ -210,6 +207,13 @@ def _is_local(steps: list[_Step], index: int) -> bool:
     if name.startswith(_TRUTH_TESTS):  # `if items:` reads a container that another thread may change
         return name.endswith("_NONE") or steps[index - 1].name in _CONDITIONS
     return name.startswith(_LOCAL)
+
+
+def _list_written_calls(steps: list[_Step]) -> list[int]:
+    """Return the indices of the calls in the source.  On Python 3.15, only its position marks the call of a generator expression."""
+    functions = [step.instruction for step in steps if isinstance(step.instruction.argval, CodeType)]
+    generators = {each.positions for each in functions if each.argval.co_name == "<genexpr>"}
+    return [index for index, step in enumerate(steps) if _is_written_call(steps, index) and step.instruction.positions not in generators]
 
 
 def _is_written_call(steps: list[_Step], index: int) -> bool:

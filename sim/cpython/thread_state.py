@@ -26,7 +26,13 @@ raise_pending = ctypes.PYFUNCTYPE(ctypes.c_void_p)(("PyErr_Occurred", ctypes.pyt
 clear_error = ctypes.PYFUNCTYPE(None)(("PyErr_Clear", ctypes.pythonapi))
 """Discard such an exception."""
 
-_WORDS = {(3, 11): 33, (3, 12): 38 if sys.version_info >= (3, 12, 5) else 33, (3, 13): 38, (3, 14): 48}.get(sys.version_info[:2], 0)
+_WORDS = {
+    (3, 11): 33,
+    (3, 12): 38 if sys.version_info >= (3, 12, 5) else 33,
+    (3, 13): 38,
+    (3, 14): 48,
+    (3, 15): 48,
+}.get(sys.version_info[:2], 0)
 """The number of 64-bit words at the start of a thread state that are searched."""
 
 

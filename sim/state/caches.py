@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import re
+import sys
 from collections.abc import Callable
 from enum import Enum
 from types import BuiltinFunctionType, CodeType, FunctionType, MethodType, ModuleType
 from typing import Any
 from weakref import ref
 
-from .holders import MISSING, SCALARS, Attributes, FunctionCache, Items, attributes_of, globals_of
+from ..cpython.lazy_imports import find_lazy_target
+from .holders import FROZEN_DICTS, MISSING, SCALARS, Attributes, FunctionCache, Items, attributes_of, globals_of
 from .watch import Change, find_module
 
 __all__ = ["HOST_FACTS", "is_lazy_import", "is_state"]
@@ -21,6 +23,7 @@ HOST_FACTS = frozenset(
 )
 """The names through which a function learns something that differs between hosts or starts."""
 
+_PLAIN = (*SCALARS, *FROZEN_DICTS, frozenset, Enum)
 _METHODS = (MethodType, BuiltinFunctionType)
 _CODE = (type, ModuleType, FunctionType, BuiltinFunctionType, CodeType, re.Pattern, Enum, classmethod, staticmethod, property)
 
@@ -45,11 +48,22 @@ def is_state(change: Change, is_own: Callable[[str], bool]) -> bool:
 
 
 def is_lazy_import(change: Change, is_own: Callable[[str], bool]) -> bool:
-    """Return True if a change only binds a name to a library's code, or to a submodule."""
+    """Return True if a change only binds a name to a library's code, to a submodule, or to the target of its `lazy from`."""
     _, key, old, new = change
+    if _is_target(old, new):
+        return True
     if _is_same_function(old, new):
         return True  # such as `random.choice`, which the simulation replaces
     return key is not new and (type(new) is ModuleType or _is_library_code(new, is_own))
+
+
+def _is_target(placeholder: object, value: object) -> bool:
+    """Return True if `value` is the object that the placeholder of a lazy import stands for."""
+    target = find_lazy_target(placeholder)
+    if target is None:
+        return False
+    module, _, name = target.rpartition(".")
+    return value is not MISSING and globals_of(sys.modules.get(module)).get(name, MISSING) is value
 
 
 def _is_same_function(old: Any, new: Any) -> bool:
@@ -84,7 +98,7 @@ def _is_plain(value: Any) -> bool:
     kind = type(value)
     if issubclass(kind, tuple):
         return all(map(_is_plain, tuple.__iter__(value)))
-    return kind is object or issubclass(kind, (*SCALARS, frozenset, Enum)) or find_module(value) in ("uuid", "datetime", "pathlib")
+    return kind is object or issubclass(kind, _PLAIN) or find_module(value) in ("uuid", "datetime", "pathlib")
 
 
 def _is_address(key: Any) -> bool:

@@ -9,11 +9,13 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from importlib.machinery import SourceFileLoader
+from itertools import accumulate
 from types import FunctionType
 from typing import Any
 from weakref import ref
 
 from ..base.frames import is_installed, part_of_importlib
+from ..cpython.lazy_imports import find_lazy_target
 from .caches import is_state
 from .holders import SCALARS, Value, globals_of
 from .memos import is_memo
@@ -64,7 +66,14 @@ def _is_installed(name: str, module: object) -> bool:
 
 def _list_imports(module: object) -> set[str]:
     """Return the names of the modules from which a module has its globals."""
-    return {find_module(value) for value in list(globals_of(module).values()) if type(value) not in SCALARS}
+    names = {find_module(value) for value in list(globals_of(module).values()) if type(value) not in SCALARS}
+    return names | _list_deferred(module)
+
+
+def _list_deferred(module: object) -> set[str]:
+    """Return the targets of a module's unused lazy imports, and their parents."""
+    targets = filter(None, map(find_lazy_target, list(globals_of(module).values())))
+    return {name for target in targets for name in accumulate(target.split("."), "{}.{}".format)}
 
 
 def _identify(change: Change) -> tuple[int, ...]:
@@ -106,6 +115,8 @@ class SharedState:
         self._changes: list[Change] = []
         self._earlier: dict[tuple[int, ...], Change] = {}
         """The changes that were there before a run, because a script or another test has made them."""
+        self._deferred: set[str] = set()
+        """The names that the user's modules import lazily.  They are followed from their import on."""
         self._depth = 0
         self._imported: list[tuple[str, object]] = []
         self.names: tuple[str, ...] = ()
@@ -130,6 +141,7 @@ class SharedState:
                 pending += sorted(imports)
         for module in reversed(own):  # an object is named after the module that has it first
             self._own.add_module(module)
+            self._deferred |= _list_deferred(module)
         return {name.partition(".")[0] for name in found if _is_installed(name, sys.modules.get(name))}
 
     def _add_packages(self, names: set[str]) -> None:
@@ -183,6 +195,10 @@ class SharedState:
     def execute(self, load: Callable[[Any], Any], spec: Any) -> Any:
         """Import a module with `load`.  If it is a shared one, follow it, and accept the changes that its import makes."""
         name = spec.name.partition(".")[0]
+        if spec.name in self._deferred and type(spec.loader) is SourceFileLoader and not is_installed(spec.origin):
+            module = load(spec)
+            self._add_packages(self._add_own_modules({spec.name}))
+            return module
         if type(spec.loader) is not SourceFileLoader or not is_installed(spec.origin) or not is_library(name):
             return load(spec)
         if not self._depth and name in self._packages:

@@ -17,7 +17,19 @@ from types import CellType, FunctionType, GetSetDescriptorType, MemberDescriptor
 from typing import Any, NamedTuple
 from weakref import ref
 
-from .holders import MISSING, SCALARS, Attribute, Attributes, FunctionCache, Holder, Value, attributes_of, create_holders, globals_of
+from .holders import (
+    FROZEN_DICTS,
+    MISSING,
+    SCALARS,
+    Attribute,
+    Attributes,
+    FunctionCache,
+    Holder,
+    Value,
+    attributes_of,
+    create_holders,
+    globals_of,
+)
 from .packages import is_user_module
 
 __all__ = ["Change", "StateWatch", "find_module", "list_standard_objects"]
@@ -189,6 +201,8 @@ class StateWatch:
         self._seen[id(value)] = value
         if kind is FunctionType:
             return self._enter_function(value, path, module)
+        if kind in FROZEN_DICTS:
+            value, kind = tuple(value.values()), tuple
         if kind is tuple:
             return [holder for part in value[:_WIDTH] if _may_hold_state(part) for holder in self._enter(part, path, module)]
         holders = list(create_holders(value, path))

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 from ....properties._secrets.masking import mask, mask_bytes, note_variable
 from ....report.formatting import short
 from ....sim.cpython.operands import EMPTY
+from ....sim.state.holders import FROZEN_DICTS
 from .places import Layouts
 from .standard_types import BUFFERS, QUEUES, UNREADABLE, WRAPPERS, format_standard, read_content
 
@@ -32,7 +33,7 @@ _LEAVES = "constant", "opaque", "omitted"
 _DEPTH = 5
 _LONGEST_TEXT = 4096
 _SCALARS = frozenset(map(id, (type(None), bool, int, float, str, bytes)))
-_CONTAINERS: tuple[Any, ...] = dict, list, tuple, set, frozenset, deque
+_CONTAINERS: tuple[Any, ...] = dict, list, tuple, set, frozenset, deque, *FROZEN_DICTS
 _RUNTIME = sys.stdlib_module_names - {"types", "argparse"} | {"trio", "anyio", "killpoint"}
 _BRACKETS = {"list": "[]", "deque": "[]", "tuple": "()", "object": "()"}
 
@@ -150,10 +151,9 @@ class Copier:
         self.omitted += depth < 0
         if depth < 0 or not self._admit(size):
             return Node("omitted", f"<{base.__name__} of {size}>")
-        if base is dict:
-            return Node(
-                "dict", "", tuple([(self.copy(key, depth - 1), self.copy(each, depth - 1)) for key, each in self._list_entries(value)])
-            )
+        if base is dict or base in FROZEN_DICTS:
+            entries = self._list_entries(value) if base is dict else base.items(value)
+            return Node("dict", "", tuple([(self.copy(key, depth - 1), self.copy(each, depth - 1)) for key, each in entries]))
         items = [self.copy(each, depth - 1) for each in base.__iter__(value)]
         if base in (set, frozenset):
             return Node("set", "", tuple(sorted(items, key=_rank)))

@@ -28,7 +28,7 @@ from typing import Any, NamedTuple
 
 from ....sim.base.frames import is_simulator
 from ....sim.cpython.bytecode import Instruction
-from ....sim.cpython.opcodes import FIRST_OF_CALL, TRUTH_TESTS
+from ....sim.cpython.opcodes import FIRST_OF_CALL, ITERATOR_SLOTS, TRUTH_TESTS
 from ....sim.cpython.operands import EMPTY, read_slot
 from ....sim.interpose.inspection import is_lock
 from ...objects.identities import Identities
@@ -156,7 +156,9 @@ class VariableFinder:
         return self._read_whole(left) + self._read_whole(right)
 
     def _find_iterated(self, frame: FrameType, instruction: Instruction) -> list[Use]:
-        iterator = read_slot(frame, instruction.top - 1)
+        iterator = read_slot(frame, instruction.top - ITERATOR_SLOTS)
+        if type(iterator) is list:
+            return self._read_whole(iterator)
         if not _is_one_of(type(iterator), _ITERATORS):
             return []
         containers = [each for each in gc.get_referents(iterator) if issubclass(type(each), _CONTAINERS)]

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import errno
 import mmap
+import sys
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Self
@@ -111,15 +112,22 @@ class HostMap(mmap.mmap):
         self.tell()  # raises if the map is closed
         return self._file.size
 
-    def flush(self, offset: int = 0, size: int | None = None) -> None:
-        """Make a range durable, as msync(2) does with `MS_SYNC`."""
+    def flush(self, offset: int = 0, size: int | None = None, **options: int) -> None:
+        """Make a range durable, as msync(2) does.  If Python 3.15's `flags` lack `MS_SYNC`, Linux syncs nothing."""
+        if options:
+            super().flush(0, 0, **options)  # raises for invalid ones
+        is_syncing = True
+        if sys.version_info >= (3, 15):
+            flags = options.get("flags") or mmap.MS_SYNC
+            is_syncing = bool(flags & mmap.MS_SYNC)
+            size = None if size == -1 else size
         size = len(self) - offset if size is None else size
         if size < 0 or offset < 0 or offset + size > len(self):
             raise ValueError("flush values out of range")
         if self._shared and self._mapping.writable:
             if offset % BLOCK:
                 fail(errno.EINVAL)
-            if size:
+            if size and is_syncing:
                 self._file.sync_range(self._mapping.offset + offset, size)
 
     def resize(self, newsize: int) -> None:

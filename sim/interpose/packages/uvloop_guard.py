@@ -61,13 +61,13 @@ def _call_substitute(name: str, *arguments: Any, **options: Any) -> Any:
 
 
 @part_of_importlib
-def _load(name: str, import_: object) -> Any:
+def _load(name: str, import_: object, **options: bool) -> Any:
     if name == "uvloop":
         with as_real_thread(), running.outside():
             is_installed = PathFinder.find_spec(name) is not None
         if is_installed:
             return _use_substitute()
-    return _real_load(name, import_)
+    return _real_load(name, import_, **options)
 
 
 _hidden: list[tuple[ModuleType, Installer]] = []

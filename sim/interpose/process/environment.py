@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import sys
+from collections.abc import MutableMapping
 from typing import Any
 
 from ...base.frames import walk_host_frames
@@ -79,4 +80,5 @@ PATCHES = (
     Patch(_ENVIRON, "_data", property(_get_variables, _set_variables)),
     Patch(_ENVIRON, "__setitem__", _set),
     Patch(_ENVIRON, "__delitem__", _delete),
+    Patch(_ENVIRON, "clear", MutableMapping.clear),  # Python 3.15 would clear the real environment in one call
 )

@@ -40,7 +40,7 @@ _TEMPORARY_FOLDER = _Setting(partial(getattr, tempfile, "tempdir"), partial(seta
 _GC_CALLBACKS = _Setting(partial(getattr, gc, "callbacks"), partial(setattr, gc, "callbacks"))
 """Hosts get another list than the one that the interpreter calls, because most collections happen outside hosts or after the run."""
 
-_SHARED = (
+_SHARED: tuple[_Setting, ...] = (
     _TEMPORARY_FOLDER,
     _GC_CALLBACKS,
     _Setting(_get_real_limit, _set_real_limit),
@@ -49,6 +49,8 @@ _SHARED = (
     _Setting(gc.get_debug, gc.set_debug),
     _Setting(partial(locale.setlocale, locale.LC_ALL), partial(locale.setlocale, locale.LC_ALL)),
 )
+if sys.version_info >= (3, 15):
+    _SHARED += (_Setting(sys.get_lazy_imports, sys.set_lazy_imports), _Setting(sys.get_lazy_imports_filter, sys.set_lazy_imports_filter))
 
 
 class SharedSettings:

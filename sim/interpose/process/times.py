@@ -2,7 +2,9 @@
 
 `datetime.now` and `datetime.utcnow` read the system clock in C.  Each lookup of such a method creates a new function object, so they are
 replaced in the class while a world is driven.  Function objects that were looked up earlier, such as a dataclass's `default_factory`, are
-patched permanently.  Callers outside hosts still get the real time.  `date.today` and `datetime.today` call `time.time` and need no patch.
+patched permanently.  Callers outside hosts still get the real time.
+
+`today` calls `time.time` and needs no patch, except that of the class `date` itself from Python 3.15 on.
 """
 
 from __future__ import annotations
@@ -12,8 +14,8 @@ import logging
 import os
 import sys
 import time
-from collections.abc import Callable
-from datetime import UTC, datetime, tzinfo
+from collections.abc import Callable, Iterable
+from datetime import UTC, date, datetime, tzinfo
 from functools import partial
 from inspect import isbuiltin
 from types import BuiltinFunctionType
@@ -33,7 +35,7 @@ from ..packages.time_travel import list_originals, unless_travelling, watch_trav
 if TYPE_CHECKING:
     from ...machine import Machine
 
-__all__ = ["DATETIME", "NATIVES", "PATCHES", "Dates", "Zone", "rebind", "wall_clock"]
+__all__ = ["DATETIME", "NATIVES", "PATCHES", "Dates", "Zone", "rebind", "uses_dates", "wall_clock"]
 
 
 _IMPORTER = sys.modules["_frozen_importlib"]
@@ -136,6 +138,8 @@ DATETIME = sys.modules[datetime.__module__]
 
 _DATETIME_CLASS = (datetime,)
 """The real class.  freezegun replaces every global of every module that refers to it directly."""
+_DATE_CLASS: tuple[type[date], ...] = (date,) if sys.version_info >= (3, 15) else ()
+"""The class `date`, if its `today` reads the system clock in C."""
 
 _real = {name: vars(datetime)[name] for name in ("now", "utcnow")}
 
@@ -168,15 +172,41 @@ class Dates(TypeMethods):
         super().__init__(*_DATETIME_CLASS, {"now": classmethod(now), "utcnow": classmethod(utcnow)})
 
 
+def _today(kind: type[date], *_: object) -> date:
+    return kind.fromtimestamp(time.time())
+
+
+def _patch_today(kind: type[date]) -> TypeMethods:
+    """Return a patch that makes `date.today` call `time.time`, as it did before Python 3.15."""
+
+    def today(cls: type[date]) -> date:
+        """Simulate `date.today`."""
+        return _today(cls)
+
+    return TypeMethods(kind, {"today": classmethod(today)})
+
+
+def uses_dates(values: Iterable[object]) -> bool:
+    """Return True if a module with these globals may have references for `rebind`."""
+    return any(value is DATETIME or value is DATETIME.datetime or (_DATE_CLASS and value is DATETIME.date) for value in values)
+
+
 def rebind(caller: Callable[[], Any] = running.machine) -> None:
-    """Patch all existing references to `datetime.now` and `datetime.utcnow`."""
-    for thing in gc.get_referrers(*list_subclasses(*_DATETIME_CLASS)):
-        if type(thing) is BuiltinFunctionType and thing.__name__ in _SIMULATED:
-            kind = thing.__self__
-            if isinstance(kind, type) and issubclass(kind, _DATETIME_CLASS):
-                native = Native(thing, partial(_of_class, kind, _SIMULATED[thing.__name__]), unless_travelling(caller))
-                native.replace()
-                _kept.append(native)
+    """Patch all existing references to `datetime.now`, `datetime.utcnow` and `date.today`."""
+    for thing in gc.get_referrers(*list_subclasses(*_DATETIME_CLASS), *_DATE_CLASS):
+        if type(thing) is BuiltinFunctionType and (simulated := _find_simulated(thing.__self__, thing.__name__)):
+            native = Native(thing, simulated, unless_travelling(caller))
+            native.replace()
+            _kept.append(native)
+
+
+def _find_simulated(kind: Any, name: str) -> Callable[..., date] | None:
+    """Return the replacement of a class method, or None if it does not read the system clock."""
+    if name == "today" and kind in _DATE_CLASS:
+        return partial(_today, kind)
+    if name in _SIMULATED and isinstance(kind, type) and issubclass(kind, _DATETIME_CLASS):
+        return partial(_of_class, kind, _SIMULATED[name])
+    return None
 
 
 def _of_class(kind: type[datetime], simulated: Callable[..., datetime], machine: Any, _real: Any, *args: Any, **kwargs: Any) -> datetime:
@@ -201,13 +231,14 @@ _WALL_FUNCTIONS: dict[str, Callable[..., Any]] = {
 """The functions of `time` that time-machine patches too."""
 
 
-def wall_clock(caller: Callable[[], Any] = running.machine) -> tuple[Native | Dates, ...]:
+def wall_clock(caller: Callable[[], Any] = running.machine) -> tuple[Native | TypeMethods, ...]:
     """Return patches for all wall-clock functions.  `caller` returns an object with a `clock`, or None for the real time."""
     return (
         *(Native(getattr(time, name), simulated, unless_travelling(caller)) for name, simulated in _WALL_FUNCTIONS.items()),
         Native(time.ctime, _time_tuple, caller),
         Native(time.asctime, _asctime, caller),
         Dates(unless_travelling(caller)),
+        *map(_patch_today, _DATE_CLASS),
     )
 
 

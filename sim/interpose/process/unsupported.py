@@ -78,9 +78,8 @@ def _wait_in_thread(wait: Callable[..., Any]) -> Callable[..., Any]:
     return lambda call, machine, *args: refuse(call, machine) if here.thread is None else wait(machine, here.thread, *args)
 
 
-def _lack_call(call: str, machine: Machine, *_: Any, **__: Any) -> NoReturn:
+def _lack_call(advice: str, call: str, machine: Machine, *_: Any, **__: Any) -> NoReturn:
     """Fail like a kernel without the system call, so that libraries fall back to another one."""
-    advice = "use os.pipe, a temporary file or a timer instead"
     raise note_refusal(OSError(errno.ENOSYS, f"{machine.name} is a simulated host: it has no {call}{describe_caller()}; {advice}"), call)
 
 
@@ -150,7 +149,9 @@ def _list_refusals() -> list[Patch]:
     names += [(os, name, _execute_from_path) for name in ("execvp", "execvpe", "posix_spawnp")]
     names += [(signal, name, _wait_in_thread(function)) for name, function in host_signals.WAITS.items()]
     names += [(os, name, _make_refusal("named pipes and devices")) for name in ("mkfifo", "mknod")]
-    names += [(os, name, _lack_call) for name in ("eventfd", "memfd_create", "openpty", "pidfd_open", "timerfd_create")]
+    lack_descriptor = partial(_lack_call, "use os.pipe, a temporary file or a timer instead")
+    names += [(os, name, lack_descriptor) for name in ("eventfd", "memfd_create", "openpty", "pidfd_open", "timerfd_create")]
+    names += [(os, "statx", partial(_lack_call, "use os.stat instead"))]
     names += [(os, name, _make_refusal("namespaces or root folder of its own to change")) for name in ("chroot", "setns", "unshare")]
     names += [(os, name, _make_refusal("terminal")) for name in ("login_tty", "tcsetpgrp")]
     names += [(os, name, _make_refusal("scheduling policies; use os.nice")) for name in ("sched_setparam", "sched_setscheduler")]

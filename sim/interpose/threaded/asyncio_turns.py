@@ -14,7 +14,7 @@ from asyncio import base_events, events
 from asyncio.selector_events import BaseSelectorEventLoop
 from contextvars import copy_context
 from heapq import heappop
-from math import ceil
+from math import ceil, ulp
 from select import POLLIN, POLLOUT
 from time import monotonic
 from typing import Any
@@ -85,7 +85,10 @@ def run_turn(thread: SimThread, loop: Any) -> None:
     for descriptor, mask in found:
         _queue_io(loop, descriptor, mask)
     if timers:
-        horizon = thread.engine.clock.monotonic() + loop._clock_resolution
+        now = thread.engine.clock.monotonic()
+        horizon = now + loop._clock_resolution
+        if horizon == now and sys.version_info >= (3, 15):  # the resolution was lost in rounding
+            horizon += ulp(now)
         handle = None
         while timers and not timers[0]._when >= horizon:  # a deadline of NaN is due
             timers[0]._scheduled = False

@@ -201,6 +201,18 @@ def mapped():
         return mmap.mmap(file.fileno(), 0)
 
 
+@pytest.mark.skipif(not hasattr(mmap, "MS_SYNC"), reason="needs Python 3.15")
+@pytest.mark.parametrize(("flag", "expected"), [("MS_SYNC", {"f=new"}), ("MS_ASYNC", {"f=old", "f=new"})])
+def test_only_a_synchronous_flush_of_a_map_is_durable(flag, expected):
+    def act():
+        memory = mapped()
+        memory.write(b"new")
+        memory.flush(0, -1, flags=getattr(mmap, flag))
+        return [memory]
+
+    assert states(act, "posix") == expected
+
+
 @pytest.mark.parametrize("store", [lambda memory: memory.write(b"new"), lambda memory: struct.pack_into("3s", memory, 0, b"new")])
 def test_stores_into_a_map_survive_a_kill_and_need_a_flush_for_a_power_loss(store):
     def act(then=lambda memory: None):

@@ -123,5 +123,6 @@ def test_worlds_that_used_generators_are_freed_without_teardown():
     world.advance(1)
     gone = weakref.ref(world)
     del world
+    gc.collect()  # runs the generators' finalizers, which keep the world for one more collection
     gc.collect()
     assert gone() is None

@@ -1,0 +1,76 @@
+"""Inspect and preserve the lazy imports of Python 3.15 without triggering them.  Earlier versions have none."""
+
+from __future__ import annotations
+
+import ast
+import dis
+import sys
+import types
+from functools import cache
+from importlib.machinery import SourceFileLoader
+from typing import Any
+
+__all__ = ["PendingSubmodules", "find_lazy_target", "list_lazy_imports"]
+
+_PLACEHOLDER = getattr(types, "LazyImportType", None)
+_LAZY = 1
+"""The bit of `IMPORT_NAME`'s argument that stands for the keyword `lazy`."""
+
+
+class PendingSubmodules:
+    """The unused lazy imports of the side, a host or the rest of the process, whose modules are out of `sys.modules`.
+
+    `lazy import a.b` binds only `a`.  The interpreter has one table that says to load `b` on first use, and the first import of `a.b`
+    removes the entry.  Every other copy of `a` still needs it.
+    """
+
+    def __init__(self) -> None:
+        self._names: set[str] = set()
+
+    def switch(self) -> None:
+        """Remember the imports of the side that stops, and renew those of the side whose modules have just been installed."""
+        if sys.version_info >= (3, 15):
+            earlier, self._names = self._names, set(sys.lazy_modules)
+            for name in sorted(earlier):
+                parent, _, child = name.rpartition(".")
+                if parent and name not in sys.modules and parent.partition(".")[0] not in sys.stdlib_module_names:
+                    exec(_compile_declaration(parent, child), {"__name__": __name__})  # noqa: S102
+
+
+@cache
+def _compile_declaration(parent: str, child: str) -> types.CodeType:
+    """Compile `lazy from parent import child`.  The names need not be identifiers, so they do not go through the parser."""
+    tree: Any = ast.parse("lazy from parent import child")
+    statement = tree.body[0]
+    statement.module, statement.names[0].name = parent, child
+    code: types.CodeType = compile(tree, __file__, "exec")
+    return code
+
+
+def find_lazy_target(value: object) -> str | None:
+    """Return the dotted name that the placeholder of an unused lazy import stands for.  Return None for any other value."""
+    if type(value) is not _PLACEHOLDER:
+        return None
+    return repr(value).split("'")[1]  # it has no attribute with the name
+
+
+def list_lazy_imports(spec: Any, namespace: dict[str, Any]) -> list[str]:
+    """Return the absolute names of the modules that an executed module may have imported lazily.
+
+    This reads its code, because `lazy from` neither leaves a placeholder nor calls `__import__` if the other module is already loaded.
+    """
+    if _PLACEHOLDER is None or not isinstance(spec.loader, SourceFileLoader):
+        return []
+    code = spec.loader.get_code(spec.name)
+    if code is None:
+        return []
+    is_all_lazy = vars(sys)["get_lazy_imports"]() == "all"
+    declared = namespace.get("__lazy_modules__", ())
+    instructions = [each for each in dis.get_instructions(code) if each.opname != "EXTENDED_ARG"]
+    names = []
+    for level, each in zip(instructions, instructions[2:], strict=False):
+        if each.opname != "IMPORT_NAME" or level.argval != 0:
+            continue
+        if is_all_lazy or (each.arg or 0) & _LAZY or each.argval in declared:
+            names.append(each.argval)
+    return names
