@@ -19,6 +19,7 @@ from ..noise import keyed_integer
 from ..recording.digest import Tag
 from ..runtime.driving import outside
 from ..runtime.engine import LivelockError
+from ..runtime.watchdog import watchdog
 from .changes import Changes
 from .errors import HostKilledError, StuckError, UnsupportedProgramError
 from .fork_server import ForkServer, HostGroup
@@ -83,7 +84,8 @@ class LockstepEngine:
         self._first_pid = _FIRST_PID + seed % _PID_RANGE
         self._origin = round(machine.clock.monotonic() - machine.world.now - machine.clock.ahead, 3)
         group = HostGroup(server, instance.folder.root, machine.name, seed, instance.real_start, flags or Flag(0))
-        lockstep = self.lockstep = Lockstep(group, TurnWatch(program.find_time_limit(), self._keep_waiting))
+        watch = TurnWatch(program.find_time_limit(), partial(watchdog.reset, machine.world), self._keep_waiting)
+        lockstep = self.lockstep = Lockstep(group, watch)
         self.instance, instance.stop = instance, self._stop
         self.relay = Relay(machine, lockstep)
         self._runtimes = RuntimeWatch(instance.folder.root, program.stuck_executables, is_tool=program.is_tool)
@@ -311,9 +313,8 @@ class LockstepEngine:
 
     def _keep_waiting(self) -> None:
         """Let a long turn go on.  A process may block on its output in a call that the library does not replace."""
-        self._machine.world.slices += 1
         for reader in self._readers:
-            reader.drain()
+            reader.read_ahead()
 
     def _describe_stuck(self, activity: str) -> str:
         subject = f"{self.instance.version or self.where()} on {self._machine.name} did not yield"

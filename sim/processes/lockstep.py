@@ -91,6 +91,7 @@ class Lockstep:
         self._threads: dict[int, _Thread] = {}
         self._poller = select.poll()
         self._callbacks: dict[int, Callable[[int], None]] = {}
+        self._marked: dict[int, int] = {}
         self._wall = self._monotonic = self.ticks = 0
         self._frozen_flag = b""
 
@@ -134,13 +135,25 @@ class Lockstep:
             self._poller.unregister(descriptor)
             self.has_changed = True
 
+    def mark_readable(self, descriptor: int) -> None:
+        """Let the next `poll` treat a descriptor as readable, although its data has been taken."""
+        self._marked[descriptor] = select.POLLIN
+
+    def _list_ready(self) -> list[tuple[int, int]]:
+        ready = self._poller.poll(0)
+        if not self._marked:
+            return ready
+        events = self._marked | dict(ready)
+        self._marked.clear()
+        return [(descriptor, events[descriptor]) for descriptor in self._callbacks if descriptor in events]
+
     def poll(self) -> None:
         """Call the callbacks of the ready descriptors, in the order in which they were first watched."""
         callbacks = self._callbacks
         self.has_changed = True
         while self.has_changed:
             self.has_changed = False
-            for descriptor, events in self._poller.poll(0):
+            for descriptor, events in self._list_ready():
                 callback = callbacks.get(descriptor)
                 if callback is not None:
                     callback(events)
@@ -192,6 +205,7 @@ class Lockstep:
     def _run(self, thread: _Thread) -> None:
         del self.runnable[thread.number]
         self.running = thread.process
+        self._watch.begin_turn()
         number, thread.signal = thread.signal, 0
         self._command(thread, HEADER.pack(RUN, self._wall + self.ticks, self._monotonic, number) + self._frozen_flag)
         if 0 in self.processes:  # otherwise the engine polls, once it knows the exit status
@@ -199,6 +213,7 @@ class Lockstep:
 
     def dump_stacks(self, process: Process) -> None:
         """Let a Python process write the stacks of its threads to the notes.  This does not change the run."""
+        self._watch.begin_turn()
         self._command(process.threads[0], HEADER.pack(DUMP_STACKS, 0, 0, 0))
 
     def _command(self, thread: _Thread, command: bytes) -> None:
@@ -219,6 +234,7 @@ class Lockstep:
                 self._end_thread(thread, message.first)
                 return
             command = self._handle(thread, message)
+            self._watch.check_busy(thread.process.pid)
 
     def _handle(self, thread: _Thread, message: Message) -> bytes:
         """Act on a message, and return the answer or b"" if it needs none."""

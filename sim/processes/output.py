@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
+from contextlib import suppress
 
 from .lockstep import Lockstep
 
@@ -26,8 +27,14 @@ class PipeReader:
         os.set_blocking(descriptor, False)
         lockstep.watch(descriptor, self.read)
 
-    def drain(self) -> None:
-        """Empty the pipe, so that its writer can go on, but handle no record yet."""
+    def read_ahead(self) -> None:
+        """Let a blocked writer go on.  Real time decides when this is called, so the records are handled when they would have been."""
+        with suppress(BlockingIOError):
+            while data := os.read(self._descriptor, _CHUNK):
+                self._buffer += data
+                self._lockstep.mark_readable(self._descriptor)
+
+    def _drain(self) -> None:
         try:
             while data := os.read(self._descriptor, _CHUNK):
                 self._buffer += data
@@ -38,7 +45,7 @@ class PipeReader:
 
     def read(self, _events: int = 0) -> None:
         """Handle the complete records."""
-        self.drain()
+        self._drain()
         *records, self._buffer = self._buffer.split(self._separator)
         if len(self._buffer) > _LONGEST:
             records.append(self._buffer)

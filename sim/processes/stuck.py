@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 import select
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
@@ -29,13 +30,34 @@ class TurnWatch:
 
     Args:
         limit: The most seconds.
-        on_wait: Called at each look.
+        on_look: Called at each look.
+        on_wait: Also called if the process is silent.
     """
 
-    def __init__(self, limit: float, on_wait: Callable[[], None]) -> None:
+    def __init__(self, limit: float, on_look: Callable[[], None], on_wait: Callable[[], None]) -> None:
         self._limit = limit
+        self._on_look = on_look
         self._on_wait = on_wait
         self._blocked = 0
+        self.begin_turn()
+
+    def begin_turn(self) -> None:
+        """Start the count of `check_busy` again."""
+        self._busy_looks = 0
+        self._next_look = time.monotonic() + PATIENCE
+
+    def check_busy(self, pid: int) -> None:
+        """Apply the limit to a process that keeps sending messages, so that no single wait is long.
+
+        Raises:
+            StuckError: The turn has taken too long.
+        """
+        now = time.monotonic()
+        if now < self._next_look:
+            return
+        self._next_look = now + PATIENCE
+        self._busy_looks += 1
+        self._check_limit(pid, self._busy_looks)
 
     def await_message(self, channel: int, pid: int) -> None:
         """Wait until the channel of the process that has the turn is readable.
@@ -63,6 +85,10 @@ class TurnWatch:
         self._blocked += 1
         if self._blocked >= _BLOCKED_LOOKS:
             raise StuckError(f"it waits in {_name_call(pid)}, which cannot wait in virtual time", pid)
+        self._check_limit(pid, looks)
+
+    def _check_limit(self, pid: int, looks: int) -> None:
+        self._on_look()
         if looks * PATIENCE >= self._limit:
             raise StuckError(f"it was still computing after {self._limit:g} s of real time", pid)
 

@@ -133,6 +133,12 @@ class Watchdog:
                 with contextlib.suppress(RuntimeError):  # no thread can start during interpreter shutdown
                     self._thread.start()
 
+    def reset(self, world: EngineWorld) -> None:
+        """Count the time of the world's current slice from now on."""
+        watch = self._watches.get(world)
+        if watch is not None:
+            watch.slices = -1
+
     def watches(self, world: EngineWorld) -> bool:
         """True while this world is being watched."""
         return world in self._watches

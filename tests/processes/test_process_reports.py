@@ -99,6 +99,22 @@ def test_a_loop_that_never_waits_is_unknown(script, monkeypatch):
     assert "still computing" in play(hosts, seconds=8.0).verdicts[0].reason
 
 
+@pytest.mark.slow
+def test_a_turn_that_keeps_writing_has_the_limit_of_a_process(script, monkeypatch):
+    hosts = {
+        "a": script("import os, time\ntime.sleep(7)\nfile = os.open('f', os.O_CREAT | os.O_RDWR)\nwhile True: os.pwrite(file, b'x', 0)")
+    }
+    play(hosts, seconds=1.0)
+    monkeypatch.setattr(watchdog, "limit", 1.0)
+    assert "still computing after 3 s" in play(hosts, seconds=8.0).verdicts[0].reason
+
+
+def test_the_output_of_a_slow_turn_is_logged_when_the_turn_ends(script, monkeypatch):
+    hosts = {"a": script("import time\ntime.sleep(1)\nprint('early')\nsum(range(20_000_000))\ntime.sleep(99)")}
+    monkeypatch.setattr("killpoint.sim.processes.stuck.PATIENCE", 0.05)
+    assert [(line.time, line.text) for line in play(hosts).logs] == [(1.0, "early")]
+
+
 def test_the_summary_names_uvloop_and_what_such_a_host_lacks(script, tmp_path, monkeypatch):
     (tmp_path / "site-packages").mkdir()
     (tmp_path / "site-packages/uvloop.py").write_text("raise SystemExit('the real one')")
