@@ -7,7 +7,7 @@ from typing import ClassVar
 import pytest
 import trio
 
-from killpoint import Call, Scenario, Schedule, operation, unique
+from killpoint import Call, Scenario, Schedule, app, operation, unique
 from killpoint.explore.explain.story import build_story
 from killpoint.explore.explain.story.items import find_items
 from killpoint.properties import Converges, Evidence, NoDuplicates
@@ -22,6 +22,29 @@ class Box:
     def add(self, value):
         self.requests += 1
         self.values += [value, value]
+"""
+CLIENT_LIBRARY = """
+import socket
+
+class Driver:
+    requests = 0
+
+    def ask(self):
+        self.requests += 1
+        waker, woken = socket.socketpair()
+        with waker, woken, socket.create_connection(("n1", 7)) as connection:
+            waker.send(b"0")
+            connection.sendall(b"list")
+            return tuple(connection.recv(100).decode().split())
+"""
+SERVER = """
+import socket
+
+listener = socket.create_server(("", 7))
+while True:
+    connection, _ = listener.accept()
+    connection.recv(100)
+    connection.sendall(b"v1 v1")
 """
 
 
@@ -85,3 +108,27 @@ def test_a_library_is_shown_only_where_it_handles_the_item(tmp_path):
     text = " ".join(row.text for row in build_story(record, Boxes, limit=None).rows)
     assert "values gains" in text
     assert "requests" not in text
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("preloaded_library")
+@pytest.mark.parametrize("process", [True, False])
+def test_the_client_library_of_a_process_host_is_not_shown(process, tmp_path):
+    file = tmp_path / "site-packages" / "driver.py"
+    file.parent.mkdir()
+    file.write_text(CLIENT_LIBRARY)
+    make_driver = runpy.run_path(str(file))["Driver"]
+    (tmp_path / "server.py").write_text(SERVER)
+
+    class Lists(Scenario):
+        hosts: ClassVar = {"n1": app(tmp_path / "server.py", process=process)}
+        properties = (NoDuplicates("ask"),)
+
+        @operation()
+        def ask(self, client):
+            return make_driver().ask()
+
+    record = run(Schedule("lists", 0, (Call(1.0, "c1", "ask"),)), Lists)
+    assert record.failure.name.startswith("NoDuplicates")
+    text = " ".join(row.text for row in build_story(record, Lists, limit=None).rows)
+    assert ("requests" in text) is not process

@@ -2,7 +2,8 @@
 
 A library's internals are shown only in the functions that handle the violation's values.  A package that is the system under test is
 not a library.  It is recognized by what it does: it speaks a protocol that is not decoded, writes files itself, or crashes.  A stall has no
-values, so it shows the counters and flags of the objects that a server's own code calls, such as a lock or a pool.
+values, so it shows the counters and flags of the objects that a server's own code calls, such as a lock or a pool.  A package
+that speaks only to process hosts is a client library.
 """
 
 from __future__ import annotations
@@ -23,7 +24,8 @@ def find_library_routine(context: Context, effects: Sequence[Effect]) -> set[int
     """Return the positions of the effects that are not shown."""
     requests = {index for request in context.requests for index in request.events}
     crashed = _find_crashed_package(context, effects)
-    tested = {package for effect in effects for package in _list_authors(effect, requests)}
+    process_hosts = {event.host for event in context.trace if event.kind == "send" and "process" in event.detail}
+    tested = {package for effect in effects for package in _list_authors(effect, requests, process_hosts)}
     installed = {place: effect for place, effect in enumerate(effects) if effect.stack and is_installed(effect.stack[0].file)}
     handling = {place for place, effect in installed.items() if _handles_item(context, place, effect)}
     handlers = {_identify_call(effects[place]) for place in handling}
@@ -69,7 +71,7 @@ def _handles_item(context: Context, place: int, effect: Effect) -> bool:
     return bool(moved) and isinstance(effect, Change) and not effect.initial and handles_value(effect, moved)
 
 
-def _list_authors(effect: Effect, requests: set[int]) -> list[str]:
+def _list_authors(effect: Effect, requests: set[int], process_hosts: set[str | None]) -> list[str]:
     """Return the packages that write to a file or send a message of their own protocol in an effect."""
     if not isinstance(effect, Output) or effect.index in requests:
         return []
@@ -78,6 +80,10 @@ def _list_authors(effect: Effect, requests: set[int]) -> list[str]:
         return packages[:1] if effect.data else []
     segment = segment_of(effect.event.detail)
     if segment is not None and (is_bare(segment) or isinstance(segment, ServerSegment)):
+        return []
+    receiver = effect.event.detail["to"]
+    is_wake_up = receiver == effect.host and segment is not None and segment.size == 1  # interrupts the `select` of another thread
+    if is_wake_up or receiver in process_hosts:
         return []
     return [*filter(None, packages)][:1]
 
