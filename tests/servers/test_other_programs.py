@@ -1,0 +1,82 @@
+"""The servers of docs/reference/programs.md run as process hosts, and their examples fail or pass as their docstrings say."""
+
+import importlib.util
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+pytestmark = [pytest.mark.slow, pytest.mark.nightly, pytest.mark.usefixtures("preloaded_library")]
+
+ROOT = Path(__file__).resolve().parents[2]
+COMMANDS = {
+    "memcached": ["memcached"],
+    "haproxy": ["haproxy", "nginx"],
+    "nginx": ["nginx"],
+    "mosquitto": ["mosquitto"],
+    "node": ["node"],
+    "mariadb": ["mariadbd", "mariadb-install-db"],
+    "zookeeper": ["java", "/usr/share/zookeeper/bin/zkServer.sh"],
+}
+CLIENTS = ["kazoo", "paho", "pymysql"]
+
+
+def require(program):
+    missing = [command for command in COMMANDS[program] if not shutil.which(command, path="/usr/local/bin:/usr/bin:/usr/sbin")]
+    missing += [module for module in CLIENTS if importlib.util.find_spec(module) is None]
+    if not missing:
+        return
+    reason = f"{', '.join(missing)} must be installed: see docs/reference/programs.md"
+    if os.environ.get("KILLPOINT_REQUIRE_SERVERS") == "1":
+        pytest.fail(reason, pytrace=False)
+    pytest.skip(reason)
+
+
+def run_python(folder, *arguments):
+    return subprocess.run(
+        [sys.executable, *arguments], cwd=folder, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False
+    )
+
+
+def explore(folder, scenario):
+    return run_python(folder, "-m", "killpoint", "explore", ROOT / "examples" / scenario, "--examples=20", "--jobs=1")
+
+
+@pytest.mark.parametrize(
+    ("program", "scenario", "failure"),
+    [
+        ("mosquitto", "mosquitto_consumer.py:CleanSession", "Durable"),
+        ("mariadb", "mariadb_lost_update.py:Deposits", "Linearizable"),
+        ("zookeeper", "zookeeper_lock.py:Tickets", "NoDuplicates"),
+    ],
+)
+def test_the_default_search_finds_the_bug(program, scenario, failure, tmp_path):
+    require(program)
+    done = explore(tmp_path, scenario)
+    assert done.returncode == 1, done.stdout
+    assert f"failed: {failure}" in done.stdout
+    assert "confirmed in a fresh process" in done.stdout
+
+
+@pytest.mark.parametrize(
+    ("program", "scenario"),
+    [
+        ("mosquitto", "mosquitto_consumer.py:PersistentSession"),
+        ("mariadb", "mariadb_lost_update.py:LockedDeposits"),
+        ("zookeeper", "zookeeper_lock.py:FencedTickets"),
+    ],
+)
+def test_the_correction_passes(program, scenario, tmp_path):
+    require(program)
+    done = explore(tmp_path, scenario)
+    assert done.returncode == 0, done.stdout
+
+
+@pytest.mark.parametrize("program", COMMANDS)
+def test_the_server_survives_crashes_and_its_runs_repeat(program, tmp_path):
+    require(program)
+    done = run_python(tmp_path, ROOT / "benchmarks" / "programs.py", program)
+    assert done.returncode == 0, done.stdout
