@@ -47,7 +47,7 @@ ENSEMBLE = {
 @contextmanager
 def connect() -> Iterator[KazooClient]:
     addresses = [socket.gethostbyname(name) for name in ENSEMBLE]  # the JVM does not listen on IPv6
-    zk = KazooClient(addresses, timeout=0.6, connection_retry={"max_tries": -1, "max_delay": 0.2})
+    zk = KazooClient(addresses, timeout=0.4, connection_retry={"max_tries": -1, "max_delay": 0.2})
     try:
         zk.start(timeout=3)
         yield zk
@@ -76,7 +76,8 @@ def create_worker(store_ticket: Callable[[KazooClient, Lock, int], None]) -> Cal
                 with lock:
                     number = len(zk.get_children("/tickets")) + 1
                     host.killpoint("counted")
-                    time.sleep(0.5)  # stands for the work
+                    for _ in range(10):  # stands for the work
+                        time.sleep(0.1)
                     store_ticket(zk, lock, number)
             time.sleep(0.2)
 
@@ -93,6 +94,7 @@ class Tickets(Scenario):
     killpoints = ("counted",)
     faults = faults.pauses()
     properties = [NoDuplicates("tickets"), Progress()]
+    tolerated_refusals = ("writing /proc/self/coredump_filter",)  # the JVM tries that at each start
     calm = 1.0
 
     @set_up(timeout=3)
