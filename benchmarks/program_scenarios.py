@@ -137,6 +137,7 @@ class ZooKeeper(Killed):
     """An ensemble of three keeps the nodes that it has acknowledged."""
 
     hosts = zookeeper_lock.ENSEMBLE
+    tolerated_refusals = zookeeper_lock.Tickets.tolerated_refusals
     properties = [Durable("add", "read"), Progress()]
 
     @operation(item=unique, timeout=5)

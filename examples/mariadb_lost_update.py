@@ -35,7 +35,7 @@ key_buffer_size = 1M
 # If this is on, the later deposit is aborted.
 loose_innodb_snapshot_isolation = OFF
 """
-# Each run copies the data folder, and half of its files belong to `sys`.
+# Each run copies the data folder, and many of its files belong to `sys`.
 SCHEMA = """\
 FLUSH PRIVILEGES;
 DROP DATABASE sys;
