@@ -242,10 +242,11 @@ class _Campaign:
             for saved in saved_failures(self.scenario, options.out, mutant=options.mutant, budget=options.budget, stop=interrupt):
                 if saved.record.failure is not None:
                     return saved
-                if saved.stale is None:
+                problem = saved.stale or _describe_undecided(saved.record)
+                if problem is None:
                     self.fixed += 1
                 else:
-                    self.stale.append(f"{saved.path}: {saved.stale}")
+                    self.stale.append(f"{saved.path}: {problem}")
                     self.tally.given_doubts.append(make_stale_doubt(self.stale[-1]))
         return None
 
@@ -341,6 +342,14 @@ def refuse_unwritable_folder(folder: Path) -> None:
             pass
     except OSError as error:
         raise UsageError(f"--out: the folder {folder} cannot be written to: {error.strerror}") from None
+
+
+def _describe_undecided(record: Record) -> str | None:
+    """Return a warning if the run of a saved failure neither fails nor passes."""
+    for verdict in record.verdicts:
+        if verdict.status is Status.UNKNOWN:
+            return f"This schedule no longer fails, but {verdict.name} is unknown: {verdict.reason}."
+    return None
 
 
 def _print(campaign: _Campaign, finding: Finding | SavedFailure | None, *, stopped: bool) -> None:

@@ -350,6 +350,14 @@ def test_replay_and_explore_warn_when_a_change_makes_the_fault_miss(killpoint: K
         assert "saved failure passed" not in ended.out
 
 
+def test_a_saved_failure_that_became_unknown_does_not_count_as_passed(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
+    save_failure(*LOST)
+    refusal = 'with __import__("contextlib").suppress(Exception): await host.killpoint("saved"); __import__("os").fork()'
+    change_scenario('await host.killpoint("saved")', refusal)
+    monkeypatch.setattr("killpoint.cli.explore._Campaign.search", lambda *_: None)
+    assert "This schedule no longer fails, but" in killpoint("explore", "kept.py:Kept").out
+
+
 def test_a_variant_that_passes_because_its_fault_misses_gets_a_warning(killpoint: Killpoint) -> None:
     path = save_failure(*LOST)
     assert api.load(path).with_mutant("other-bytes").stale is None
