@@ -17,7 +17,7 @@ import zookeeper_lock
 NGINX_CONFIG = """\
 daemon off;
 worker_processes 2;
-pid /tmp/nginx.pid;
+pid /run/nginx.pid;
 events {}
 http {
     access_log off;

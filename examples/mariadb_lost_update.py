@@ -21,7 +21,7 @@ from killpoint.properties import Counter, Linearizable, Progress
 CONFIG = """\
 [mariadbd]
 datadir = /srv/host/data
-socket = /tmp/mariadb.sock
+socket = /run/mariadb.sock
 skip_name_resolve
 # Small sizes only save time.
 innodb_buffer_pool_size = 16M
