@@ -6,9 +6,9 @@ run to client libraries, and `shared.py` follows the modules that the hosts of a
 """
 
 from .caches import is_lazy_import
-from .holders import MISSING, SCALARS, Attributes, FunctionCache, Holder, Items, Value
+from .holders import FROZEN_DICTS, MISSING, SCALARS, Attributes, FunctionCache, Holder, Items, Value
 from .packages import is_library, is_user_module
 from .watch import Change, StateWatch, list_standard_objects
 
 __all__ = ["MISSING", "SCALARS", "Attributes", "Change", "FunctionCache", "Holder", "Items", "StateWatch", "Value", "is_lazy_import"]
-__all__ += ["is_library", "is_user_module", "list_standard_objects"]
+__all__ += ["FROZEN_DICTS", "is_library", "is_user_module", "list_standard_objects"]

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from ....properties._secrets.masking import mask, mask_bytes, note_variable
 from ....report.formatting import short
 from ....sim.cpython.operands import EMPTY
-from ....sim.state.holders import FROZEN_DICTS
+from ....sim.state import FROZEN_DICTS
 from .places import Layouts
 from .standard_types import BUFFERS, QUEUES, UNREADABLE, WRAPPERS, format_standard, read_content
 

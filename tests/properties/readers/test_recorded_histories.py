@@ -129,7 +129,7 @@ INVOKE = b"{:process 0, :type :invoke, :f :write, :value 3}\n"
     [
         (b"", None, "empty"),
         (b"  \n\n", None, "empty"),
-        (b"hello", 1, "not a history: expected a Jepsen log, EDN or JSON (maps with :process, :type, :f and :value), or"),
+        (b"hello", 1, "not a history: expected a Jepsen log, EDN or JSON (maps with :process, :type, :f and :value), a table"),
         (b"# Killpoint\n\nFind it.\n", 1, "not a history: expected a Jepsen log, EDN"),
         (b"# Killpoint\n", 1, "(as EDN: '#' is not a valid tag)"),
         (b'{"name": "killpoint", "version": 1}', 1, "JSON, but not a history: operations have the fields process"),
