@@ -21,6 +21,7 @@ COMMANDS = {
     "mariadb": ["mariadbd", "mariadb-install-db"],
     "zookeeper": ["java", "/usr/share/zookeeper/bin/zkServer.sh"],
 }
+SCHEDULES = dict.fromkeys(COMMANDS, 20) | {"mariadb": 8, "zookeeper": 4}  # one schedule of these takes many seconds
 CLIENTS = ["kazoo", "paho", "pymysql"]
 
 
@@ -41,8 +42,8 @@ def run_python(folder, *arguments):
     )
 
 
-def explore(folder, scenario):
-    return run_python(folder, "-m", "killpoint", "explore", ROOT / "examples" / scenario, "--examples=20", "--jobs=1")
+def explore(folder, program, scenario):
+    return run_python(folder, "-m", "killpoint", "explore", ROOT / "examples" / scenario, f"--examples={SCHEDULES[program]}", "--jobs=1")
 
 
 @pytest.mark.parametrize(
@@ -55,7 +56,7 @@ def explore(folder, scenario):
 )
 def test_the_default_search_finds_the_bug(program, scenario, failure, tmp_path):
     require(program)
-    done = explore(tmp_path, scenario)
+    done = explore(tmp_path, program, scenario)
     assert done.returncode == 1, done.stdout
     assert f"failed: {failure}" in done.stdout
     assert "confirmed in a fresh process" in done.stdout
@@ -71,12 +72,12 @@ def test_the_default_search_finds_the_bug(program, scenario, failure, tmp_path):
 )
 def test_the_correction_passes(program, scenario, tmp_path):
     require(program)
-    done = explore(tmp_path, scenario)
+    done = explore(tmp_path, program, scenario)
     assert done.returncode == 0, done.stdout
 
 
 @pytest.mark.parametrize("program", COMMANDS)
 def test_the_server_survives_crashes_and_its_runs_repeat(program, tmp_path):
     require(program)
-    done = run_python(tmp_path, ROOT / "benchmarks" / "programs.py", program)
+    done = run_python(tmp_path, ROOT / "benchmarks" / "programs.py", program, f"--schedules={SCHEDULES[program]}")
     assert done.returncode == 0, done.stdout
