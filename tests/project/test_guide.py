@@ -41,7 +41,7 @@ EXAMPLE, BUG, FIX, PLANTED, OUTAGE, GROWS, FIFO = blocks("python")
 SERVICE = (ROOT / "examples" / "trio_store.py").read_text(encoding="utf-8")
 OWN_CHECKS = ROOT / "examples" / "own_checks"
 JOBS = (OWN_CHECKS / "jobs.py").read_text(encoding="utf-8")
-HISTORY = blocks("text")[-1]
+HISTORY = [block for block in blocks("text") if "invoke" in block][-1]
 
 
 @pytest.fixture
