@@ -142,7 +142,7 @@ class HalfGone(Scenario):
 def test_by_default_a_failure_follows_a_three_line_summary(killpoint: Killpoint) -> None:
     arguments = "explore", "explore_scenarios.py:OneServer", "--mutant", "deaf", "--examples", 50
     summary = killpoint(*arguments, "--out", "brief").out.partition(" fails: ")[0]
-    size, activity, verdict = [line for line in summary.splitlines()[:-1] if line and not line.startswith(("!", "Background"))][-3:]
+    size, activity, verdict = [line for line in summary.splitlines()[:-1] if line and not line.startswith(("warning [", "note ["))][-3:]
     assert re.search(r"OneServer  \d+ schedules?, ", size)
     assert re.fullmatch(r"\d+ faults? injected( \(\d+ effective\))?, \d+ of \d+ operations? ok", activity)
     assert verdict.startswith("verdict invalid")
