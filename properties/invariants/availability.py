@@ -43,7 +43,7 @@ class Available(ServiceDemand):
         if within is not None and not (isinstance(within, int | float) and 0 < within < inf):
             raise ValueError(f"Available: within is {within!r}; give a positive number of virtual seconds")
         functions: object = self.functions
-        if functions is not None and not (isinstance(functions, set | frozenset | list | tuple) and functions):
+        if functions is not None and not _is_name_list(functions):
             raise ValueError(f'Available: functions is {functions!r}; give a set of operation names, such as {{"put"}}')
 
     @property
@@ -54,6 +54,12 @@ class Available(ServiceDemand):
     def start(self) -> Monitor:
         """Return a monitor for one run."""
         return _AvailabilityMonitor(self.name)
+
+
+def _is_name_list(names: object) -> bool:
+    if not isinstance(names, set | frozenset | list | tuple):
+        return False
+    return len(names) > 0 and all(isinstance(name, str) for name in names)
 
 
 class _AvailabilityMonitor:

@@ -131,7 +131,7 @@ class _Caller(Prober):
     def __init__(
         self, world: World, clients: Clients, operations: Mapping[str, OperationSpec], actions: Sequence[Action], prop: ServiceDemand
     ) -> None:
-        super().__init__(world, clients, operations, actions, since=inf)
+        super().__init__(world, clients, operations, actions, since=inf, required=prop.functions or ())
         self._drawn = [name for name, spec in operations.items() if spec.weight > 0]
         self._accepts_refusals = prop.functions is None
         self.demanded = [spec.name for spec in self._specs if spec.name in (prop.functions or self._drawn)]

@@ -65,6 +65,7 @@ class Prober:
         actions: The actions of the run.
         since: The virtual time from which the run's own calls count as probes.
         missing: The acknowledged keys that the read-back could not read.
+        required: The operations to probe even if they have no weight and were never called.
 
     Attributes:
         succeeded: The operations for which another host has reported success.
@@ -84,6 +85,8 @@ class Prober:
         actions: Sequence[Action],
         since: float,
         missing: Sequence[Value] = (),
+        *,
+        required: Iterable[str] = (),
     ) -> None:
         self._world = world
         self._clients = clients
@@ -109,7 +112,8 @@ class Prober:
             self._used.setdefault(invoke.function, []).append(invoke.argument)
             if end.outcome is OK:
                 self._latest_ok[invoke.function] = invoke.argument
-        self._specs = [spec for spec in operations.values() if spec.weight > 0 or spec.final or spec.name in self._used]
+        named = {*self._used, *required}
+        self._specs = [spec for spec in operations.values() if spec.weight > 0 or spec.final or spec.name in named]
         self._simplest = {spec.name: _choose_simplest(spec) for spec in self._specs if spec.name not in self._used}
         self.pending = [spec.name for spec in self._specs]
         latest = {invoke.function: (invoke, end) for invoke, end in calls if invoke.time >= since}

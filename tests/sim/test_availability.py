@@ -119,6 +119,18 @@ def test_random_clients_still_show_a_stall():
     assert keep(Both).failure.name == "Available"
 
 
+@pytest.mark.parametrize(("system", "status"), [(Correct, Status.VALID), (Stubborn, Status.INVALID)])
+def test_a_named_operation_is_demanded_although_it_has_no_weight(system, status):
+    class Named(system):
+        liveness = (Available(within=5, functions={"read", "renew"}),)
+
+        @operation(value=unique, weight=0)
+        async def renew(self, client, value):
+            await ask(client, client.servers, "write")
+
+    assert keep(Named).status is status
+
+
 def test_clients_that_stick_to_the_faulty_host_leave_it_undecided():
     class Sticky(Correct):
         def choose(self, client):
@@ -171,7 +183,7 @@ def test_a_script_can_ask_for_the_check():
         cluster.keep_faults()
 
 
-@pytest.mark.parametrize("arguments", [{"within": 0}, {"within": "5"}, {"functions": "write"}])
+@pytest.mark.parametrize("arguments", [{"within": 0}, {"within": "5"}, {"functions": "write"}, {"functions": [Correct.write]}])
 def test_bad_arguments_are_refused(arguments):
     with pytest.raises(ValueError, match="Available: "):
         Available(**arguments)
