@@ -29,9 +29,14 @@ _TOKEN_NAME = re.compile(r"(?:token|auth|pwd|sessionid|session_key)$")
 _SETTING_NAME = re.compile(r"(?:^|_)(?:keys?|tokens?|secrets?|passwords?|pass|pw|(?<=_)pwd|auth|salt|pepper)(?:_|$)")
 _ORDINARY_NAME = re.compile(
     r"""(?:^|_)(?:fenc(?:e|ing)|lock|lease|leader|idempotency|cache|partition|routing|shard|sort|primary|queue|public|page)_(?:key|token)
+      | _(?:addr|address|endpoint)$
       | _(?:file|path|dir|sock|url|uri|host|port|name|user|username|header|prefix|type|mode|method|backend|algorithm|ttl|timeout)$""",
     re.VERBOSE,
 )
+_FILE_PATH = re.compile(r"/(?:[\w.@ -]+/)+[\w.-]+\.[a-z][a-z\d]{1,5}")
+"""An absolute path with an extension.  A key in base64 may start with a slash, but has no dot."""
+_ORIGIN = re.compile(r"https?://[\w.-]+(?::\d+)?/?")
+_PORT = re.compile(r":\d{2,5}/")
 _WORD_START = re.compile(r"(?<=[a-z])(?=[A-Z])|-")
 _COUNTER = re.compile(r"[A-Za-z]*[\d:._-]*")
 """A word, a number or both, as in the fencing token `worker-1:17`."""
@@ -82,6 +87,8 @@ def is_distinctive(value: str) -> bool:
 
 def is_secret_setting(name: str, value: str) -> bool:
     """Return True if an environment variable or option holds a secret.  Unlike in a program's data, a `KEY` usually does."""
+    if _FILE_PATH.fullmatch(value) or _ORIGIN.fullmatch(value):  # masking these would damage the commands and URLs that start alike
+        return False
     name = _normalize(name)
     if _SECRET_NAME.search(name):
         return True
@@ -132,7 +139,7 @@ def find_in_text(text: str) -> Iterator[Span]:
 def _find_values(text: str, name: re.Match[str]) -> Iterator[Span]:
     """Yield the literal value after a name, or both values of a change.  An expression in a source line is not a value."""
     separator = _SEPARATOR.match(text, name.end())
-    if separator is None:
+    if separator is None or _PORT.match(text, name.end()):  # a host may be named `auth`
         return
     quoted = _QUOTED.match(text, separator.end())
     if quoted is None:

@@ -63,6 +63,7 @@ def test_a_named_secret_gets_the_same_label_everywhere(template):
         "def check(authorization: str, password: str):",
         "tests/test_secret::test_a1 session_token=17",
         "    password=password,",
+        "GET http://auth:8000/users/1234",
         "task-1234567890123 disk-stall-on-leader",
     ],
 )
@@ -70,6 +71,14 @@ def test_ordinary_values_and_source_lines_stay_readable(text):
     settings = {"DEBUG": "1", "PORT": "8000", "QUEUE": "orders-high-priority", "LOCK_KEY": "lock:orders", "DB_PASSWORD": "postgres"}
     note_settings(settings, from_file=True)
     assert mask(text) == text
+
+
+def test_the_location_of_a_secret_stays_readable():
+    folder, key = "/home/runner/work/shop/shop", "/zq7/Invented/x9w4"
+    note_settings({"APP_CREDENTIALS": f"{folder}/key.json", "AUTH_SERVICE": "http://login:80", "AUTH_ADDR": "login:90", "API_KEY": key})
+    text = f"killpoint replay {folder}/failure.json http://login:80/users login:90"
+    assert mask(text) == text
+    assert LABEL.fullmatch(mask(key))
 
 
 def test_a_plain_word_is_masked_only_beside_its_name():

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from enum import Enum
 from typing import Any, NamedTuple
 
-from ....properties._secrets.masking import mask, mask_bytes, note_variable
+from ....properties._secrets.masking import LONGEST_SECRET, mask, mask_bytes, note_variable
 from ....report.formatting import short
 from ....sim.cpython.operands import EMPTY
 from ....sim.state import FROZEN_DICTS
@@ -205,7 +205,7 @@ def format_snapshot(snapshot: object, limit: int = 70) -> str:
     if isinstance(snapshot, float):
         return repr(round(snapshot, 3))
     if isinstance(snapshot, str | bytes):
-        return short(repr(_mask_text(snapshot)[:limit]), limit)
+        return short(repr(_mask_text(snapshot[: limit + LONGEST_SECRET])[:limit]), limit)
     if isinstance(snapshot, int) and snapshot.bit_length() > _LONGEST_TEXT:
         return f"<int of {snapshot.bit_length()} bits>"
     if not isinstance(snapshot, Node):
