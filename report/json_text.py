@@ -6,7 +6,7 @@ from typing import Literal
 
 import msgspec
 
-__all__ = ["encode_json"]
+__all__ = ["encode_json", "escape_surrogates"]
 
 
 def encode_json(document: object, *, order: Literal["deterministic"] | None = None) -> bytes:
@@ -14,14 +14,19 @@ def encode_json(document: object, *, order: Literal["deterministic"] | None = No
     try:
         return msgspec.json.encode(document, enc_hook=repr, order=order)
     except UnicodeEncodeError:
-        return msgspec.json.encode(_escape_surrogates(msgspec.to_builtins(document, enc_hook=repr)), order=order)
+        return msgspec.json.encode(_escape_strings(msgspec.to_builtins(document, enc_hook=repr)), order=order)
 
 
-def _escape_surrogates(value: object) -> object:
+def escape_surrogates(text: str) -> str:
+    """Replace lone surrogates, which UTF-8 cannot encode, with their Python escapes."""
+    return text.encode(errors="backslashreplace").decode()
+
+
+def _escape_strings(value: object) -> object:
     if isinstance(value, str):
-        return value.encode(errors="backslashreplace").decode()
+        return escape_surrogates(value)
     if isinstance(value, dict):
-        return {_escape_surrogates(key): _escape_surrogates(item) for key, item in value.items()}
+        return {_escape_strings(key): _escape_strings(item) for key, item in value.items()}
     if isinstance(value, list | tuple):
-        return [_escape_surrogates(item) for item in value]
+        return [_escape_strings(item) for item in value]
     return value

@@ -24,6 +24,7 @@ import msgspec
 from ...properties.history import Event, Observe
 from ...properties.judged import Judged
 from ...properties.verdict import Monitor, Property, Status, Verdict
+from ...report.json_text import escape_surrogates
 from ...sim import faults
 from ...sim.base.frames import innermost_user_frame
 from ...sim.scenario import Scenario, ScenarioHooks
@@ -273,10 +274,10 @@ def _report_exception(host: SimHost, error: Exception) -> None:
     frame = innermost_user_frame(error)
     where = f"{frame.filename}:{frame.lineno} in {frame.name}" if frame is not None else ""
     message = f"{type(error).__name__}: {error}" if str(error) else f"{type(error).__name__}{f' at {frame.line}' if frame else ''}"
-    host.observe(check=(type(error).__name__, message, where))
+    host.observe(check=(type(error).__name__, escape_surrogates(message), where))
 
 
 def _report_result(host: SimHost, reason: object) -> None:
     if isinstance(reason, bool):  # `return everything_is_there` could be meant either way
         reason = f"check() returned {reason}: let it return nothing if all is well, and otherwise the reason"
-    host.observe(check=("reason", str(reason), "") if reason else "passed")
+    host.observe(check=("reason", escape_surrogates(str(reason)), "") if reason else "passed")

@@ -22,6 +22,7 @@ import msgspec
 from ...properties._support.gc_control import gc_frozen
 from ...properties.verdict import Status
 from ...report.campaigns.doubts import find_baseline_doubts
+from ...report.json_text import escape_surrogates
 from ...sim.base.user_errors import AuthorError, describe_user_error
 from ...sim.control.patching import rebind_imported_names
 from ...sim.execution import prepare_hosts
@@ -416,9 +417,12 @@ def make_crash_outcome(number: int, crashes: Sequence[Crash], calls: int, record
     doubts = record.doubts if crashes else find_baseline_doubts(record)
     outcome = partial(CrashOutcome, number, tuple(crashes), calls, digest=record.digest, doubts=doubts)
     if record.failure is not None:
-        return outcome(Status.INVALID.value, *record.failure.signature, record.failure.reason, place=place_of(record.failure))
+        reason = escape_surrogates(record.failure.reason)
+        return outcome(Status.INVALID.value, *record.failure.signature, reason, place=place_of(record.failure))
     if sum(strike.struck for strike in record.strikes) < len(crashes):
         effect = next((strike.effect for strike in record.strikes if not strike.struck), "never-reached")
         return outcome(Status.UNKNOWN.value, reason=f"the crash was not injected ({effect})", reached=False)
     undecided = next((verdict for verdict in record.verdicts if verdict.status is Status.UNKNOWN), None)
-    return outcome(record.status.value) if undecided is None else outcome(record.status.value, undecided.name, "", undecided.reason)
+    if undecided is None:
+        return outcome(record.status.value)
+    return outcome(record.status.value, undecided.name, "", escape_surrogates(undecided.reason))

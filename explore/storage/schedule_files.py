@@ -11,6 +11,7 @@ from types import MappingProxyType
 
 from ...properties._secrets.masking import mask
 from ...properties._support.atomic_write import write_atomically
+from ...report.json_text import escape_surrogates
 from ...sim import codec
 from ...sim.processes import find_process_hosts
 from ...sim.record import Record
@@ -91,7 +92,7 @@ def next_step(filed: codec.Filed, record: Record) -> int:
 def encode_run(record: Record, scenario: type[Scenario], notes: Mapping[str, str] = MappingProxyType({})) -> str:
     """Return the content of a run's schedule file: the schedule, any failure, the injected faults, and the digest of the code."""
     verdict = record.failure
-    failure = None if verdict is None else codec.Failure(*verdict.signature, mask(verdict.reason), record.digest)
+    failure = None if verdict is None else codec.Failure(*verdict.signature, escape_surrogates(mask(verdict.reason)), record.digest)
     code = scenario.mutant(record.schedule.mutant).code_digest()
     return codec.encode(record.schedule, failure=failure, code=code, notes={**strike_notes(record), **notes})
 

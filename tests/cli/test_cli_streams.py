@@ -95,3 +95,46 @@ def test_a_character_that_the_encoding_lacks_is_escaped(monkeypatch: pytest.Monk
     monkeypatch.setattr(sys, "stdout", io.TextIOWrapper(written, "ascii"))
     assert main(["check", "h.csv", "--model", "register"]) == 1
     assert b"\\u03a9" in written.getvalue()
+
+
+SURROGATE_SCRIPT = """
+def main():
+    pass
+
+def check():
+    raise ValueError("bad " + chr(0xDCFF))
+"""
+SURROGATE_SCENARIO = """
+from killpoint import Scenario
+from killpoint.properties import Evidence, Status, Verdict
+
+class Names:
+    name = "Names"
+
+    def start(self):
+        return self
+
+    def feed(self, event):
+        pass
+
+    def finish(self):
+        return Verdict(self.name, Status.INVALID, "bad " + chr(0xDCFF), Evidence("name"))
+
+async def idle(host):
+    await host.receive()
+
+class Idle(Scenario):
+    hosts = {"a": idle}
+    run_for = 1.0
+    properties = (Names(),)
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("source", "suffix"), [(SURROGATE_SCRIPT, ""), (SURROGATE_SCENARIO, ":Idle")], ids=["script", "scenario"])
+def test_a_sweep_reports_and_saves_a_reason_with_a_lone_surrogate(source: str, suffix: str, capsys: pytest.CaptureFixture[str]) -> None:
+    Path("surrogate.py").write_text(source)
+    assert main(["crashes", f"surrogate.py{suffix}", "--json", "--jobs", "1"]) == 1
+    [failure] = json.loads(capsys.readouterr().out)["failures"]
+    assert "bad \\udcff" in failure["reason"]
+    assert failure["confirmed"]
