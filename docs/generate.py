@@ -75,7 +75,7 @@ def generate_cli() -> Iterator[str]:
         rows = list_arguments(parser)
         if own := [row for row in rows if row not in shared]:
             yield from format_table(("argument", "meaning"), own)
-        if names := [row[0].strip("`").split()[0] for row in rows if row in shared]:
+        if names := [row[0].strip("`").split()[0].rstrip(",") for row in rows if row in shared]:
             yield from (f"[Shared options](#shared-options): `{'`, `'.join(names)}`.", "")
 
 

@@ -10,7 +10,7 @@ import trio
 from killpoint import Call, Scenario, Schedule, app, operation, unique
 from killpoint.explore.explain.story import build_story
 from killpoint.explore.explain.story.items import find_items
-from killpoint.properties import Converges, Evidence, NoDuplicates
+from killpoint.properties import Converges, Evidence, NoDuplicates, Progress
 from killpoint.sim.session import run
 
 LOG = tuple(range(100))
@@ -22,6 +22,17 @@ class Box:
     def add(self, value):
         self.requests += 1
         self.values += [value, value]
+"""
+LOCK_LIBRARY = """
+class Lock:
+    def __init__(self):
+        self.is_held, self.callers = False, []
+
+    def try_acquire(self):
+        self.callers.append("caller")
+        was_held = self.is_held
+        self.is_held = True
+        return not was_held
 """
 CLIENT_LIBRARY = """
 import socket
@@ -108,6 +119,33 @@ def test_a_library_is_shown_only_where_it_handles_the_item(tmp_path):
     text = " ".join(row.text for row in build_story(record, Boxes, limit=None).rows)
     assert "values gains" in text
     assert "requests" not in text
+
+
+def test_a_stall_shows_the_state_of_a_library_lock(tmp_path):
+    file = tmp_path / "site-packages" / "locks.py"
+    file.parent.mkdir()
+    file.write_text(LOCK_LIBRARY)
+    make_lock = runpy.run_path(str(file))["Lock"]
+
+    async def node(host):
+        lock = make_lock()
+        while True:
+            message = await host.receive()
+            if lock.try_acquire():
+                message.reply(None)
+
+    class Locked(Scenario):
+        hosts: ClassVar = {"n1": node}
+        properties = (Progress(),)
+
+        @operation(final=True)
+        async def read(self, client):
+            await client.request("n1", "read", timeout=1)
+
+    record = run(Schedule("locked", 0, (Call(1.0, "c1", "read"),)), Locked)
+    text = " ".join(row.text for row in build_story(record, Locked, limit=None).rows)
+    assert "is_held False -> True" in text
+    assert "callers" not in text
 
 
 @pytest.mark.slow
