@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterator
+import json
+from collections.abc import Callable, Generator, Iterator
 from dataclasses import is_dataclass
 from types import FunctionType, ModuleType
 from typing import Any
@@ -10,7 +11,9 @@ from typing import Any
 import pytest
 
 from .marker import MARKED
+from .summary import PREFIX
 
+_DOUBTS = f"{PREFIX}doubts"
 _TEXT_FIELDS = ("lines", "message", "args", "extraline", "errorstring")
 """The attributes in which pytest's tracebacks keep source lines, messages, arguments and local variables."""
 
@@ -37,11 +40,18 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
         return report
     from ..properties._secrets.masking import mask_document  # noqa: PLC0415  # heavy
 
+    report.user_properties = _convert_doubts(report.user_properties, json.loads)  # a label could replace the JSON's own quotes
     places = [(report, name) for name in ("longrepr", "sections", "user_properties")] + list(_list_text_fields(report.longrepr))
     texts = mask_document([getattr(owner, name) for owner, name in places])
     for (owner, name), text in zip(places, texts, strict=True):
         setattr(owner, name, text)
+    report.user_properties = _convert_doubts(report.user_properties, json.dumps)
     return report
+
+
+def _convert_doubts(properties: list[Any], convert: Callable[[Any], object]) -> list[Any]:
+    """Apply `convert` to the property that holds the doubts.  Other plugins may have added properties of any shape."""
+    return [(_DOUBTS, convert(each[1])) if isinstance(each, tuple) and each[:1] == (_DOUBTS,) else each for each in properties]
 
 
 def _uses_killpoint(item: pytest.Item, call: pytest.CallInfo[None]) -> bool:

@@ -6,6 +6,7 @@ import os
 import re
 import subprocess
 import sys
+from types import SimpleNamespace
 from urllib.parse import quote
 
 import pytest
@@ -14,6 +15,7 @@ import killpoint
 from killpoint.properties._secrets import masking
 from killpoint.properties._secrets.masking import mask, mask_bytes, mask_document, note_arguments, note_settings
 from killpoint.properties.history import render
+from killpoint.pytest_plugin import masked_reports
 from killpoint.report.formatting import clean, short
 
 SECRET = "zq7-invented-x9w4"
@@ -117,6 +119,16 @@ def test_no_cut_leaves_part_of_a_secret():
 
 def test_a_document_masks_a_secret_that_is_named_only_later():
     assert mask_document([SECRET, {"password": SECRET, "port": 80}]) == [mask(SECRET), {"password": mask(SECRET), "port": 80}]
+
+
+def test_the_masked_doubts_of_a_test_are_still_json(request):
+    doubts = [{"message": "read failed with 'bad password: '", "remedy": f"check password={SECRET}"}]
+    report = SimpleNamespace(longrepr=None, sections=[], user_properties=[("killpoint_doubts", json.dumps(doubts))])
+    hook = masked_reports.pytest_runtest_makereport(request.node, SimpleNamespace(excinfo=None))
+    next(hook)
+    with pytest.raises(StopIteration):
+        hook.send(report)
+    assert json.loads(report.user_properties[0][1]) == [doubts[0] | {"remedy": f"check password={mask(SECRET)}"}]
 
 
 def test_error_messages_are_masked_until_secrets_are_shown():
