@@ -37,4 +37,4 @@ def test_a_key_that_is_created_in_place_is_found_empty(tmp_path, process, writte
     (tmp_path / "main.py").write_text(SERVER)
     program = app(tmp_path / "main.py", args=[written], process=process)
     scenario = declare({"a": program}, None, connect=connect, faults=faults.kills())
-    assert any(run(generate(scenario, 1, number), scenario).failure for number in range(40)) is fails
+    assert any(run(generate(scenario, 1, number), scenario).failure for number in range(50)) is fails
