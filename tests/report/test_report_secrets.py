@@ -76,7 +76,7 @@ def test_ordinary_values_and_source_lines_stay_readable(text):
 
 
 def test_the_location_of_a_secret_stays_readable():
-    folder, key = "/home/runner/work/shop/shop", "/zq7/Invented/x9w4"
+    folder, key = "/builds/runner/shop/shop", "/zq7/Invented/x9w4"
     note_settings({"APP_CREDENTIALS": f"{folder}/key.json", "AUTH_SERVICE": "http://login:80", "AUTH_ADDR": "login:90", "API_KEY": key})
     text = f"killpoint replay {folder}/failure.json http://login:80/users login:90"
     assert mask(text) == text
