@@ -127,7 +127,7 @@ class Call(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_field
 
 
 class Load(Call, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
-    """An action that makes `count` calls, one every `gap` seconds, while later actions go on.
+    """An action that makes `count` calls, one every `gap` seconds, while later actions run.
 
     It repeats a pattern: its own call, and then `others`.  Each call gets the next `unique` values of the run.  An idle client replaces a
     busy one.  If all are busy, that turn counts, but its call waits for the next turn.
