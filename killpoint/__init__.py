@@ -12,7 +12,8 @@ import sys
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from . import _moved, _unpatched
+from . import _unpatched
+from ._compat import finder as _finder
 
 if TYPE_CHECKING:
     from . import nemeses, servers, strategies
@@ -129,7 +130,7 @@ _HOME = {name: module for module, names in _HOMES.items() for name in names}
 _MODULES = {"faults": "sim.faults", "nemeses": "nemeses", "servers": "servers", "strategies": "strategies", "plots": "plots"}
 
 _unpatched.install()
-_moved.install()
+_finder.install()
 
 # A checkout without symbolic links has a text file in place of each linked folder, so the folders are looked up one level higher.
 if os.path.isfile(os.path.join(__path__[0], "sim")):  # noqa: PTH113, PTH118  # importing pathlib would take longer than this module

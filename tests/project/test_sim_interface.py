@@ -69,7 +69,7 @@ def find_internals(path: str, used: dict[str, set[str]]) -> list[str]:
 def used_by_file():
     files = modules("explore", "killpoint", "model", "real", "report")
     # The retired modules keep the internal names of a release working.
-    return {path: find_used_names(path, tree) for path, tree in files.items() if not path.startswith("killpoint/_retired")}
+    return {path: find_used_names(path, tree) for path, tree in files.items() if not path.startswith("killpoint/_compat/")}
 
 
 def test_other_packages_use_only_the_exports_of_the_listed_modules(used_by_file):

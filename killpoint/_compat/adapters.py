@@ -1,4 +1,4 @@
-"""Adapters for released names that Killpoint itself no longer uses.  `_moved.py` serves them under their old paths."""
+"""Adapters for released names that Killpoint itself no longer uses.  `moved.py` serves them under their old paths."""
 
 from __future__ import annotations
 
@@ -12,22 +12,22 @@ import msgspec
 import outcome
 from trio.lowlevel import Abort, Task, current_task, wait_task_rescheduled
 
-from .explore.campaign.batch import Campaign, run_for_parent
-from .explore.campaign.executors import enter_folder
-from .explore.campaign.sweep_jobs import CrashFinished, SweepRequest, SweepStarted, run_sweep
-from .explore.determinism.job import Request, run_schedules
-from .explore.nemeses.double_crash import DoubleCrash
-from .explore.nemeses.fault_pairs import FaultPairs
-from .explore.nemeses.leader_churn import LeaderChurn
-from .explore.nemeses.leader_pause import LeaderPause
-from .explore.nemeses.pause_race import PauseRace
-from .properties.batch_monitor import BatchProperty, add_scenario_advice
-from .properties.readers.errors import ReadError
-from .properties.readers.field_names import TIMES, UnknownFields, normalize_field_name
-from .properties.readers.jepsen import add_operation_map
-from .properties.readers.records import NANOSECONDS, Recording
-from .properties.specification import UnknownFunctionError
-from .sim.runtime.trio_parts import Timer
+from ..explore.campaign.batch import Campaign, run_for_parent
+from ..explore.campaign.executors import enter_folder
+from ..explore.campaign.sweep_jobs import CrashFinished, SweepRequest, SweepStarted, run_sweep
+from ..explore.determinism.job import Request, run_schedules
+from ..explore.nemeses.double_crash import DoubleCrash
+from ..explore.nemeses.fault_pairs import FaultPairs
+from ..explore.nemeses.leader_churn import LeaderChurn
+from ..explore.nemeses.leader_pause import LeaderPause
+from ..explore.nemeses.pause_race import PauseRace
+from ..properties.batch_monitor import BatchProperty, add_scenario_advice
+from ..properties.readers.errors import ReadError
+from ..properties.readers.field_names import TIMES, UnknownFields, normalize_field_name
+from ..properties.readers.jepsen import add_operation_map
+from ..properties.readers.records import NANOSECONDS, Recording
+from ..properties.specification import UnknownFunctionError
+from ..sim.runtime.trio_parts import Timer
 
 __all__ = ["Bell", "Parking", "Rounds", "advice", "inline_threads", "refuse_other_order", "refuse_unknown"]
 

@@ -1,21 +1,8 @@
-"""Keep the import paths and names of released versions working after their code has moved.
+"""Map the module paths and names of released versions to their current places.  All paths are relative to `killpoint`."""
 
-An old module path imports as a small module that forwards to the new one, so every class keeps a single identity.  No warning is raised,
-because that would break projects that turn warnings into errors.  Type checkers and `mock.patch` do not see through the forwarding.
-"""
+from collections.abc import Mapping
 
-from __future__ import annotations
-
-import sys
-from collections.abc import Mapping, Sequence
-from functools import partial
-from importlib import import_module
-from importlib.abc import Loader, MetaPathFinder
-from importlib.machinery import ModuleSpec
-from types import ModuleType
-from typing import Any
-
-__all__ = ["MOVED", "UNLISTED", "install"]
+__all__ = ["MOVED", "UNLISTED"]
 
 MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     "checking.advice": (
@@ -86,7 +73,7 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
             "watch": "collect_injection_points",
         },
     ),
-    "explore.child": ("_retired", {"main": "answer_batches"}),
+    "explore.child": ("_compat.adapters", {"main": "answer_batches"}),
     "explore.confirm": ("explore.determinism.confirm", {}),
     "explore.crashes.branches": ("explore.crashes.fork", {"Branches": "ForkPool", "possible": "fork_is_safe"}),
     "explore.crashes.crash": ("explore.crashes.points", {"Outcome": "CrashOutcome", "injected": "crash_action"}),
@@ -127,11 +114,11 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
             "Asked": "SweepRequest",
             "Begun": "SweepStarted",
             "Told": "CrashFinished",
-            "Broken": "_retired:SweepFailed",
-            "Ended": "_retired:SweepFinished",
-            "Message": "_retired:Message",
-            "decode": "_retired:decode",
-            "serve": "_retired:serve_sweep",
+            "Broken": "_compat.adapters:SweepFailed",
+            "Ended": "_compat.adapters:SweepFinished",
+            "Message": "_compat.adapters:Message",
+            "decode": "_compat.adapters:decode",
+            "serve": "_compat.adapters:serve_sweep",
         },
     ),
     "explore.determinism": (
@@ -146,7 +133,7 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
             "CONTEXT": "explore.determinism.compare:CONTEXT",
         },
     ),
-    "explore.digests": ("explore.determinism.job", {"Answer": "ScheduleResult", "main": "_retired:answer_digests"}),
+    "explore.digests": ("explore.determinism.job", {"Answer": "ScheduleResult", "main": "_compat.adapters:answer_digests"}),
     "explore.divergence": ("explore.determinism.report", {}),
     "explore.drills.conduct": ("explore.drills.runner", {}),
     "explore.drills.drill": ("explore.drills.drill", {"staged": "resolve_drill_scenario", "chosen": "select_drills"}),
@@ -155,7 +142,7 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     "explore.drills.verdicts": ("explore.drills.property_verdicts", {}),
     "explore.endings": ("explore.shrink.resample_tail", {"ending": "draw_tail"}),
     "explore.episodes": ("explore.nemeses.fault_pairs", {"Episodes": "FaultPairs"}),
-    "explore.exchange": ("explore.shrink.swap", {"redrawn": "redraw_action", "reorderings": "_retired_candidates:reorderings"}),
+    "explore.exchange": ("explore.shrink.swap", {"redrawn": "redraw_action", "reorderings": "_compat.shrink_candidates:reorderings"}),
     "explore.finding": (
         "explore.findings.finding",
         {
@@ -173,16 +160,16 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     "explore.generate": (
         "explore.generate",
         {
-            "Draft": "_retired_drafts:Draft",
-            "Traits": "_retired_drafts:Traits",
-            "crossings": "_retired_drafts:find_injection_points",
+            "Draft": "_compat.drafts:Draft",
+            "Traits": "_compat.drafts:Traits",
+            "crossings": "_compat.drafts:find_injection_points",
             "LIMPING": 2,
             "PARTIAL": 6,
             "STRAGGLING": 6,
             "SLOW_NETWORK": "explore.nemeses.swarm:SLOW_NETWORK",
             "contended": "explore.shrink.restarts:generate_contention",
             "contends": "explore.shrink.restarts:has_quorum_contention",
-            "replacements": "_retired_drafts:find_failover",
+            "replacements": "_compat.drafts:find_failover",
             "pooled": "draw_argument",
         },
     ),
@@ -225,7 +212,7 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     "explore.simpler": (
         "explore.shrink.simplify",
         {
-            "lulls": "_retired_candidates:gaps_between_events",
+            "lulls": "_compat.shrink_candidates:gaps_between_events",
             "moved": "move_action",
             "pinned": "arm_at_injection",
             "renumbered": "renumber_unique",
@@ -238,10 +225,10 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
         "explore.shrink.resample",
         {
             "Blow": "InjectedFault",
-            "far_apart": "_retired_candidates:draw_spaced_faults",
+            "far_apart": "_compat.shrink_candidates:draw_spaced_faults",
             "sketch": "resample_schedule",
-            "losses": "_retired_candidates:torn_write_candidates",
-            "probe": "_retired_candidates:repeat_decisive_call",
+            "losses": "_compat.shrink_candidates:torn_write_candidates",
+            "probe": "_compat.shrink_candidates:repeat_decisive_call",
         },
     ),
     "explore.sleepers": ("explore.nemeses.leader_pause", {"Sleepers": "LeaderPause"}),
@@ -348,7 +335,7 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     "properties.collecting": (
         "properties.batch_monitor",
         {
-            "advice": "_retired:advice",
+            "advice": "_compat.adapters:advice",
             "Collecting": "BatchMonitor",
             "Judging": "BatchProperty",
             "UNFIT": "MODEL_MISMATCH_ERRORS",
@@ -545,7 +532,7 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     "properties.readers.fields": (
         "properties.readers.field_names",
         {
-            "refuse_unknown": "_retired:refuse_unknown",
+            "refuse_unknown": "_compat.adapters:refuse_unknown",
             "ASKING": "QUERY_FUNCTIONS",
             "Bystanders": "UnknownEdnFields",
             "LOOKED_AT": "SNIFF_BYTES",
@@ -556,7 +543,7 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     "properties.readers.jepsen": (
         "properties.readers.jepsen",
         {
-            "refuse_other_order": "_retired:refuse_other_order",
+            "refuse_other_order": "_compat.adapters:refuse_other_order",
             "no_time": "invalid_time_message",
             "take": "add_operation_map",
         },
@@ -687,8 +674,8 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     "real.wire": ("real.wire", {"Frames": "PickleFrameDecoder"}),
     "report.bars": ("report.diagrams.history_data", {"Drawn": "EncodedOrder"}),
     "report.campaign": ("report.campaigns.campaign", {"Group": "FailureGroup"}),
-    "report.causal_past": ("_retired_past", {}),
-    "report.failures.causal_past": ("_retired_past", {}),
+    "report.causal_past": ("_compat.causal_past", {}),
+    "report.failures.causal_past": ("_compat.causal_past", {}),
     "report.checked": ("report.campaigns.checked", {}),
     "report.crash_report": ("report.failures.crash_report", {}),
     "report.crashes": ("report.campaigns.crashes", {}),
@@ -705,7 +692,7 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     "report.lanes": ("report.diagrams.lanes", {}),
     "report.layout": ("report.diagrams.layout", {"Layout": "DiagramLayout"}),
     "report.page": ("report.page", {"framed": "wrap_in_iframe", "safe": "escape_html"}),
-    "report.past": ("_retired_past", {}),
+    "report.past": ("_compat.causal_past", {}),
     "report.race_html": ("report.failures.race_html", {}),
     "report.races": ("report.failures.races", {}),
     "report.shared_state": ("report.failures.shared_state", {}),
@@ -738,7 +725,7 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     "sim.disk_trouble": ("sim.disk.errors", {"DiskTrouble": "DiskEffect", "DiskTroubles": "ActiveDiskEffects"}),
     "sim.drive": ("sim.control.activation", {}),
     "sim.entropy": ("sim.devices.entropy", {"STRETCH": "RESEED_INTERVAL"}),
-    "sim.finalizers": ("sim.runtime.finalizers", {"Estate": "FinalizerTracker", "REPLACED": "_retired_patches:FINALIZERS"}),
+    "sim.finalizers": ("sim.runtime.finalizers", {"Estate": "FinalizerTracker", "REPLACED": "_compat.patch_tables:FINALIZERS"}),
     "sim.frames": (
         "sim.base.frames",
         {
@@ -751,21 +738,21 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     "sim.interpose.files": ("sim.interpose.filesystem.files", {}),
     "sim.interpose.host_signals": (
         "sim.interpose.process.host_signals",
-        {"NATIVES": "_retired_patches:SIGNAL_NATIVES", "REPLACED": "_retired_patches:SIGNALS"},
+        {"NATIVES": "_compat.patch_tables:SIGNAL_NATIVES", "REPLACED": "_compat.patch_tables:SIGNALS"},
     ),
-    "sim.interpose.locks": ("sim.interpose.filesystem.file_locks", {"FUNCTIONS": "_retired_patches:FILE_LOCKS"}),
-    "sim.interpose.logs": ("sim.interpose.process.logs", {"REFUSED": "_retired_patches:REFUSED_LOGS", "REPLACED": "_retired_patches:LOGS"}),
-    "sim.interpose.mutexes": ("sim.interpose.process.mutexes", {"REPLACED": "_retired_patches:MUTEXES"}),
+    "sim.interpose.locks": ("sim.interpose.filesystem.file_locks", {"FUNCTIONS": "_compat.patch_tables:FILE_LOCKS"}),
+    "sim.interpose.logs": ("sim.interpose.process.logs", {"REFUSED": "_compat.patch_tables:REFUSED_LOGS", "REPLACED": "_compat.patch_tables:LOGS"}),
+    "sim.interpose.mutexes": ("sim.interpose.process.mutexes", {"REPLACED": "_compat.patch_tables:MUTEXES"}),
     "sim.interpose.names": ("sim.interpose.network.dns", {}),
     "sim.interpose.polling": (
         "sim.interpose.network.polling",
-        {"FUNCTIONS": "_retired_patches:POLLING", "SELECTORS": "_retired_patches:SELECTORS"},
+        {"FUNCTIONS": "_compat.patch_tables:POLLING", "SELECTORS": "_compat.patch_tables:SELECTORS"},
     ),
-    "sim.interpose.posix": ("sim.interpose.filesystem.posix", {"FUNCTIONS": "_retired_patches:POSIX"}),
-    "sim.interpose.randomness": ("sim.interpose.entropy.randomness", {"NATIVES": "_retired_patches:RANDOM_NATIVES"}),
+    "sim.interpose.posix": ("sim.interpose.filesystem.posix", {"FUNCTIONS": "_compat.patch_tables:POSIX"}),
+    "sim.interpose.randomness": ("sim.interpose.entropy.randomness", {"NATIVES": "_compat.patch_tables:RANDOM_NATIVES"}),
     "sim.interpose.refusals": (
         "sim.interpose.process.unsupported",
-        {"IGNORED": "_retired_patches:IGNORED", "REFUSED": "_retired_patches:REFUSED"},
+        {"IGNORED": "_compat.patch_tables:IGNORED", "REFUSED": "_compat.patch_tables:REFUSED"},
     ),
     "sim.interpose.running": ("sim.interpose.current", {}),
     "sim.interpose.signals": ("sim.interpose.process.signals", {}),
@@ -820,13 +807,13 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     "sim.trio_parts": (
         "sim.runtime.trio_parts",
         {
-            "inline_threads": "_retired:inline_threads",
+            "inline_threads": "_compat.adapters:inline_threads",
             "Awaited": "TrioWaiter",
-            "Bell": "_retired:Bell",
-            "Parking": "_retired:Parking",
+            "Bell": "_compat.adapters:Bell",
+            "Parking": "_compat.adapters:Parking",
             "Given": "ResumeValue",
             "Nap": "SleepTimer",
-            "SLEEPING": "_retired_patches:SLEEPING",
+            "SLEEPING": "_compat.patch_tables:SLEEPING",
         },
     ),
     "sim.trio_sockets": ("sim.interpose.network.trio_sockets", {}),
@@ -868,7 +855,7 @@ UNLISTED: Mapping[str, Mapping[str, object]] = {
         "CONTENDING": 0.7,
         "BRIDGING": 10,
         "BURSTING": 8,
-        "Rounds": "_retired:Rounds",
+        "Rounds": "_compat.adapters:Rounds",
     },
     "explore.exchange": {"APART": 0.1},
     "explore.shrink": {
@@ -960,65 +947,3 @@ UNLISTED: Mapping[str, Mapping[str, object]] = {
     "sim.sqlite.vfs": {"sync_directory": "sim.sqlite.files:_sync_directory"},
 }
 """More old names, mapped as in `MOVED`.  They were in no `__all__`, so `import *` must not add them to a program's namespace."""
-
-_PREFIX = f"{__package__}."
-
-
-def _entry(old: str) -> tuple[str, Mapping[str, object]]:
-    return MOVED.get(old, (old, {}))
-
-
-def _look_up(old: str, name: str) -> Any:
-    new, listed = _entry(old)
-    names = {**UNLISTED.get(old, {}), **listed}
-    target = names.get(name, name)
-    if not isinstance(target, str):
-        return target
-    module, _, attribute = target.rpartition(":")
-    if name in names or (new != old and not name.startswith("__")):
-        found = import_module(_PREFIX + (module or new))
-        if hasattr(found, attribute):
-            return getattr(found, attribute)
-    elif name == "__all__" and new != old:
-        return list(dict.fromkeys([*getattr(import_module(_PREFIX + new), "__all__", ()), *listed]))
-    raise AttributeError(f"module {_PREFIX + old!r} has no attribute {name!r}")
-
-
-class _Forwarder(Loader):
-    """A loader that adds moved names to the module at an old import path.  `real` loads that module if it still exists."""
-
-    def __init__(self, real: Loader | None) -> None:
-        self._real = real
-
-    def exec_module(self, module: ModuleType) -> None:
-        old = module.__name__.removeprefix(_PREFIX)
-        forward = vars(module)["__getattr__"] = partial(_look_up, old)
-        if self._real is not None and module.__spec__ is not None:
-            module.__loader__ = module.__spec__.loader = self._real
-            self._real.exec_module(module)
-            own = vars(module)["__getattr__"]
-            if own is not forward:  # a package that imports lazily has replaced it
-                names = {*_entry(old)[1], *UNLISTED.get(old, ())}
-                vars(module)["__getattr__"] = lambda name: forward(name) if name in names else own(name)
-            if hasattr(module, "__all__"):  # for `import *`
-                vars(module)["__all__"] = list(dict.fromkeys([*module.__all__, *_entry(old)[1]]))
-
-
-class _Finder(MetaPathFinder):
-    def find_spec(self, fullname: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
-        old = fullname.removeprefix(_PREFIX)
-        if old == fullname or (old not in MOVED and old not in UNLISTED):
-            return None
-        if _entry(old)[0] != old:
-            return ModuleSpec(fullname, _Forwarder(None), is_package=any(other.startswith(f"{old}.") for other in MOVED))
-        for finder in sys.meta_path:
-            spec = None if isinstance(finder, _Finder) else finder.find_spec(fullname, path, target)
-            if spec is not None:
-                spec.loader = _Forwarder(spec.loader)
-                return spec
-        return None
-
-
-def install() -> None:
-    """Add the finder for old paths.  It comes first, because it also adds old names to modules that have stayed."""
-    sys.meta_path.insert(0, _Finder())

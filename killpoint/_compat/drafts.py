@@ -1,4 +1,4 @@
-"""Released ways to draw a schedule that the generator no longer uses.  `_moved.py` serves them under their old paths."""
+"""Released ways to draw a schedule that the generator no longer uses.  `moved.py` serves them under their old paths."""
 
 from __future__ import annotations
 
@@ -6,20 +6,20 @@ from collections.abc import Callable, Iterator, Sequence
 from random import Random
 from typing import NamedTuple
 
-from .explore.calibration import FailoverMeasurement, InjectionPoint, merge_points
-from .explore.generate import apply_nemesis, calibrate
-from .explore.inspection.arguments import draw_argument
-from .explore.nemeses.calls import Arguments
-from .explore.nemeses.context import Context
-from .explore.nemeses.default import SHARES, find_share
-from .explore.nemeses.leader_churn import single_failover
-from .explore.nemeses.leader_pause import leader_pause
-from .explore.nemeses.quorum_contention import CONTENTION
-from .explore.nemeses.shares import Share, combine_timed
-from .explore.nemeses.stale_leader import stale_leader
-from .sim.noise import keyed_integer
-from .sim.scenario import Scenario
-from .sim.schedule import Action
+from ..explore.calibration import FailoverMeasurement, InjectionPoint, merge_points
+from ..explore.generate import apply_nemesis, calibrate
+from ..explore.inspection.arguments import draw_argument
+from ..explore.nemeses.calls import Arguments
+from ..explore.nemeses.context import Context
+from ..explore.nemeses.default import SHARES, find_share
+from ..explore.nemeses.leader_churn import single_failover
+from ..explore.nemeses.leader_pause import leader_pause
+from ..explore.nemeses.quorum_contention import CONTENTION
+from ..explore.nemeses.shares import Share, combine_timed
+from ..explore.nemeses.stale_leader import stale_leader
+from ..sim.noise import keyed_integer
+from ..sim.scenario import Scenario
+from ..sim.schedule import Action
 
 __all__ = ["Draft", "Traits", "find_failover", "find_injection_points"]
 

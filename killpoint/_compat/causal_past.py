@@ -1,13 +1,13 @@
-"""Released functions that list a causal past.  Reports show the story instead.  `_moved.py` serves these under their old paths."""
+"""Released functions that list a causal past.  Reports show the story instead.  `moved.py` serves these under their old paths."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Collection
 
-from .report.formatting import event_text, format_count
-from .report.messages import arrows
-from .sim.record import Record
+from ..report.formatting import event_text, format_count
+from ..report.messages import arrows
+from ..sim.record import Record
 
 __all__ = ["fault_events", "past_lines"]
 

@@ -1,4 +1,4 @@
-"""Released generators of shrinking candidates that no pass uses.  `_moved.py` serves them under their old paths."""
+"""Released generators of shrinking candidates that no pass uses.  `moved.py` serves them under their old paths."""
 
 from __future__ import annotations
 
@@ -6,15 +6,15 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 from itertools import pairwise, product
 
-from .explore.shrink.denoise import without_noise
-from .explore.shrink.ordering import DIGITS
-from .explore.shrink.resample import CROSSED, Clues, draw_from_template
-from .explore.shrink.simplify import move_action, time_of
-from .sim.fault import AT_ONCE
-from .sim.faults import Kill, PowerLoss
-from .sim.injecting.targeting import UNSYNCED
-from .sim.recording.trace import TraceEvent
-from .sim.schedule import Boundary, Inject, Schedule
+from ..explore.shrink.denoise import without_noise
+from ..explore.shrink.ordering import DIGITS
+from ..explore.shrink.resample import CROSSED, Clues, draw_from_template
+from ..explore.shrink.simplify import move_action, time_of
+from ..sim.fault import AT_ONCE
+from ..sim.faults import Kill, PowerLoss
+from ..sim.injecting.targeting import UNSYNCED
+from ..sim.recording.trace import TraceEvent
+from ..sim.schedule import Boundary, Inject, Schedule
 
 CALLS_BEFORE, CALLS_AFTER = 4, 2
 """The numbers of calls that `torn_write_candidates` keeps before and after the power loss."""

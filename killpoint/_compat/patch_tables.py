@@ -1,4 +1,4 @@
-"""The released patch tables in their released shapes, for `_moved.py`.  They are copies, so changing one changes no run."""
+"""The released patch tables in their released shapes, for `moved.py`.  They are copies, so changing one changes no run."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from typing import Any
 
 import trio
 
-from .sim.interpose.entropy import randomness
-from .sim.interpose.filesystem import descriptors, file_locks, listing, metadata, posix
-from .sim.interpose.native import in_place
-from .sim.interpose.network import polling
-from .sim.interpose.process import credentials, host_signals, logs, mutexes, unsupported
-from .sim.runtime import finalizers, trio_parts
-from .sim.runtime.patches import Patch
+from ..sim.interpose.entropy import randomness
+from ..sim.interpose.filesystem import descriptors, file_locks, listing, metadata, posix
+from ..sim.interpose.native import in_place
+from ..sim.interpose.network import polling
+from ..sim.interpose.process import credentials, host_signals, logs, mutexes, unsupported
+from ..sim.runtime import finalizers, trio_parts
+from ..sim.runtime.patches import Patch
 
 
 def _list_triples(patches: Iterable[Any]) -> tuple[tuple[Any, str, Any], ...]:
