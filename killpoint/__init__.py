@@ -23,10 +23,10 @@ if TYPE_CHECKING:
     from .checking import check
     from .explore.catalog import UnknownScenarioError
     from .explore.drills import Drill, ends, observes
-    from .loading import load
     from .properties._secrets.masking import show_secrets
     from .recorder import Recorder
     from .run import Run
+    from .run.loading import load
     from .sim import faults
     from .sim.apps.entry import app
     from .sim.budget import affords
@@ -107,7 +107,7 @@ _HOMES = {
     "explore.drills": ("Drill", "ends", "observes"),
     "visualize": ("Picture", "draw"),
     "recorder": ("Recorder",),
-    "loading": ("load",),
+    "run.loading": ("load",),
     "properties._secrets.masking": ("show_secrets",),
     "run": ("Run",),
     "sim.apps.entry": ("app",),

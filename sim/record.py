@@ -20,6 +20,7 @@ from .recording.trace import TraceEvent
 from .schedule import Override, Schedule
 
 __all__ = [
+    "DEATHS",
     "ENDED",
     "CodeUse",
     "Contact",
@@ -36,6 +37,9 @@ __all__ = [
     "Strike",
     "Unreached",
 ]
+
+DEATHS = frozenset({"kill", "power-loss", "crash", "exit", "remove"})
+"""The kinds of the incidents and trace events that end an incarnation."""
 
 ENDED = "the run had ended"
 """The reason in `Record.missed` for actions that came after a violation."""

@@ -252,6 +252,7 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
         },
     ),
     "explore.trials": ("explore.shrink.runner", {"Spent": "BudgetSpent", "Trials": "CandidateRunner"}),
+    "loading": ("run.loading", {}),
     "model.civictrust.administration": ("model.civictrust.administration", {"Administered": "AdministeredNode"}),
     "model.civictrust.checkpoint": ("model.civictrust.checkpoint", {"Standing": "DocumentCounts"}),
     "model.civictrust.command.errors": (
@@ -741,7 +742,10 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
         {"NATIVES": "_compat.patch_tables:SIGNAL_NATIVES", "REPLACED": "_compat.patch_tables:SIGNALS"},
     ),
     "sim.interpose.locks": ("sim.interpose.filesystem.file_locks", {"FUNCTIONS": "_compat.patch_tables:FILE_LOCKS"}),
-    "sim.interpose.logs": ("sim.interpose.process.logs", {"REFUSED": "_compat.patch_tables:REFUSED_LOGS", "REPLACED": "_compat.patch_tables:LOGS"}),
+    "sim.interpose.logs": (
+        "sim.interpose.process.logs",
+        {"REFUSED": "_compat.patch_tables:REFUSED_LOGS", "REPLACED": "_compat.patch_tables:LOGS"},
+    ),
     "sim.interpose.mutexes": ("sim.interpose.process.mutexes", {"REPLACED": "_compat.patch_tables:MUTEXES"}),
     "sim.interpose.names": ("sim.interpose.network.dns", {}),
     "sim.interpose.polling": (
@@ -944,6 +948,7 @@ UNLISTED: Mapping[str, Mapping[str, object]] = {
     "real.service.life": {"PATIENCE": "BIND_TIMEOUT"},
     "real.transport": {"PATIENCE": "BIND_TIMEOUT"},
     "real.world": {"SAY_AGAIN": "FLUSH_INTERVAL"},
+    "run": {"HALF_A_MICROSECOND": "run.times:HALF_A_MICROSECOND"},
     "sim.sqlite.vfs": {"sync_directory": "sim.sqlite.files:_sync_directory"},
 }
 """More old names, mapped as in `MOVED`.  They were in no `__all__`, so `import *` must not add them to a program's namespace."""

@@ -11,9 +11,9 @@ from typing import TypeAlias
 
 from ..explore.generate import Generated, generate_named
 from ..explore.nemeses.base import NemesisLike
-from ..failovers import FAILOVERS, failover_table
 from ..properties.history import Value
-from ..run_tables import FAULTS, OPERATIONS, SKIPPED, Verdicts, fault_table, operation_table, skipped_table
+from ..run.failovers import FAILOVERS, failover_table
+from ..run.tables import FAULTS, OPERATIONS, SKIPPED, Verdicts, fault_table, operation_table, skipped_table
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from ..sim.session import run

@@ -10,11 +10,10 @@ from ..explore.explain.changes import Change, describe_change, format_snapshot
 from ..explore.explain.changes.places import Place
 from ..explore.explain.changes.recorder import ChangeRecorder, Output
 from ..explore.explain.changes.snapshots import Node
-from ..failovers import DEATHS
 from ..properties.history import Value
 from ..report.failures.story import SourceLine
 from ..report.formatting import event_text
-from ..sim.record import Record
+from ..sim.record import DEATHS, Record
 from ..sim.recording.trace import TraceEvent
 from ..sim.scenario import Scenario
 from ..tables import Table

@@ -14,7 +14,7 @@ from ..analysis.frames import frame
 from ..properties.history import History
 from ..report.diagrams.incidents import find_bands
 from ..run import Run
-from ..run_tables import OPERATIONS, SKIPPED, operation_table, skipped_table
+from ..run.tables import OPERATIONS, SKIPPED, operation_table, skipped_table
 from ..sim.record import Record
 from .style import RED, label
 

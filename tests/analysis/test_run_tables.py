@@ -8,9 +8,9 @@ import pytest
 from analysis_scenarios import ELECTION, Standby, Volatile, lost_write, scripted
 
 from killpoint import Boundary, Call, Cluster, Inject, faults
-from killpoint.failovers import failover_table
 from killpoint.properties import History, Observe
 from killpoint.properties.graph import graph_of, write_graphml
+from killpoint.run.failovers import failover_table
 
 
 @pytest.mark.parametrize(

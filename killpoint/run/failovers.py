@@ -10,15 +10,14 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable
 
-from .properties.history import History, Incident, Observe, Value
-from .report.formatting import link_pairs
-from .tables import Table
+from ..properties.history import History, Incident, Observe, Value
+from ..report.formatting import link_pairs
+from ..sim.record import DEATHS
+from ..tables import Table
 
-__all__ = ["DEATHS", "FAILOVERS", "failover_table"]
+__all__ = ["FAILOVERS", "failover_table"]
 
 FAILOVERS = ("cause", "old_leader", "new_leader", "start", "end", "seconds")
-
-DEATHS = frozenset({"kill", "power-loss", "crash", "exit", "remove"})
 
 
 class _Tracker:

@@ -6,16 +6,17 @@ from html import escape
 from pathlib import Path
 from typing import Any
 
-from .explore.campaign.results import Results
-from .explore.catalog import find_scenario
-from .report.campaigns.campaign import failure_lines, seed_lines
-from .report.formatting import clean, format_count
-from .run import Run, reference_from
+from ..explore.campaign.results import Results
+from ..explore.catalog import find_scenario
+from ..report.campaigns.campaign import failure_lines, seed_lines
+from ..report.formatting import clean, format_count
+from ..sim import codec
+from ..sim.scenario import Scenario
+from ..sim.session import run
+from ..tables import Table
+from .references import reference_from
+from .run import Run
 from .run import load as load_schedule
-from .sim import codec
-from .sim.scenario import Scenario
-from .sim.session import run
-from .tables import Table
 
 __all__ = ["SearchResults", "load"]
 

@@ -6,157 +6,57 @@ up to a given time to capture the hosts' state.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable
 from contextlib import closing
 from functools import cached_property
 from html import escape
-from math import isfinite
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
 import msgspec
 
-from .debugging.moment import FileState, HostState, Moment, UnknownHostError, capture
-from .debugging.sources import attach_sources
-from .explore.catalog import UnknownScenarioError, find_scenario
-from .explore.explain.annotate import annotate_run
-from .explore.explain.failure import FailureReport, explain_failure
-from .explore.explain.graph_confirm import confirm_on_graph
-from .explore.explain.races import explain_races
-from .explore.explain.story import build_story
-from .explore.storage.schedule_files import encode_run
-from .explore.storage.stale import list_server_changes, stale_warning, variant_warning
+from ..debugging.moment import Moment, UnknownHostError, capture
+from ..debugging.sources import attach_sources
+from ..explore.explain.annotate import annotate_run
+from ..explore.explain.failure import FailureReport, explain_failure
+from ..explore.explain.graph_confirm import confirm_on_graph
+from ..explore.explain.races import explain_races
+from ..explore.explain.story import build_story
+from ..explore.storage.schedule_files import encode_run
+from ..explore.storage.stale import list_server_changes, stale_warning, variant_warning
+from ..properties._support.atomic_write import write_atomically
+from ..properties.graph import causal_past, history_graph
+from ..properties.graph_check import GraphCheck
+from ..properties.graph_events import merge_events
+from ..properties.history import History
+from ..properties.linearizability.checker import Linearizable
+from ..properties.verdict import Evidence, Verdict
+from ..report.failures.races import RaceReport
+from ..report.failures.statements import StatementReport
+from ..report.failures.story import Story, StoryRow
+from ..report.run_secrets import note_run_secrets
+from ..report.text import run_lines, verdict_lines
+from ..report.wire import build_statement_report, label_server_traffic
+from ..sim import codec
+from ..sim.codec import Failure, Filed
+from ..sim.record import Record
+from ..sim.runtime.debugging import ignoring_breakpoints
+from ..sim.scenario import Scenario
+from ..sim.schedule import Schedule
+from ..sim.session import Session, run
+from ..tables import Table
+from ..visualize import Picture, draw
 from .failovers import failover_table
-from .properties._support.atomic_write import write_atomically
-from .properties.graph import causal_past, causal_words, history_graph
-from .properties.graph_check import GraphCheck
-from .properties.graph_events import merge_events
-from .properties.history import History
-from .properties.linearizability.checker import Linearizable
-from .properties.verdict import Evidence, Verdict
-from .report.diagrams.spacetime import spacetime_fragment, spacetime_html
-from .report.failures.notes import note_lines
-from .report.failures.races import RaceReport, race_report_lines
-from .report.failures.statements import StatementReport, statement_report_html
-from .report.failures.story import Story, StoryRow, fact_lines, story_lines
-from .report.failures.story_graph import build_story_graph
-from .report.failures.story_html import story_html
-from .report.run_secrets import note_run_secrets
-from .report.text import run_lines, timeline_lines, verdict_lines
-from .report.wire import build_statement_report, label_server_traffic
-from .run_tables import Trace, Verdicts, fault_table, operation_table
-from .sim import codec
-from .sim.codec import Failure, Filed
-from .sim.record import Record
-from .sim.runtime.debugging import ignoring_breakpoints
-from .sim.scenario import Scenario
-from .sim.schedule import Schedule
-from .sim.session import Session, run
-from .tables import Table
-from .visualize import Picture, draw
+from .references import read
+from .tables import Trace, Verdicts, fault_table, operation_table
+from .times import HALF_A_MICROSECOND, end_of, parse_time
+from .views import Explanation, Timeline
 
 if TYPE_CHECKING:
-    import networkx as nx
+    from ..debugging.diff import Difference
+    from ..properties.graph import HistoryGraph, Node
 
-    from .debugging.diff import Difference
-    from .properties.graph import HistoryGraph, Node
-
-__all__ = ["Explanation", "FileState", "HostState", "Moment", "Run", "Timeline", "UnknownHostError", "end_of", "load", "parse_time"]
-
-HALF_A_MICROSECOND = 4.9e-7
-
-
-class Timeline:
-    """The space-time diagram of a run.  A notebook displays it as a picture, and `print` lists its events."""
-
-    def __init__(self, record: Record, until: float | None = None, explain: Callable[[], FailureReport] | None = None) -> None:
-        self._record = record
-        self._explain = explain or (lambda: FailureReport(record))  # called only for a page, because it reruns the schedule
-        self._until = until
-
-    def html(self) -> str:
-        """Return the diagram as a self-contained HTML page."""
-        return self._render(spacetime_html)
-
-    def _render(self, render: Callable[..., str]) -> str:
-        report = self._explain()
-        return render(report.record, until=self._until, story=report.story, races=report.race_report, remarks=report.list_remarks())
-
-    def save(self, path: str | Path) -> None:
-        """Write the HTML page to `path` atomically.
-
-        Raises:
-            OSError: The file cannot be written.
-        """
-        write_atomically(path, [self.html().encode()])
-
-    def _repr_html_(self) -> str:
-        return self._render(spacetime_fragment)
-
-    def __str__(self) -> str:
-        return "\n".join(timeline_lines(self._record.trace or (), until=self._until))
-
-
-class Explanation:
-    """The story of a violation.  `print` and notebooks show its rows, and `killpoint.plots.graph` draws them.
-
-    Attributes:
-        verdict: The violation.
-        story: The rows, and the facts that further runs have established.
-        graph: The violation's causal past as a networkx graph.  An event of the story has its row number in the attribute `row`.
-        races: The interleaving of threads and tasks that the failure depends on, or None.
-        statements: The SQL statements and Redis commands that the servers received, or None.
-    """
-
-    def __init__(
-        self,
-        record: Record,
-        verdict: Verdict,
-        graph: HistoryGraph,
-        limit: int | Literal["auto"] | None,
-        races: RaceReport | None = None,
-        story: Story | None = None,
-    ) -> None:
-        self.races = races
-        self.verdict = verdict
-        self.graph = graph
-        self._record = record
-        self.story = story or Story()
-        self.statements = build_statement_report(record, story=story) if limit == "auto" else build_statement_report(record, limit, story)
-        for number, row in enumerate(self.story.rows, 1):
-            for index in row.events:
-                if ("event", index) in graph:
-                    graph.nodes["event", index].setdefault("row", number)
-
-    @property
-    def story_graph(self) -> nx.MultiDiGraph[int]:
-        """The story as a networkx graph of row numbers.  A path leads from each row to the rows that it could have influenced.
-
-        A node has the attributes `row`, `time`, `index`, `host`, `kind`, `reaction`, `text` and `source`.  The `kind` of an edge is
-        `program` within a host and `cause` between hosts.
-        """
-        return build_story_graph(self.story, self._record.trace or ())
-
-    @property
-    def words(self) -> list[str]:
-        """One line for each event of the causal past, in order."""
-        return causal_words(self.graph)
-
-    def __str__(self) -> str:
-        verdict = verdict_lines(self.verdict, self._record.history)
-        return "\n".join([*verdict, *story_lines(self.story, self.statements), *self._list_remarks()])
-
-    def _list_remarks(self) -> list[str]:
-        return race_report_lines(self.races) + fact_lines(self.story) + note_lines(self._record)
-
-    def __repr__(self) -> str:
-        return f"<Explanation of {self.verdict.name}: {len(self.graph)} events and operations>"
-
-    def _repr_html_(self) -> str:
-        verdict = "\n".join(verdict_lines(self.verdict, self._record.history))
-        remarks = "\n".join(self._list_remarks())
-        return f"<pre>{escape(verdict)}</pre>{story_html(self.story)}{statement_report_html(self.statements)}<pre>{escape(remarks)}</pre>"
+__all__ = ["Run", "load"]
 
 
 class Run:
@@ -303,7 +203,7 @@ class Run:
         Raises:
             ValueError: No property failed in this run, or `max_runs` is less than 1.
         """
-        from .explore.shrink import shrink  # noqa: PLC0415  # few replays need it
+        from ..explore.shrink import shrink  # noqa: PLC0415  # few replays need it
 
         if self.failure is None:
             raise ValueError(f"no property failed in this run of {self.schedule.scenario}; only a failing run can be shrunk")
@@ -324,7 +224,7 @@ class Run:
         Returns:
             A `Difference`, which can be printed.
         """
-        from .debugging.diff import Difference  # noqa: PLC0415  # few replays need it
+        from ..debugging.diff import Difference  # noqa: PLC0415  # few replays need it
 
         return Difference(self, other, limit=limit, everything=everything)
 
@@ -436,7 +336,7 @@ class Run:
             UnknownHostError: The run has no such host.
             RuntimeError: The run did not repeat.
         """
-        from .debugging.changes import change_table  # noqa: PLC0415  # few replays need it
+        from ..debugging.changes import change_table  # noqa: PLC0415  # few replays need it
 
         if not isinstance(name, str):
             raise TypeError(f"give the name of a variable or a file as a string, not {name!r}")
@@ -492,7 +392,7 @@ class Run:
             NoStopError: the host runs no code after `at`, the story has no such row, or `at` is not given and the run does not fail.
             DebuggerQuit: the user quit the debugger.  This is a `KeyboardInterrupt`.
         """
-        from .debugging import debugger  # noqa: PLC0415  # imports pdb
+        from ..debugging import debugger  # noqa: PLC0415  # imports pdb
 
         self._check_host(host)
         if row is not None:
@@ -523,11 +423,6 @@ class Run:
         return f"<pre>{escape(str(self))}</pre>"
 
 
-def end_of(time: float) -> float:
-    """Return the latest virtual time that listings, which round to microseconds, still show as `time`."""
-    return time + HALF_A_MICROSECOND
-
-
 def load(path: str | Path, scenario: type[Scenario] | None = None) -> Run:
     """Replay a schedule file with the full trace.
 
@@ -546,50 +441,3 @@ def load(path: str | Path, scenario: type[Scenario] | None = None) -> Run:
     """
     filed, scenario = read(Path(path), scenario)
     return Run(run(filed.schedule, scenario, trace=True), scenario, filed)
-
-
-def read(path: Path, scenario: type[Scenario] | None = None) -> tuple[Filed, type[Scenario]]:
-    """Read a schedule file and find its scenario, without running it.  `load` describes the search and the errors."""
-    if scenario is None:
-        scenario = scenario_of(reference_from(codec.header(path).scenario, path), path)
-    return codec.read(path, scenario), scenario
-
-
-def reference_from(reference: str, path: Path) -> str:
-    """Resolve the scenario reference of the schedule at `path`, so that it works from the working directory.  See `load`."""
-    source, colon, name = (reference, "", "") if reference.endswith(".py") else reference.rpartition(":")
-    if ".py::" in reference:  # a pytest test
-        source, colon, name = reference.partition("::")
-    if source.endswith(".py") and not Path(source).exists():
-        for folder in path.resolve().parents:
-            if (folder / source).exists():
-                return f"{folder / source}{colon}{name}"
-    return reference
-
-
-def scenario_of(reference: str, path: Path) -> type[Scenario]:
-    """Find the scenario for `reference`, configured with the settings of the schedule at `path`.
-
-    Raises:
-        UnknownScenarioError: The scenario cannot be found.
-    """
-    try:
-        return find_scenario(reference).fitted(codec.header(path).settings)
-    except UnknownScenarioError as error:
-        raise UnknownScenarioError(f"{path}{codec.locate_field(path, 'scenario')}: {error}") from None
-
-
-def parse_time(text: str | float) -> float:
-    """Convert a time such as `0.35`, `"0.35 s"` or `"350 ms"` to virtual seconds.
-
-    Raises:
-        ValueError: The time is malformed, negative or not finite.
-    """
-    if isinstance(text, int | float) and not isinstance(text, bool):
-        if not (isfinite(text) and text >= 0):
-            raise ValueError(f"{text} is not a time: virtual time begins at 0")
-        return float(text)
-    match = re.fullmatch(r"\s*(\d+(?:\.\d*)?|\.\d+)\s*(s|ms|us)?\s*", text) if isinstance(text, str) else None
-    if match is None:
-        raise ValueError(f"{text!r} is not a time: write 3.2s, 350ms or a number of seconds")
-    return float(match[1]) * {"s": 1.0, "ms": 1e-3, "us": 1e-6}[match[2] or "s"]

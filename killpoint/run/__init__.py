@@ -1,0 +1,24 @@
+"""A finished run, with its tables and views.  `Run` is the entry point, and `killpoint.load` returns one."""
+
+from ..debugging.moment import FileState, HostState, Moment, UnknownHostError
+from .loading import SearchResults
+from .references import read as read
+from .references import reference_from as reference_from
+from .references import scenario_of as scenario_of
+from .run import Run, load
+from .times import end_of, parse_time
+from .views import Explanation, Timeline
+
+__all__ = [
+    "Explanation",
+    "FileState",
+    "HostState",
+    "Moment",
+    "Run",
+    "SearchResults",
+    "Timeline",
+    "UnknownHostError",
+    "end_of",
+    "load",
+    "parse_time",
+]
