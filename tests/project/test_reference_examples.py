@@ -1,0 +1,51 @@
+"""The reference's examples of keys and calibration print what they show, and its tables of settings are complete."""
+
+import doctest
+import re
+import shlex
+import subprocess
+import sys
+
+import pytest
+from project_files import ROOT
+
+from killpoint.sim.execution.settings import MARKER_SETTINGS, SCENARIO_SETTINGS
+
+
+def read_section(page, heading):
+    """Return the text from a heading to the next one of the second or third level."""
+    text = (ROOT / "docs" / page).read_text(encoding="utf-8")
+    return text.split(f"## {heading}\n")[1].split("\n##")[0]
+
+
+def check_example(text, folder, exit_code):
+    """Write the text's files, run its command, and compare the output with its transcript."""
+    for source, name in re.findall(r"```python\n(# (\w+\.py)\n.*?)```", text, re.DOTALL):
+        (folder / name).write_text(source, encoding="utf-8")
+    command, shown = re.search(r"```console\n\$ (.*?)\n(.*?)```", text, re.DOTALL).groups()
+    done = subprocess.run([sys.executable, "-m", *shlex.split(command)], cwd=folder, capture_output=True, text=True, check=False)
+    assert done.returncode == exit_code, done.stderr
+    assert doctest.OutputChecker().check_output(shown, done.stdout, doctest.ELLIPSIS | doctest.NORMALIZE_WHITESPACE), done.stdout
+
+
+def list_settings(heading):
+    return set(re.findall(r"`([a-z_]+)`", read_section("reference/scenarios.md", heading)))
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("short_reports")
+def test_the_read_back_finds_the_lost_key(tmp_path):
+    check_example(read_section("reference/scenarios.md", "Keys"), tmp_path, exit_code=1)
+
+
+@pytest.mark.slow
+def test_calibration_times_the_failover_and_suggests_a_longer_calm(tmp_path):
+    group = read_section("how-to/test-a-protocol.md", "A controller beside replicas")
+    check_example(read_section("reference/nemeses.md", "Calibration") + group, tmp_path, exit_code=0)
+
+
+def test_the_tables_name_every_setting_and_those_of_the_marker():
+    shared = list_settings("Settings shared with the marker")
+    assert shared == set(MARKER_SETTINGS)
+    # `name` is not documented: it only labels a scenario.
+    assert list_settings("Scenario attributes") | list_settings("Other settings") | shared == set(SCENARIO_SETTINGS) - {"name"}
