@@ -212,3 +212,59 @@ def test_the_wrapper_reports_the_role_of_an_unmodified_app(paste, shell, tmp_pat
     (tmp_path / "test_roles.py").write_text(KILL_THE_LEADER, encoding="utf-8")
     done = shell("pytest")
     assert done.returncode == 0, done.stdout
+
+
+def check_transcript(shell, transcript, code, options=""):
+    """Run each command of a transcript, and compare its exit code and its output."""
+    for session in transcript.split("$ ")[1:]:
+        command, _, shown = session.partition("\n")
+        done = shell(f"{command} {options}")
+        assert done.returncode == code, done.stdout + done.stderr
+        assert doctest.OutputChecker().check_output(shown, done.stdout, doctest.ELLIPSIS), done.stdout
+
+
+@pytest.mark.slow
+def test_the_lease_needs_a_margin_for_two_clocks(paste, shell, monkeypatch):
+    page = "docs/how-to/test-a-lease.md"
+    failure, success = blocks(page, "console")
+    paste(page)
+    check_transcript(shell, failure, 1, "--jobs 1")
+    paste(page, "MARGIN = 0.0", "MARGIN = 0.5")
+    check_transcript(shell, success, 0, "--jobs 1")
+    monkeypatch.setenv("KILLPOINT_SHRINKING", "0")
+    paste(page, "MARGIN = 0.0", "MARGIN = 0.2")
+    assert "Linearizable(Register) fails" in shell("killpoint explore cached.py:Cached --examples 30 --jobs 1").stdout
+
+
+@pytest.mark.slow
+def test_the_upgrade_loses_an_item_unless_it_is_split(paste, shell):
+    page = "docs/how-to/test-a-rolling-upgrade.md"
+    failure, success = blocks(page, "console")
+    paste(page)
+    check_transcript(shell, failure, 1, "--jobs 1")
+    check_transcript(shell, success, 0, "--jobs 1")
+
+
+DOUBTS = "docs/how-to/act-on-a-doubt.md"
+
+
+@pytest.mark.slow
+def test_one_doubt_of_the_scenario_is_removed_and_one_waived(paste, shell, tmp_path):
+    doubted, success, _ = blocks(DOUBTS, "console")
+    paste(DOUBTS)
+    check_transcript(shell, doubted, 2)
+    paste(DOUBTS, '"guest"', '"editor"')
+    with (tmp_path / "notes.py").open("a", encoding="utf-8") as source:
+        source.write('    waive = ["no-faults"]\n')
+    check_transcript(shell, success, 0)
+
+
+@pytest.mark.slow
+def test_the_doubt_of_the_marked_test_can_be_removed_or_waived(paste, shell):
+    options = "--killpoint-seed=1 --killpoint-examples=20"
+    paste(DOUBTS)
+    check_transcript(shell, blocks(DOUBTS, "console")[-1], 1, options)
+    paste(DOUBTS, "thread.start()", "thread.start()\n    for thread in threads:")
+    assert shell(f"pytest --killpoint-strict {options}").returncode == 0
+    paste(DOUBTS, "mark.killpoint", 'mark.killpoint(waive=["no-overlap"])')
+    assert shell(f"pytest --killpoint-strict {options}").returncode == 0
