@@ -2,7 +2,7 @@
 
 The parts form one pipeline.  Each imports only from those that are listed before it:
 
-1. Shared by all steps: `support`, `objects`, `storage`.
+1. Shared by all parts: `support`, `objects`, `storage`.
 2. Measure the scenario: `inspection`, `calibration`.
 3. Draw a schedule: `switches`, `nemeses`, `generate`.
 4. Other things to search, and their lookup by name: `states`, `marked`, `crashes`, `catalog`.

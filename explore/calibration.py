@@ -272,7 +272,7 @@ class _BoundedTrace(list[TraceEvent]):
     def append(self, event: TraceEvent) -> None:
         if event.time < 0 and event.kind != "observe":  # of a set-up, only the roles and phases matter
             return
-        if event.kind == "step":  # these are many, and show no injection point
+        if event.kind == "step":  # scheduling points are many, and show no injection point
             return
         if len(self) < self._limit:
             super().append(event)

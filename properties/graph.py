@@ -74,7 +74,7 @@ class Cycle(NamedTuple):
     steps: tuple[tuple[Operation, Operation], ...]
 
     def words(self) -> list[str]:
-        """Return one line of text for each step."""
+        """Return one line of text for each edge."""
         return [f"{first.describe()}   must come before   {second.describe()}" for first, second in self.steps]
 
 

@@ -38,7 +38,7 @@ class NotCoveredError(ValueError):
 class Counterexample:
     """A violation as a small part of the history graph.  `killpoint.plots.graph` draws it.
 
-    `kind` is `cycle`, `unwritten-value` or `duplicate`.  `summary` is one line, and `lines` give the reason for each step.  In `graph`, the
+    `kind` is `cycle`, `unwritten-value` or `duplicate`.  `summary` is one line, and `lines` give the reason for each edge.  In `graph`, the
     nodes and edges that make up the violation have the attribute `violation=True`.  The others are there to justify them.
     """
 
@@ -255,7 +255,7 @@ def _find_cycles_between(real_time: nx.DiGraph[Node], old: _Version, new: _Versi
     )
     for early, late in _find_connected_pairs(real_time, new.members, old.members):
         for proof in proofs:
-            involved = [late, *(operation for step in proof for operation in (step.source, step.target))]
+            involved = [late, *(operation for edge in proof for operation in (edge.source, edge.target))]
             reads = [
                 _CycleEdge(version.write, operation, "reads-from")
                 for version in (old, new)
@@ -266,10 +266,10 @@ def _find_cycles_between(real_time: nx.DiGraph[Node], old: _Version, new: _Versi
             yield [*first, _CycleEdge(early, late, "real-time"), _CycleEdge(late, new.write, "overwritten-by", (*proof, *reads))]
 
 
-def _cycle_sort_key(steps: Sequence[_CycleEdge]) -> tuple[int, int, int]:
+def _cycle_sort_key(edges: Sequence[_CycleEdge]) -> tuple[int, int, int]:
     """Rank cycles: fewest operations first, then the one that blames the latest operation."""
-    edges = [*steps, *steps[-1].because]
-    return len({operation.id for step in edges for operation in (step.source, step.target)}), -steps[-1].source.invoked, len(edges)
+    shown = [*edges, *edges[-1].because]
+    return len({operation.id for edge in shown for operation in (edge.source, edge.target)}), -edges[-1].source.invoked, len(shown)
 
 
 def _describe_operation(operation: Operation) -> str:
@@ -279,18 +279,18 @@ def _describe_operation(operation: Operation) -> str:
     return f"{operation.process} {operation.function}({shown}){result}"
 
 
-def _explain_edge(step: _CycleEdge) -> str:
-    if step.kind == "real-time":
+def _explain_edge(edge: _CycleEdge) -> str:
+    if edge.kind == "real-time":
         why = "the first returned before the second began"
-    elif step.kind == "reads-from":
+    elif edge.kind == "reads-from":
         why = "the second returned the value of the first"
-    elif step.because:
-        proof = step.because[0]
+    elif edge.because:
+        proof = edge.because[0]
         earlier, later = _describe_operation(proof.source), _describe_operation(proof.target)
         why = f"the second replaces the value of the first, because {earlier} returned before {later} began"
     else:
         why = "the first returned the initial value, which the second replaces"
-    return f"{_describe_operation(step.source)} -> {_describe_operation(step.target)} ({step.kind}): {why}"
+    return f"{_describe_operation(edge.source)} -> {_describe_operation(edge.target)} ({edge.kind}): {why}"
 
 
 def _copy_operation_nodes(graph: HistoryGraph, operations: Iterable[Operation]) -> HistoryGraph:
@@ -299,16 +299,16 @@ def _copy_operation_nodes(graph: HistoryGraph, operations: Iterable[Operation]) 
     return part
 
 
-def _build_counterexample(graph: HistoryGraph, steps: Sequence[_CycleEdge]) -> Counterexample:
-    assert all(step.target is following.source for step, following in pairwise([*steps, steps[0]])), "the steps form a cycle"
-    support = [reason for step in steps for reason in step.because]
-    part = _copy_operation_nodes(graph, (operation for step in (*steps, *support) for operation in (step.source, step.target)))
-    for step in (*support, *steps):
-        part.add_edge(_operation_node(step.source), _operation_node(step.target), key=step.kind, kind=step.kind, violation=step in steps)
-    for step in steps:
-        part.nodes[_operation_node(step.source)]["violation"] = True
-    summary = "the cycle " + " -> ".join(_describe_operation(step.source) for step in (*steps, steps[0]))
-    return Counterexample("cycle", summary, tuple(map(_explain_edge, steps)), part)
+def _build_counterexample(graph: HistoryGraph, edges: Sequence[_CycleEdge]) -> Counterexample:
+    assert all(edge.target is following.source for edge, following in pairwise([*edges, edges[0]])), "the edges form a cycle"
+    support = [reason for edge in edges for reason in edge.because]
+    part = _copy_operation_nodes(graph, (operation for edge in (*edges, *support) for operation in (edge.source, edge.target)))
+    for edge in (*support, *edges):
+        part.add_edge(_operation_node(edge.source), _operation_node(edge.target), key=edge.kind, kind=edge.kind, violation=edge in edges)
+    for edge in edges:
+        part.nodes[_operation_node(edge.source)]["violation"] = True
+    summary = "the cycle " + " -> ".join(_describe_operation(edge.source) for edge in (*edges, edges[0]))
+    return Counterexample("cycle", summary, tuple(map(_explain_edge, edges)), part)
 
 
 def _explain_unwritten_read(graph: HistoryGraph, read: _RegisterAccess, accesses: Sequence[_RegisterAccess]) -> Counterexample:

@@ -20,6 +20,7 @@ __all__ = [
     "NAMELESS",
     "call_text",
     "clean",
+    "describe_process_call",
     "duration",
     "event_text",
     "format_action_time",
@@ -35,7 +36,6 @@ __all__ = [
     "result_text",
     "seconds",
     "short",
-    "step_text",
     "value_text",
 ]
 
@@ -191,23 +191,23 @@ def process_name(number: int) -> str:
     return f"child {number}" if number else "the main process"
 
 
-def step_text(call: str, path: str) -> str:
-    """Describe a step of a process host: `writes /srv/host/count`."""
-    return f"{_STEP_VERBS.get(call, f'{call}s')} {path}".rstrip()
+def describe_process_call(call: str, path: str) -> str:
+    """Describe the call at a scheduling point: `writes /srv/host/count`."""
+    return f"{_CALL_VERBS.get(call, f'{call}s')} {path}".rstrip()
 
 
-def _step(detail: Mapping[str, Value]) -> str:
+def _scheduling_point(detail: Mapping[str, Value]) -> str:
     _incarnation, number, _visit = cast("tuple[int, int, int]", detail["step"])
     process = process_name(number)
-    step = step_text(value_text(detail["operation"]), value_text(detail["path"]))
+    call = describe_process_call(value_text(detail["operation"]), value_text(detail["path"]))
     if detail.get("delay"):
-        return f"{process} is delayed by {duration(float(str(detail['delay'])))} before it {step}"
-    return f"{process} {step}"
+        return f"{process} is delayed by {duration(float(str(detail['delay'])))} before it {call}"
+    return f"{process} {call}"
 
 
 def _disk(detail: Mapping[str, Value]) -> str:
     if "step" in detail:
-        return _step(detail)
+        return _scheduling_point(detail)
     size = detail.get("size")
     bytes_text = f", {size} bytes" if size else ""
     failed = f": {detail['failed']}" if detail.get("failed") else ""
@@ -266,7 +266,7 @@ def link_pairs(detail: Mapping[str, Value]) -> list[tuple[str, str]]:
     return [(str(pair[0]), str(pair[1])) for pair in pairs if isinstance(pair, (tuple, list)) and len(pair) == 2]
 
 
-_STEP_VERBS = {
+_CALL_VERBS = {
     "stat": "looks up",
     "signal": "sends a signal",
     "mkdir": "creates the folder",
@@ -281,7 +281,7 @@ _FORMATTERS = {
     "deliver": _deliver,
     "drop": _drop,
     "disk": _disk,
-    "step": _step,
+    "step": _scheduling_point,  # the stored name of this kind of event
     "killpoint": _killpoint,
     "invoke": _invoke,
     "complete": _complete,

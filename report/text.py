@@ -40,6 +40,7 @@ from ..sim.schedule import (
 )
 from .formatting import (
     clean,
+    describe_process_call,
     duration,
     event_text,
     format_action_time,
@@ -49,7 +50,6 @@ from .formatting import (
     loss_text,
     process_name,
     seconds,
-    step_text,
     value_text,
 )
 from .hosts import TracedHostState, states_at
@@ -448,7 +448,7 @@ def override_text(override: Override, servers: Collection[str] = ()) -> str:
         visit = f", the {_ordinal(override.ordinal + 1)} time" if override.ordinal else ""
         return clean(f"collect garbage in thread {override.thread} of {override.host} {override.place.describe()}{visit}", 200)
     if isinstance(override, StepNoise):
-        return clean(_describe_step_delay(override), 200)
+        return clean(_describe_process_delay(override), 200)
     if isinstance(override, DelayNoise):
         return clean(_describe_delay(override), 200)
     if isinstance(override, DiskNoise) and override.host in servers:
@@ -467,10 +467,10 @@ def _describe_preemption(noise: PreemptNoise) -> str:
     return f"preempt {who}{length} {noise.place.describe()}{visit}"
 
 
-def _describe_step_delay(noise: StepNoise) -> str:
+def _describe_process_delay(noise: StepNoise) -> str:
     visit = f", the {_ordinal(noise.ordinal + 1)} time" if noise.ordinal else ""
-    step = step_text(noise.call, noise.path)
-    return f"delay {process_name(noise.process)} of {noise.host} by {duration(noise.seconds)} before it {step}{visit}"
+    call = describe_process_call(noise.call, noise.path)
+    return f"delay {process_name(noise.process)} of {noise.host} by {duration(noise.seconds)} before it {call}{visit}"
 
 
 def _describe_delay(noise: DelayNoise) -> str:

@@ -267,7 +267,7 @@ class FaultMix(tuple[tuple[str, Draw], ...]):
         Args:
             hosts: The only hosts or roles that the faults may hit.
             longest: The most virtual seconds that a fault may last.
-            max_delay: The most seconds that a `Delay`, `SlowDisk` or `SlowCpu` adds to one message, operation or step.
+            max_delay: The most seconds that a `Delay`, `SlowDisk` or `SlowCpu` adds to one message, operation or turn.
             max_offset: The most seconds by which all clock faults together put a host's clock ahead or behind.
             max_drift: The most by which the rate of a clock differs from 1.
 

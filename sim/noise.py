@@ -119,7 +119,7 @@ class NoiseSource:
     __slots__ = (
         *("_disk", "_keyed", "_links", "_messages", "_last_hits", "_planned", "_preemptions", "_tasks", "_write_counts", "_writes"),
         *("amount", "calmed", "collections", "collects", "delays", "forced", "forced_count", "keep", "kept", "observer", "preempts"),
-        *("levels", "quiet", "steps", "threaded_code"),
+        *("levels", "process_delays", "quiet", "threaded_code"),
     )
 
     def __init__(self, seed: int, noise: Noise, overrides: Iterable[Override] = (), *, keep: bool = False) -> None:
@@ -140,7 +140,7 @@ class NoiseSource:
         """The overrides of timers and jobs, by key."""
         self.collections: dict[tuple[object, ...], CollectionNoise] = {}
         """The garbage collections, by key."""
-        self.steps: dict[tuple[object, ...], StepNoise] = {}
+        self.process_delays: dict[tuple[object, ...], StepNoise] = {}
         """The delays of process hosts, by key."""
         for override in overrides:
             match override:
@@ -149,7 +149,7 @@ class NoiseSource:
                 case DelayNoise():
                     self.delays[override.key] = override
                 case StepNoise():
-                    self.steps[override.key] = override
+                    self.process_delays[override.key] = override
                 case MessageNoise():
                     self._messages[override.key] = override
                 case TaskNoise():

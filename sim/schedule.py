@@ -35,7 +35,18 @@ from .injecting.targeting import STEP, UNSYNCED
 
 __all__ = ["BUDGETS", "EXT4", "MODELS", "QUORUM_SAFE", "READ_BACK", "UNLIMITED", "UNSYNCED", "UPTIME", "Action", "Boundary", "Call"]
 __all__ += ["CollectionNoise", "DelayNoise", "DiskNoise", "Inject", "MessageNoise", "Noise", "Override", "Place", "PreemptNoise"]
-__all__ += ["MAX_COUNT", "STEP", "Load", "Schedule", "StepNoise", "TaskNoise", "TcpNoise", "Trigger", "find_last_time", "follows_read_back"]
+__all__ += [
+    "MAX_COUNT",
+    "STEP",
+    "Load",
+    "Schedule",
+    "StepNoise",
+    "TaskNoise",
+    "TcpNoise",
+    "Trigger",
+    "find_last_time",
+    "follows_read_back",
+]
 
 READ_BACK = "read-back"
 """The event of the boundary that is reached when all keys have been read."""

@@ -1,6 +1,6 @@
 """Fork the process at the point where runs diverge, so that their common prefix runs only once.
 
-A simulation has one thread and no outside connections.  So `fork` can copy it in the middle of a host's step, in a few milliseconds.  Each
+A simulation has one thread and no outside connections.  So `fork` can copy it in the middle of a host's turn, in a few milliseconds.  Each
 child sends its result and exits without cleanup.  Unlike other workers it has no job function, because it continues the run.  If
 `fork_is_safe` returns False, the caller must replay from the start.
 """

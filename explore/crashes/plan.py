@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from ...sim.disk.digest import Contents
     from ...sim.machine import Machine
 
-__all__ = ["BoundaryCount", "BoundaryStep", "CrashChooser", "SweepPlan"]
+__all__ = ["BoundaryCount", "CrashChooser", "ReachedBoundary", "SweepPlan"]
 
 
 class BoundaryCount(msgspec.Struct):
@@ -29,7 +29,7 @@ class BoundaryCount(msgspec.Struct):
     skipped: int = 0
 
 
-class BoundaryStep(msgspec.Struct, frozen=True):
+class ReachedBoundary(msgspec.Struct, frozen=True):
     """A boundary of a run, with the lines that were logged by then and the bytes in the host's files."""
 
     point: Point
@@ -37,7 +37,7 @@ class BoundaryStep(msgspec.Struct, frozen=True):
     size: int
 
     @classmethod
-    def of(cls, point: Point, machine: Machine) -> BoundaryStep:
+    def of(cls, point: Point, machine: Machine) -> ReachedBoundary:
         """Describe the boundary that a machine has reached."""
         return cls(point, len(machine.world.event_log.logs), sum(machine.disk.files().values()))
 
@@ -52,7 +52,7 @@ class SweepPlan(msgspec.Struct, frozen=True):
     Attributes:
         crashes: The crashes to try.
         boundaries: The boundaries by host and kind.
-        steps: Every boundary in order.  Each later run must repeat them up to its crash.
+        route: Every boundary in order.  Each later run must repeat them up to its crash.
         patient: The numbers of the crashes whose calm phase has its full length.
         coverage: How many of the possible disk states the crashes cover.
         outcome: How the run without a crash ended.
@@ -61,7 +61,7 @@ class SweepPlan(msgspec.Struct, frozen=True):
 
     crashes: tuple[Crash, ...]
     boundaries: tuple[BoundaryCount, ...]
-    steps: tuple[BoundaryStep, ...] = ()
+    route: tuple[ReachedBoundary, ...] = ()
     patient: frozenset[int] = frozenset()
     coverage: DiskStateCoverage = msgspec.field(default_factory=DiskStateCoverage)
     outcome: CrashOutcome = CrashOutcome(0, (), 0, "unknown")

@@ -36,7 +36,7 @@ from ..support.sources import LoadedSources
 from ..support.workers import ForkError, Job, Worker, WorkerDiedError, WorkerError, messages
 from .baseline import BaselineRun
 from .fork import ForkPool, fork_is_safe
-from .plan import BoundaryCount, BoundaryStep, CrashChooser, SweepPlan
+from .plan import BoundaryCount, CrashChooser, ReachedBoundary, SweepPlan
 from .points import KINDS, Crash, CrashOutcome, Point, crash_action
 
 if TYPE_CHECKING:
@@ -66,7 +66,7 @@ def sample_crashes(crashes: Sequence[Crash], most: int | None) -> tuple[int, ...
     chosen: list[int] = []
     for place, numbers in enumerate(sorted(kinds.values(), key=len)):
         share = min((most - len(chosen)) // (len(kinds) - place), len(numbers))
-        chosen += [numbers[step * len(numbers) // share] for step in range(share)]
+        chosen += [numbers[index * len(numbers) // share] for index in range(share)]
     return tuple(sorted(chosen))
 
 
@@ -137,12 +137,12 @@ class CrashSweep:
 
     def _make_plan(self, sources: LoadedSources | None) -> SweepPlan:
         crashes: list[Crash] = []
-        steps: list[BoundaryStep] = []
+        route: list[ReachedBoundary] = []
         rows: dict[tuple[str, str], BoundaryCount] = {}
         choice = self._choice()
 
         def note(point: Point, machine: Machine) -> None:
-            steps.append(BoundaryStep.of(point, machine))
+            route.append(ReachedBoundary.of(point, machine))
             row = rows.setdefault((point.host, point.event), BoundaryCount(point.host, point.event))
             row.crossed += 1
             fresh, skipped = choice.at(point, machine)
@@ -154,7 +154,7 @@ class CrashSweep:
             outcome = make_crash_outcome(0, (), len(self._calls), trunk.finish())
         patient = frozenset(number for number, crash in enumerate(crashes) if choice.patient(crash))
         loaded = {} if sources is None else sources.update()
-        return SweepPlan(tuple(crashes), tuple(rows.values()), tuple(steps), patient, choice.coverage, outcome, loaded)
+        return SweepPlan(tuple(crashes), tuple(rows.values()), tuple(route), patient, choice.coverage, outcome, loaded)
 
     # -- running ----------------------------------------------------------------------------------
 
@@ -277,20 +277,20 @@ class _PlanMatcher:
     """Compare a run with the plan, boundary by boundary."""
 
     def __init__(self, plan: SweepPlan) -> None:
-        self._steps = iter(plan.steps)
+        self._expected_route = iter(plan.route)
         self._departure = ""
 
     def follows(self, point: Point, machine: Machine) -> bool:
         """Return True if the run has matched the plan up to and including this boundary."""
         if not self._departure:
-            expected, found = next(self._steps, None), BoundaryStep.of(point, machine)
+            expected, found = next(self._expected_route, None), ReachedBoundary.of(point, machine)
             if expected != found:
                 self._departure = f"the first run reached {expected or 'its end'}, where a second run reached {found}"
         return not self._departure
 
     def departure(self) -> str:
         """Describe where a run that has ended left the plan."""
-        return self._departure or f"the first run reached {next(self._steps, 'more boundaries')}, where a second run had ended"
+        return self._departure or f"the first run reached {next(self._expected_route, 'more boundaries')}, where a second run had ended"
 
 
 class _Recovery:

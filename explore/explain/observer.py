@@ -51,7 +51,7 @@ class ObservedDiskOperation:
         length: The size of that file before the operation.
         replaced: The bytes from `offset` on that it overwrote or cut off, or None if they are not known.
         change: The change of names that it made.
-        is_step: Whether a process host made the call, so that its source line and its data are not known.
+        is_from_process: Whether a process host made the call, so that its source line and its data are not known.
         by_sqlite: Whether SQLite made the call, so that the program cannot add a sync itself.
     """
 
@@ -65,7 +65,7 @@ class ObservedDiskOperation:
     length: int = 0
     replaced: bytes | None = b""
     change: JournalEntry | None = None
-    is_step: bool = False
+    is_from_process: bool = False
     by_sqlite: bool = field(default_factory=within_sqlite)
 
     @property
@@ -150,7 +150,7 @@ class CrashObserver(Observer):
             if event.detail["operation"] not in _READS:
                 self._attach_change(machine)
                 if machine.processes is not None:
-                    self._operations[machine.name].append(_describe_step(machine, event))
+                    self._operations[machine.name].append(_describe_process_call(machine, event))
                 elif (operation := self._current_operation(machine, event.index)) is not None:
                     self._operations[machine.name].append(operation)
         elif event.kind == "kill":
@@ -195,9 +195,9 @@ class CrashObserver(Observer):
                     break
                 if change.boundary != last.boundary or change.operation == "close":
                     continue
-                if not last.is_step:
+                if not last.is_from_process:
                     last.change, last.node = change, change.node
-                elif change.entries and last.change is None:  # a step names only the target of a rename
+                elif change.entries and last.change is None:  # a scheduling point names only the target of a rename
                     paths = [directory.path(name) for directory, name in change.entries]
                     if paths[-1] == last.call.path:
                         last.change, last.node, last.call = change, change.node, DiskCall(last.call.call, " -> ".join(paths), None)
@@ -250,11 +250,13 @@ class CrashObserver(Observer):
                 _replace_file(machine.disk, operation.node, edit.content)
 
 
-def _describe_step(machine: Machine, event: TraceEvent) -> ObservedDiskOperation:
+def _describe_process_call(machine: Machine, event: TraceEvent) -> ObservedDiskOperation:
     """Return the disk operation that a process host is about to make."""
     name, path = str(event.detail["operation"]), str(event.detail["path"]).removeprefix("/")
     call = DiskCall("open(O_CREAT)" if name == "create" else _CALLS.get(name, name), path, None)
-    operation = ObservedDiskOperation(name, call, event.index, machine.disk_operations, machine.incarnation, replaced=None, is_step=True)
+    operation = ObservedDiskOperation(
+        name, call, event.index, machine.disk_operations, machine.incarnation, replaced=None, is_from_process=True
+    )
     disk = machine.disk
     if name in (*WRITES, "fsync") and disk.exists(path):
         operation.node = disk.file(path)

@@ -11,7 +11,7 @@ from random import Random
 
 from msgspec.structs import replace
 
-from ...sim.processes import read_steps
+from ...sim.processes import read_scheduling_points
 from ...sim.recording.trace import TracedSegment
 from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
@@ -46,7 +46,7 @@ def plan_late_messages(quiet: Schedule, scenario: type[Scenario], random: Random
         is_reply = sender in servers and receiver not in servers  # delaying the next request has the same effect
         if isinstance(segment, TracedSegment) and segment.kind == "data" and not is_reply:
             delays.append(MessageNoise(sender, receiver, 1, event.time, ordinal, _LATENESS))
-    delays += [replace(step, seconds=_LATENESS) for step in read_steps(trace) if step.host in servers]
+    delays += [replace(point, seconds=_LATENESS) for point in read_scheduling_points(trace) if point.host in servers]
     random.shuffle(delays)
     return delays
 

@@ -20,7 +20,7 @@ from ...sim.schedule import Action, Inject
 from ..calibration import log_uniform
 from .base import built_in
 from .context import Context
-from .plans import Intent, Plan, sort_steps
+from .plans import Intent, Plan, sort_plan
 from .quorum_contention import can_contend
 
 __all__ = ["bridge_restart", "plan_bridge_restarts"]
@@ -67,4 +67,4 @@ def plan_bridge_restarts(start: float, bridge: str, crash: Fault, clients: Seque
     lasting: list[Fault] = [Partition(target=bridge, shape="bridge", duration=round(at, 4))]
     if delay:
         lasting.append(Delay(target="all", seconds=delay, duration=round(at, 4)))
-    return sort_steps([*(Inject(0.0, fault) for fault in lasting), *plan])
+    return sort_plan([*(Inject(0.0, fault) for fault in lasting), *plan])

@@ -26,7 +26,7 @@ from .kinds import Kind, aim, with_tag
 from .placement import Placement
 from .plans import Intent, Plan
 from .swarm import SLOW_NETWORK, Swarm, add_tcp_noise, draw_noise
-from .timing import WITH_CLIENTS, add_step_noise, add_timing_noise
+from .timing import WITH_CLIENTS, add_process_delays, add_timing_noise
 
 __all__ = ["MAX_ACTIONS", "Context", "NotApplicableError", "Rounds", "fault_mix", "find_contract"]
 
@@ -117,7 +117,7 @@ class Context:
             persistence=scenario.persistence,
             reload=find_reloaded(scenario, mutant),
         )
-        self.header = add_step_noise(self.header, scenario, self.stream("steps"))
+        self.header = add_process_delays(self.header, scenario, self.stream("steps"))  # a seed key, which cannot change
         if not self.calibrating:  # calibration runs get neither, so that the injection points do not depend on them
             self.header = add_preemptions(self.header, scenario, self.stream("preemptions"))
             self.header = add_timing_noise(self.header, self.stream("timing"), WITH_CLIENTS if self.clients else 1.0)
@@ -288,7 +288,7 @@ class Context:
         self.swarm.start, self.swarm.span = 0.0, plan[-1].at
         if self.header.noise.latency >= SLOW_NETWORK:  # the times of a plan assume a network of ordinary speed
             self.set_noise(latency=0.0)
-        return (self.calls.fill_in(step, self.random) if isinstance(step, Intent) else step for step in plan)
+        return (self.calls.fill_in(entry, self.random) if isinstance(entry, Intent) else entry for entry in plan)
 
     def repeat(
         self,

@@ -1,6 +1,6 @@
 """Pause races: hosts that work on the same key overtake each other.
 
-Without a leader to order requests, some bugs need an order of steps that hardly ever occurs by chance.  Take a Paxos acceptor that forgets
+Without a leader to order requests, some bugs need an order of events that hardly ever occurs by chance.  Take a Paxos acceptor that forgets
 its promises.  Two proposers hold promises for the same slot, and both are paused.  The acceptor restarts.  Then the older proposal arrives,
 and after it the newer one.  So in each round:
 

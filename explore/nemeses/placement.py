@@ -32,7 +32,7 @@ class Placement:
         if isinstance(fault, PowerLoss) and random.random() < swarm.at_unsynced:
             return self._before_sync(at, fault, random)
         if isinstance(fault, KillChild) and random.random() < swarm.at_point:
-            return self._at_step(at, fault, random)
+            return self._at_scheduling_point(at, fault, random)
         if not swarm.points or random.random() >= swarm.at_point:
             return Inject(at, fault)
         return self._at_point(at, fault, random)
@@ -63,7 +63,7 @@ class Placement:
             fault = msgspec.structs.replace(fault, target=ANY)
         return Inject(at, fault, Boundary(host, UNSYNCED, 1 + min(int(random.expovariate(0.3)), 40)))
 
-    def _at_step(self, at: float, fault: KillChild, random: Random) -> Inject:
+    def _at_scheduling_point(self, at: float, fault: KillChild, random: Random) -> Inject:
         """Make the kill of a child wait until a child is at work.  At a fixed time, most of them are idle."""
         events = {point.event for point in self._swarm.points if point.event != "deliver"}
         event, most = STEP, 30

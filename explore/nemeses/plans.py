@@ -8,7 +8,7 @@ from typing import NamedTuple, TypeAlias
 
 from ...sim.schedule import Inject
 
-__all__ = ["Intent", "Plan", "draw_intents", "sort_steps"]
+__all__ = ["Intent", "Plan", "draw_intents", "sort_plan"]
 
 
 class Intent(NamedTuple):
@@ -28,6 +28,6 @@ def draw_intents(at: float, clients: Sequence[str], count: int, random: Random, 
     return [Intent(round(at, 4), client, changing) for client in random.sample(clients, count)]
 
 
-def sort_steps(steps: Iterable[Inject | Intent]) -> Plan:
-    """Sort steps by time.  Simultaneous steps keep their order."""
-    return sorted(steps, key=lambda step: step.at)
+def sort_plan(entries: Iterable[Inject | Intent]) -> Plan:
+    """Sort faults and intents by time.  Simultaneous entries keep their order."""
+    return sorted(entries, key=lambda entry: entry.at)

@@ -40,7 +40,7 @@ def quorum_contention(ctx: Context) -> Iterator[Action] | None:
         return None
     late = draw_lateness(ctx.scenario.calm, ctx.stream("partial"))
     plan = plan_contention(ctx.swarm.start, ctx.clients, late, ctx.scenario.calm, ctx.random)
-    plan = [step for step in plan if not isinstance(step, Inject) or ctx.allows(type(step.fault))]
+    plan = [entry for entry in plan if not isinstance(entry, Inject) or ctx.allows(type(entry.fault))]
     return ctx.follow([inject_partial_broadcasts(late, plan[-1].at), *plan])
 
 

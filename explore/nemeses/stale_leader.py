@@ -26,7 +26,7 @@ from ..calibration import FailoverMeasurement, log_uniform
 from .base import built_in
 from .context import Context
 from .kinds import Kind, aim, cut_from_peers, with_tag
-from .plans import Intent, Plan, draw_intents, sort_steps
+from .plans import Intent, Plan, draw_intents, sort_plan
 
 __all__ = ["StaleLeader", "stale_leader"]
 
@@ -73,38 +73,38 @@ class StaleLeader:
         plan: Plan = []
         rounds = [self._diverging_logs, self._short_reign, self._early_return]
         for draw in random.choices(rounds, [1, 2, 2], k=random.choice([1, 1, 2, 3])):  # the first needs the least luck
-            steps, reign = draw(at)
-            plan += steps
+            entries, reign = draw(at)
+            plan += entries
             at += reign
         plan.append(self._depose(at, random.uniform(2.0, 4.0)))
         for wait in (1.5, 4.0):
             plan += self._calls(at + wait, len(self._clients), changing=False)
-        return sort_steps(plan)
+        return sort_plan(plan)
 
     def _diverging_logs(self, at: float) -> tuple[Plan, float]:
         random = self._random
         reign = random.uniform(3.0, 4.5)
-        steps: Plan = [self._depose(at, reign + log_uniform(random, 0.01, 0.5), "partition")]
-        steps += self._calls(at + 0.005, random.choice([1, len(self._clients)]), changing=True)
+        entries: Plan = [self._depose(at, reign + log_uniform(random, 0.01, 0.5), "partition")]
+        entries += self._calls(at + 0.005, random.choice([1, len(self._clients)]), changing=True)
         if random.random() < 0.5:
-            steps += self._calls(at + reign - 0.8, 1, changing=False)
-        return steps + self._calls(at + reign - 0.5, 1, changing=True), reign
+            entries += self._calls(at + reign - 0.8, 1, changing=False)
+        return entries + self._calls(at + reign - 0.5, 1, changing=True), reign
 
     def _short_reign(self, at: float) -> tuple[Plan, float]:
         random = self._random
         reign = random.uniform(1.0, 1.8)
-        steps: Plan = [*self._calls(at - log_uniform(random, 0.005, 0.3), 1, changing=True)]
-        steps.append(self._depose(at, reign + log_uniform(random, 0.01, 0.5)))
+        entries: Plan = [*self._calls(at - log_uniform(random, 0.005, 0.3), 1, changing=True)]
+        entries.append(self._depose(at, reign + log_uniform(random, 0.01, 0.5)))
         if random.random() < 0.8:
-            steps.append(self._in_takeover(at, log_uniform(random, 0.02, 0.5)))
-        return steps, reign
+            entries.append(self._in_takeover(at, log_uniform(random, 0.02, 0.5)))
+        return entries, reign
 
     def _early_return(self, at: float) -> tuple[Plan, float]:
         random = self._random
         reign, away = random.uniform(3.0, 4.5), random.uniform(0.9, 1.6)
-        steps: Plan = [self._depose(at, away, "partition"), self._in_takeover(at, random.uniform(0.5, 1.5), "pause")]
-        steps += self._calls(at + away - log_uniform(random, 0.005, 0.3), random.choice([1, len(self._clients)]), changing=True)
-        return steps + self._calls(at + reign - 0.8, 1, changing=False), reign
+        entries: Plan = [self._depose(at, away, "partition"), self._in_takeover(at, random.uniform(0.5, 1.5), "pause")]
+        entries += self._calls(at + away - log_uniform(random, 0.005, 0.3), random.choice([1, len(self._clients)]), changing=True)
+        return entries + self._calls(at + reign - 0.8, 1, changing=False), reign
 
     def _calls(self, at: float, count: int, *, changing: bool) -> list[Intent]:
         return draw_intents(at * self._failover, self._clients, count, self._random, changing=changing)

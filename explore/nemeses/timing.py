@@ -1,4 +1,4 @@
-"""Draw the noise that makes timers late, makes timeouts expire, lets jobs take time and delays the steps of process hosts."""
+"""Draw the noise that makes timers late, makes timeouts expire, lets jobs take time and delays process hosts."""
 
 from __future__ import annotations
 
@@ -11,17 +11,17 @@ from ...sim.scenario import Scenario
 from ...sim.schedule import Schedule
 from ..calibration import log_uniform
 
-__all__ = ["WITH_CLIENTS", "add_step_noise", "add_timing_noise"]
+__all__ = ["WITH_CLIENTS", "add_process_delays", "add_timing_noise"]
 
 WITH_CLIENTS = 0.3
 """The `share` for a scenario with clients, where most bugs need faults.  About one undirected schedule in ten then has timing noise."""
 
 
-def add_step_noise(schedule: Schedule, scenario: type[Scenario], random: Random) -> Schedule:
-    """Return the schedule with delays at the steps of process hosts.  A schedule without noise stays without."""
+def add_process_delays(schedule: Schedule, scenario: type[Scenario], random: Random) -> Schedule:
+    """Return the schedule with delays at the scheduling points of process hosts.  A schedule without noise stays without."""
     if not schedule.noise or not scenario.preemption:
         return schedule
-    programs = [program for _, program in find_process_hosts(scenario) if program.has_steps]
+    programs = [program for _, program in find_process_hosts(scenario) if program.has_scheduling_points]
     if not programs:
         return schedule
     if any(program.is_app for program in programs) and random.random() < 0.45:

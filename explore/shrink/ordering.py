@@ -1,6 +1,6 @@
 """The size of a schedule: the order in which the shrinker prefers one schedule to another.
 
-Every accepted step must reduce the size.  So shrinking terminates and never alternates between two equivalent forms.
+Every accepted candidate must reduce the size.  So shrinking terminates and never alternates between two equivalent forms.
 
 The main measure is the number of things that a reader must understand.  An action counts as one.  A single noise decision, such as "the 5th
 disk operation of n1", counts more because its meaning is not obvious.  Random noise counts as several actions.  Other details only break

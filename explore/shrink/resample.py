@@ -73,7 +73,7 @@ REORDERING_NOISE = Noise(latency=5.0, duplicate=0.1, reorder=0.3)
 class InjectedFault(msgspec.Struct, frozen=True):
     """A fault that was injected, the host that it hit, and that host's most recent injection points, latest first.
 
-    `idle` is False for a power loss that found unsynced data.  Only `_retired_candidates.py` reads it.
+    `idle` is False for a power loss that found unsynced data.  Only `_compat/shrink_candidates.py` reads it.
     """
 
     action: Inject
@@ -195,9 +195,9 @@ class _Resampler:
             return self._alternate_with_fault(decisive)
         # Usually wait a little, because a system that has just started has no leader to target.
         timed = self._assign_times(body, random.choice([0.0, 0.4, 0.4, 0.4, 1.0]))
-        first, step = random.choice([0.0, 0.0, -0.3]) + (timed[-1].at if timed else 0.0), random.choice([0.01, 0.02, 0.03])
+        first, spacing = random.choice([0.0, 0.0, -0.3]) + (timed[-1].at if timed else 0.0), random.choice([0.01, 0.02, 0.03])
         for place in range(TRAIN):
-            at = round(max(first, 0.0) + place * step, 3)
+            at = round(max(first, 0.0) + place * spacing, 3)
             timed.append(msgspec.structs.replace(decisive, at=at, client=self._clients[place % len(self._clients)]))
         return sorted(timed, key=time_of)
 

@@ -4,9 +4,9 @@ Hypothesis shrinks a stream of choices and cannot see the structure of a schedul
 is accepted if it is smaller (`ordering.py`) and violates the same property with the same kind of evidence.  Two facts make this work.
 Every subset of a schedule's actions is a valid schedule, and deleting an action does not reshuffle the noise of the others.
 
-A round is a list of short steps (`passes/table.py`).  A new round starts when a step reduces the number of actions or the noise, or
+A round is a list of groups of passes (`passes/table.py`).  A new round starts when a group reduces the number of actions or the noise, or
 simplifies a schedule that is already readable.  Shrinking ends when a whole round makes no progress, so shrinking the result again changes
-nothing.  If a limit ends it earlier, it can resume at the next step.
+nothing.  If a limit ends it earlier, it can resume at the next group.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from ..campaign.abandon import RunAbandoned
 from .ordering import load
 from .passes.deletion import delete_after_failure, delete_idle, delete_large_chunks
 from .passes.long_runs import is_long_run
-from .passes.table import LONG_OPENING, ROUND, Shape, Step, add_long_steps, choose_round, shape_of
+from .passes.table import LONG_OPENING, ROUND, PassGroup, Shape, add_long_groups, choose_round, shape_of
 from .runner import BudgetSpent, CandidateRunner, Pass
 
 __all__ = ["BUDGET", "Shrinker", "Shrunk", "shrink"]
@@ -43,7 +43,7 @@ class Shrunk(msgspec.Struct, frozen=True):
         spent: Shrinking reached its run limit or its time limit.
         stopped: Shrinking was interrupted.
         late: The limit that was reached is the time limit.
-        next: The step at which to resume.
+        next: The group of passes at which to resume.
         decisions: The original number of individual noise decisions.
         deleted_to: The fewest actions that were reached by deleting actions, without changing any.
     """
@@ -82,7 +82,7 @@ class Shrinker(CandidateRunner):
         budget: The maximum number of runs, by default `BUDGET`.
         each: Called after every run.
         stop: Called before every run.  Shrinking ends if it returns True.
-        first: The step to start with, when resuming.  The earlier steps are tried last.
+        first: The group of passes to start with, when resuming.  The earlier groups are tried last.
     """
 
     def __init__(
@@ -103,7 +103,7 @@ class Shrinker(CandidateRunner):
         self._round = choose_round(scenario)
         self._first = first
         self._position = first
-        self._load_before_step = load(record.schedule)
+        self._load_before_group = load(record.schedule)
 
     def shrink(self) -> Shrunk:
         """Run all passes until none of them makes progress, or until the budget is spent."""
@@ -125,11 +125,11 @@ class Shrinker(CandidateRunner):
         """Run one pass of the table.  `benchmarks/shrinker.py` overrides this method to measure a pass or to switch it off."""
         function(self)
 
-    def _steps(self) -> list[Step]:
-        """Return the steps of one round for the current schedule."""
+    def _list_groups(self) -> list[PassGroup]:
+        """Return the groups of one round for the current schedule."""
         shape = shape_of(self.schedule)
-        steps = add_long_steps(self._round, self.schedule) if is_long_run(self.schedule) else self._round
-        return [step for step in steps if shape in step.shapes]
+        groups = add_long_groups(self._round, self.schedule) if is_long_run(self.schedule) else self._round
+        return [group for group in groups if shape in group.shapes]
 
     def _cut_roughly(self) -> None:
         """Delete the actions after the failure.  If many runs are affordable, also delete idle actions and large chunks."""
@@ -155,21 +155,21 @@ class Shrinker(CandidateRunner):
     def _run_rounds(self) -> None:
         self._pin_triggers()
         self._cut_roughly()
-        steps = self._steps()
+        groups = self._list_groups()
         stalled = 0
-        while stalled < len(steps):
+        while stalled < len(groups):
             before = self.record
-            self._load_before_step = load(before.schedule)
-            for function in steps[self._position % len(steps)].passes:
+            self._load_before_group = load(before.schedule)
+            for function in groups[self._position % len(groups)].passes:
                 self.run_pass(function)
             self._position += 1
             stalled += 1
             if self.record is before:
                 continue
-            steps = self._steps()
+            groups = self._list_groups()
             stalled = 0
-            # Until the schedule is readable, simpler details do not start a new round, whose searches would delay the later steps.
-            if load(self.schedule) < self._load_before_step or shape_of(self.schedule) in Shape.READABLE:
+            # Until the schedule is readable, simpler details do not start a new round, whose searches would delay the later groups.
+            if load(self.schedule) < self._load_before_group or shape_of(self.schedule) in Shape.READABLE:
                 self._position = 0
 
     def _result(self, *, finished: bool) -> Shrunk:
@@ -177,21 +177,21 @@ class Shrinker(CandidateRunner):
         result = Shrunk(self.record, self.runs, actions, cut_short=self._slow_left <= 0, decisions=decisions, deleted_to=self._deleted_to)
         if finished:
             return result
-        result = msgspec.structs.replace(result, next=self._next_step())
+        result = msgspec.structs.replace(result, next=self._find_next_group())
         if result.cut_short:
             return result
         late = self.late()
         spent = late or self.runs >= self._budget
         return msgspec.structs.replace(result, spent=spent, late=late, stopped=not spent)
 
-    def _next_step(self) -> int:
-        """Return the step at which to resume after a limit has ended the current step."""
-        if load(self.schedule) < self._load_before_step:
+    def _find_next_group(self) -> int:
+        """Return the group at which to resume after a limit has ended the current group."""
+        if load(self.schedule) < self._load_before_group:
             return 0
         position = self._position
         if position == self._first and self.runs:
-            position += 1  # a step that exceeds the limit must not block the others on every resume
-        return position % len(self._steps())
+            position += 1  # a group that exceeds the limit must not block the others on every resume
+        return position % len(self._list_groups())
 
 
 def shrink(scenario: type[Scenario], record: Record, *, budget: int | None = None) -> Shrunk:

@@ -31,7 +31,7 @@ FIRST = "first failure"
 """The key of the note in a shrunk schedule file that names its file in `ORIGINALS`."""
 
 STEP = "next step of shrinking"
-"""The key of the note in a schedule file that records the step at which shrinking resumes."""
+"""The key of the note in a schedule file that records the group of passes at which shrinking resumes.  It is stored, and cannot change."""
 
 
 def sanitize_name(name: str) -> str:
@@ -67,7 +67,7 @@ def save(
 ) -> Path:
     """Write the schedule and failure of a run to a file in `folder`, and return its path.
 
-    `upcoming` is the step at which shrinking should resume.  `original` is the file of the run before it was shrunk.
+    `upcoming` is the group of passes at which shrinking should resume.  `original` is the file of the run before it was shrunk.
 
     Raises:
         OSError: The folder is not writable.
@@ -83,7 +83,7 @@ def save(
 
 
 def next_step(filed: codec.Filed, record: Record) -> int:
-    """Return the step at which to resume shrinking a saved schedule.  Return 0 if the file records none or the run has changed."""
+    """Return the group of passes at which to resume shrinking a saved schedule.  Return 0 if the file records none or the run has changed."""
     noted = filed.made_by.get(STEP, "")
     same = filed.failure is not None and filed.failure.digest == record.digest
     return int(noted) if same and noted.isascii() and noted.isdigit() and len(noted) < 10 else 0

@@ -138,7 +138,7 @@ class LockOrders:
         cycles: dict[frozenset[Acquisition], Cycle] = {}
         for edge in edges[:_MOST_SEARCHES]:
             for path in islice(_list_cycles_through(edge, outgoing), 1):
-                cycle = tuple(step.taken for step in path)
+                cycle = tuple(earlier.taken for earlier in path)
                 cycles.setdefault(frozenset(cycle), cycle)
         return list(cycles.values())
 
@@ -165,9 +165,9 @@ def _list_cycles_through(first: _Edge, outgoing: dict[int, list[_Edge]]) -> Iter
     paths: list[tuple[_Edge, ...]] = [(first,)]
     reached = {first.wanted}
     for path in paths:
-        threads = {step.taken.thread for step in path}
+        threads = {earlier.taken.thread for earlier in path}
         for edge in sorted(outgoing.get(path[-1].wanted, ()), key=lambda edge: edge.taken.thread in threads):
-            if edge.wanted in reached or any(edge.held & step.held for step in path):
+            if edge.wanted in reached or any(edge.held & earlier.held for earlier in path):
                 continue
             if edge.wanted == first.source:
                 yield (*path, edge)

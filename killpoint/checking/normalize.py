@@ -94,7 +94,7 @@ def convert_drains(operations: Sequence[Operation]) -> Sequence[Operation]:
 def expand_transactions(operations: Sequence[Operation]) -> Sequence[Operation]:
     """Give each interactive transaction its full list of micro-operations as its argument.
 
-    A client may choose later steps from what it has read, so only the completion lists them all.
+    A client may choose later micro-operations from what it has read, so only the completion lists them all.
     """
     if not any(_is_extended(one) for one in operations):
         return operations

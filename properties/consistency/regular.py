@@ -336,13 +336,13 @@ def _find_cycle(groups: Sequence[WriteGroup]) -> list[tuple[int, bool]] | None:
     if not left:
         return None
     trail: dict[int, int] = {}
-    steps: list[tuple[int, bool]] = []
+    path: list[tuple[int, bool]] = []
     place = next(iter(left))
     while place not in trail:
-        trail[place] = len(steps)
+        trail[place] = len(path)
         found = find_preceding_group(place)
         assert found is not None
-        steps.append(found)
+        path.append(found)
         place = found[0]
     # The walk followed predecessors, so reverse it.
-    return steps[trail[place] :][::-1]
+    return path[trail[place] :][::-1]

@@ -240,8 +240,8 @@ class Saturation:
             known = last.get(process, INITIAL_WRITER), self.writer[number]
             predecessors.append([one for one in known if one != INITIAL_WRITER])
             last[process] = number
-        steps = pairwise(find_shortest_path(predecessors, start, end))
-        return [(one, other, READ if self.writer[other] == one else PROGRAM) for one, other in steps]
+        edges = pairwise(find_shortest_path(predecessors, start, end))
+        return [(one, other, READ if self.writer[other] == one else PROGRAM) for one, other in edges]
 
     def explain_edge(self, edge: Edge) -> str:
         """Return a sentence that explains an edge."""

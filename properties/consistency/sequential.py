@@ -165,10 +165,10 @@ class SequentiallyConsistent:
 
     def _cycle_verdict(self, saturation: Saturation) -> Verdict:
         edges = saturation.find_cycle()
-        steps = [step for edge in edges for step in (*saturation.find_supporting_path(edge), edge)]
-        numbers = dict.fromkeys([source for source, _target, _why in steps] + [why for *_ends, why in edges if why >= 0])
+        path = [hop for edge in edges for hop in (*saturation.find_supporting_path(edge), edge)]
+        numbers = dict.fromkeys([source for source, _target, _why in path] + [why for *_ends, why in edges if why >= 0])
         operations = [saturation.nodes[number].operation for number in numbers]
-        lines = [*format_noted_operations(*((one, "") for one in operations)), *dict.fromkeys(map(saturation.explain_edge, steps))]
+        lines = [*format_noted_operations(*((one, "") for one in operations)), *dict.fromkeys(map(saturation.explain_edge, path))]
         lines.append("So each of them would have to come before itself, in any order that respects the processes.")
         reasons = "; ".join(map(saturation.explain_edge, edges[:3]))
         why = f"{len(edges)} operations would each have to come before the next, in a cycle: {reasons}"

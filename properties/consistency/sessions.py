@@ -22,7 +22,7 @@ make violations observable:
 - Monotonic writes and writes-follow-reads include monotonic reads, because one read of one key can violate neither.
 
 Causal consistency here means causal convergence (Bouajjani, Enea, Guerraoui & Hamza 2017).  `isolation/weak.py` checks it together with
-transaction atomicity.  For lists, the observed version order is also respected.  A transaction's micro-operations are consecutive steps of
+transaction atomicity.  For lists, the observed version order is also respected.  A transaction's micro-operations are consecutive parts of
 its session.
 
 A session is a process.  After an `info` outcome a client continues as a new process, and so starts a new session.  A pending write counts
@@ -182,8 +182,8 @@ class SessionGuarantee:
             reads = sum(not node.writes and not node.own for node in nodes)
             sentence = f"what {reads} reads of {sessions.count} sessions returned satisfies {self.guarantee}"
             return Verdict(self.name, Status.VALID, sentence if reads else "nothing was read")
-        steps = [step for edge in edges for step in (*sessions.find_supporting_path(edge), edge)]
-        numbers = dict.fromkeys([source for source, _target, _why in steps] + [why for *_ends, why in edges if why >= 0])
+        path = [hop for edge in edges for hop in (*sessions.find_supporting_path(edge), edge)]
+        numbers = dict.fromkeys([source for source, _target, _why in path] + [why for *_ends, why in edges if why >= 0])
         numbers.update(dict.fromkeys(sessions.find_witness_read(source, target) for source, target, why in edges if why == VERSION))
         operations = [*{nodes[number].operation.id: nodes[number].operation for number in numbers}.values()]
         reasons = [sessions.explain_edge(edge) for edge in edges]
@@ -191,7 +191,7 @@ class SessionGuarantee:
         who: Iterable[str] = format_noted_operations(*((one, "") for one in operations))
         if self.workload:
             decisive, who = "a transaction missed a write that it had to see", format_legend(operations, self.places(operations))
-        lines = (*who, *dict.fromkeys(map(sessions.explain_edge, steps)), "So each of these would have to come before itself.")
+        lines = (*who, *dict.fromkeys(map(sessions.explain_edge, path)), "So each of these would have to come before itself.")
         evidence = build_evidence(self.guarantee, lines, operations)
         # Two of the guarantees include monotonic reads, so report if that is the part that failed.
         broken = self.guarantee if sessions.cycle_needs_guarantee(edges) else f"{self.guarantee} is broken, as monotonic-reads"
@@ -201,13 +201,13 @@ class SessionGuarantee:
 class Sessions:
     """The graph of which reads and writes are visible to which.
 
-    `steps` names the pairs that are ordered within a session, such as `wr` for a write and a later read.  `lists` gives the version order
+    `pairs` lists the pairs that are ordered within a session, such as `wr` for a write and a later read.  `lists` gives the version order
     of list keys.
     """
 
-    def __init__(self, nodes: Sequence[SessionNode], steps: tuple[str, ...], lists: Mapping[Value, ListOrder]) -> None:
+    def __init__(self, nodes: Sequence[SessionNode], pairs: tuple[str, ...], lists: Mapping[Value, ListOrder]) -> None:
         self.nodes = nodes
-        self._steps = steps
+        self._pairs = pairs
         self._lists = lists
         read = ((node.key, node.writer) for node in nodes if not node.writes)
         self._layers = VersionNodes({key: row.known for key, row in lists.items() if row.known}, read, len(nodes))
@@ -219,7 +219,7 @@ class Sessions:
         last: dict[tuple[int, str], int] = {}
         for number, node in enumerate(nodes):
             session, kind = self._session[number], "w" if node.writes else "r"
-            row = [last[session, one] for one in "wr" if f"{one}{kind}" in steps and (session, one) in last]
+            row = [last[session, one] for one in "wr" if f"{one}{kind}" in pairs and (session, one) in last]
             # A read also follows the version that it returned and its transaction's last own append.
             row += [seen for seen in (self._find_source_node(node), *node.own[-1:]) if seen != INITIAL_WRITER and seen not in row]
             self.predecessors.append(row)
@@ -252,7 +252,7 @@ class Sessions:
                 if place in own:
                     found.add(own[place], number, PROGRAM)
                 own[place] = number
-        if self._steps == ("wr",):
+        if self._pairs == ("wr",):
             self._read_your_writes(found)
         else:
             self._add_visibility_edges(found)
@@ -262,22 +262,22 @@ class Sessions:
         if found.vanished is None:
             return None
         write, reader = found.vanished
-        return [*self._find_steps_to_reader(reader, write), (reader, write, reader)]
+        return [*self._find_path_to_reader(reader, write), (reader, write, reader)]
 
     def find_supporting_path(self, edge: Edge) -> list[Edge]:
         """Return the path that made the edge's source visible to the edge's reader, or [] if the edge names no other reader."""
         source, _target, reader = edge
-        return self._find_steps_to_reader(reader, source) if reader >= 0 and reader != source else []
+        return self._find_path_to_reader(reader, source) if reader >= 0 and reader != source else []
 
     def cycle_needs_guarantee(self, edges: Sequence[Edge]) -> bool:
         """Return False if monotonic reads alone explain the cycle, although a different guarantee that includes them was requested."""
-        if "rr" not in self._steps or "wr" in self._steps or len(self._steps) == 1:
+        if "rr" not in self._pairs or "wr" in self._pairs or len(self._pairs) == 1:
             return True
         # If the read returned the initial value, the cycle itself contains the visibility path.
-        ways = [step for edge in edges for step in (edges if edge[0] == edge[2] else self.find_supporting_path(edge))]
+        ways = [hop for edge in edges for hop in (edges if edge[0] == edge[2] else self.find_supporting_path(edge))]
         return any(why == PROGRAM and self.nodes[target].writes for _source, target, why in ways)
 
-    def _find_steps_to_reader(self, reader: int, write: int) -> list[Edge]:
+    def _find_path_to_reader(self, reader: int, write: int) -> list[Edge]:
         way = [number for number in find_shortest_path(self.predecessors, write, reader) if number < len(self.nodes)]
         return [(one, other, SAW if self._has_seen(other, one) else PROGRAM) for one, other in pairwise(way)]
 
@@ -302,7 +302,7 @@ class Sessions:
 
     def _add_visibility_edges(self, found: Arbitration) -> None:
         """Add the edges that visibility implies.  The chains are each session's writes if those are ordered, and its reads otherwise."""
-        by_write = "ww" in self._steps
+        by_write = "ww" in self._pairs
         chains = [session if node.writes is by_write else -1 for session, node in zip(self._session, self.nodes, strict=True)]
         marks: Iterator[tuple[int, Value, int]] = (
             (number, node.key, number if by_write else node.writer)

@@ -92,13 +92,13 @@ class _RevocationMonitor:
 
     def _violation_verdict(self, item: tuple[Value, Value], accepted: Observe) -> Verdict:
         key, token = map(render, item)
-        steps = (
+        chain = (
             (self._revoked[item[0]], f"revokes the key {key}"),
             (self._signed[item], f"signs {token} with it"),
             (accepted, f"accepts {token}"),
         )
-        lines = tuple(f"{event.time:.3f} s  {event.host} {what}" for event, what in steps)
-        evidence = Evidence("accepted-after-revocation", lines, events=tuple(event.index for event, _ in steps), hosts=(accepted.host,))
+        lines = tuple(f"{event.time:.3f} s  {event.host} {what}" for event, what in chain)
+        evidence = Evidence("accepted-after-revocation", lines, events=tuple(event.index for event, _ in chain), hosts=(accepted.host,))
         reason = f"{accepted.host} accepted a token that was signed after the key {key} was revoked"
         return Verdict(self._property.name, Status.INVALID, reason, evidence)
 

@@ -144,6 +144,6 @@ def picture(anomalies: Iterable[Anomaly]) -> nx.MultiDiGraph[int]:
     graph: nx.MultiDiGraph[int] = nx.MultiDiGraph()
     for anomaly in anomalies:
         graph.add_nodes_from(anomaly.operations)
-        for step in anomaly.steps:
-            graph.add_edge(step.before, step.after, key=step.kind, kind=step.kind, why=step.why)
+        for edge in anomaly.steps:
+            graph.add_edge(edge.before, edge.after, key=edge.kind, kind=edge.kind, why=edge.why)
     return graph

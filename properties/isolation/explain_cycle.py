@@ -11,7 +11,7 @@ from .cycles import Cycle
 from .dependencies import FREE, KINDS, PROCESS, REALTIME
 from .explain_transactions import Places, add_txn_positions, format_legend, in_history
 
-__all__ = ["MOST", "build_cycle_anomaly", "explain_time_edge", "explained", "format_steps", "summarize_anomaly"]
+__all__ = ["MOST", "build_cycle_anomaly", "explain_time_edge", "explained", "format_edges", "summarize_anomaly"]
 
 MAX_CYCLE_SHOWN = 20
 """The maximum number of transactions shown for a cycle.  Few cycles are this long."""
@@ -27,24 +27,24 @@ def build_cycle_anomaly(
 
     `why(source, target, kind)` explains a dependency edge.  Process and real-time edges are explained here.
     """
-    steps: list[Step] = []
+    edges: list[Step] = []
     witnesses: list[int] = []
     for source, target, name in _merge_junction_edges(cycle, len(operations)):
         one, other = operations[source], operations[target]
         reason = EdgeExplanation(explain_time_edge(one, other, name)) if name in (PROCESS, REALTIME) else why(source, target, name)
-        steps.append(Step(one.id, other.id, KINDS[name], reason.said, reason.key))
-        witnesses += reason.witnesses if len(steps) <= MAX_CYCLE_SHOWN else ()
-    lines = format_steps(steps[:MAX_CYCLE_SHOWN])
-    if len(steps) > MAX_CYCLE_SHOWN:
-        lines.append(f"and so on, through {len(steps) - MAX_CYCLE_SHOWN} transactions more, back to T{steps[0].before}")
-    return Anomaly(kind, tuple(lines), tuple(step.before for step in steps), tuple(steps), tuple(witnesses))
+        edges.append(Step(one.id, other.id, KINDS[name], reason.said, reason.key))
+        witnesses += reason.witnesses if len(edges) <= MAX_CYCLE_SHOWN else ()
+    lines = format_edges(edges[:MAX_CYCLE_SHOWN])
+    if len(edges) > MAX_CYCLE_SHOWN:
+        lines.append(f"and so on, through {len(edges) - MAX_CYCLE_SHOWN} transactions more, back to T{edges[0].before}")
+    return Anomaly(kind, tuple(lines), tuple(edge.before for edge in edges), tuple(edges), tuple(witnesses))
 
 
-def format_steps(steps: Iterable[Step]) -> list[str]:
+def format_edges(edges: Iterable[Step]) -> list[str]:
     """Return one line per edge, with its kind and its justification."""
-    listed = [*steps]
-    width = max((len(step.kind) for step in listed), default=0)
-    return [f"{step.kind.ljust(width)}  {step.why}" for step in listed]
+    listed = [*edges]
+    width = max((len(edge.kind) for edge in listed), default=0)
+    return [f"{edge.kind.ljust(width)}  {edge.why}" for edge in listed]
 
 
 def explained(anomaly: Anomaly, operations: Iterable[Operation], places: Places = in_history) -> list[str]:
@@ -67,8 +67,8 @@ def explained(anomaly: Anomaly, operations: Iterable[Operation], places: Places 
     return [*lines, _format_conclusion(anomaly.steps)] if anomaly.steps else lines
 
 
-def _format_conclusion(steps: Sequence[Step]) -> str:
-    names = [f"T{step.before}" for step in steps]
+def _format_conclusion(edges: Sequence[Step]) -> str:
+    names = [f"T{edge.before}" for edge in edges]
     names = names if len(names) <= MAX_CYCLE_SHOWN else [*names[:MAX_CYCLE_SHOWN], "..."]
     return f"So the order would be {', '.join(names)} and then {names[0]} again, which is impossible."
 
@@ -78,8 +78,8 @@ def summarize_anomaly(anomaly: Anomaly) -> str:
     if not anomaly.steps:
         return anomaly.lines[0]
     if len(anomaly.steps) == 2:
-        return "; ".join(step.why for step in anomaly.steps)
-    names = [f"T{step.before}" for step in anomaly.steps]
+        return "; ".join(edge.why for edge in anomaly.steps)
+    names = [f"T{edge.before}" for edge in anomaly.steps]
     return f"{', '.join(names[:8])}{', ...' if len(names) > 8 else ''} would each have to come before the next, in a cycle"
 
 

@@ -18,7 +18,7 @@ from .anomalies import Anomaly, EdgeExplanation, Step
 from .arbitration import INITIAL_WRITER
 from .commit_order import LevelSpec
 from .dependencies import FREE, KINDS, PROCESS, REALTIME, RW, WR, WW
-from .explain_cycle import MOST, explain_time_edge, format_steps
+from .explain_cycle import MOST, explain_time_edge, format_edges
 from .explain_transactions import format_txn_value
 from .weak import CommitIndex
 
@@ -81,8 +81,8 @@ def explain_refutation(commits: CommitIndex, promise: LevelSpec, numbers: Sequen
         names = [f"T{identity}" for identity in involved]
         these = ", ".join(names[:MOST]) + (f" and {len(names) - MOST} more" if len(names) > MOST else "")
         return Anomaly(promise.kind, (f"No order of {these} explains what they read:", *lines), (*involved,), witnesses=witnesses)
-    steps = formatter.cycle_steps(found)
-    return Anomaly(promise.kind, (*lines,), (*dict.fromkeys([*(step.before for step in steps), *involved]),), steps, witnesses)
+    cycle = formatter.explain_cycle(found)
+    return Anomaly(promise.kind, (*lines,), (*dict.fromkeys([*(edge.before for edge in cycle), *involved]),), cycle, witnesses)
 
 
 # -- proof search -------------------------------------------------------------------------------------
@@ -336,27 +336,27 @@ class ProofFormatter:
         self.witnesses: dict[int, None] = {}
         """The ids of the other transactions that the lines mention so far."""
 
-    def cycle_steps(self, branch: Branch) -> tuple[Step, ...]:
-        """Return the branch's cycle as steps between transactions."""
-        return self._edges_to_steps({edge: branch.edges[edge] for edge in branch.cycle})
+    def explain_cycle(self, branch: Branch) -> tuple[Step, ...]:
+        """Return the branch's cycle as explained edges between transactions."""
+        return self._explain_edges({edge: branch.edges[edge] for edge in branch.cycle})
 
     def format_branch(self, branch: Branch, printed: Collection[Edge] = ()) -> list[str]:
         """Return the lines of a branch: its premises, then its cycle or its cases.  Skip premises that were already printed."""
         needed = _collect_premises(branch)
         here = [edge for edge, reason in needed.items() if branch.edges.get(edge) is reason and edge not in printed]
         if branch.pair is None:
-            return format_steps([*self._edges_to_steps({edge: needed[edge] for edge in here}), *self.cycle_steps(branch)])
-        found = format_steps(self._edges_to_steps({edge: needed[edge] for edge in here}))
+            return format_edges([*self._explain_edges({edge: needed[edge] for edge in here}), *self.explain_cycle(branch)])
+        found = format_edges(self._explain_edges({edge: needed[edge] for edge in here}))
         found.append(branch.pair.said)
         for (source, target), case in zip(branch.pair.edges, branch.cases, strict=True):
             found.append(f"Suppose that {self._name(source[0])} came before {self._name(target[0])}:")
             found += [f"    {line}" for line in self.format_branch(case, {*printed, *here})]
             if case.pair is None:
-                found.append(f"    So T{self.cycle_steps(case)[0].before} would come before itself.")
+                found.append(f"    So T{self.explain_cycle(case)[0].before} would come before itself.")
         return found
 
-    def _edges_to_steps(self, edges: Edges) -> tuple[Step, ...]:
-        """Convert edges to steps, omitting the edge from a transaction's begin to its own commit."""
+    def _explain_edges(self, edges: Edges) -> tuple[Step, ...]:
+        """Give each edge its reason, omitting the edge from a transaction's begin to its own commit."""
         found = []
         for edge, (kind, why, _needs) in edges.items():
             if kind != FREE:

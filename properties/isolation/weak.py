@@ -36,7 +36,7 @@ from ..history import Value
 from .anomalies import Anomaly, EdgeExplanation, Step
 from .arbitration import INITIAL_WRITER, Arbitration, Edge, Visibility, find_shortest_path
 from .dependencies import KIND, PROCESS, SHIFT, WR, WW
-from .explain_cycle import explain_time_edge, format_steps
+from .explain_cycle import explain_time_edge, format_edges
 from .explain_transactions import format_txn_value
 from .transactions import Transactions
 from .version_nodes import VersionNodes
@@ -135,12 +135,12 @@ def weak_anomaly(commits: CommitIndex) -> Anomaly | None:
     if causal is not None and not _is_violated(causal):
         return None
     found: tuple[str, Arbitration] | None = None if causal is None else ("causality-violation", causal)
-    steps: tuple[tuple[str, Callable[[], Arbitration]], ...] = (
+    checks: tuple[tuple[str, Callable[[], Arbitration]], ...] = (
         ("fractured-read", lambda: _atomic_constraints(commits)),
         ("OTV-process", lambda: _monotonic_constraints(commits, sessions=True)),
         ("OTV", lambda: _monotonic_constraints(commits, sessions=False)),
     )
-    for kind, look in steps if causal is not None else steps[2:]:
+    for kind, look in checks if causal is not None else checks[2:]:
         arbitration = look()
         if not _is_violated(arbitration):
             break
@@ -237,13 +237,13 @@ def _build_anomaly(commits: CommitIndex, kind: str, arbitration: Arbitration) ->
         edges = [*formatter.find_visibility_edges(write, reader), (reader, write, reader)]
     operations = commits.history.operations
     because = [formatter.explain_edge(*edge) for edge in edges]
-    steps = tuple(
+    explained = tuple(
         Step(operations[source].id, operations[target].id, formatter.edge_kind(source, why), reason.said, reason.key)
         for (source, target, why), reason in zip(edges, because, strict=True)
     )
     involved = dict.fromkeys([source for source, _target, _why in edges] + [why for *_ends, why in edges if why >= 0])
     witnesses = tuple(witness for reason in because for witness in reason.witnesses)
-    return Anomaly(kind, (*format_steps(steps),), tuple(operations[number].id for number in involved), steps, witnesses)
+    return Anomaly(kind, (*format_edges(explained),), tuple(operations[number].id for number in involved), explained, witnesses)
 
 
 class EdgeFormatter:

@@ -69,9 +69,6 @@ class RecordSource(Protocol):
         """Return a `ReadError` located at the last record."""
 
 
-IntervalSource = RecordSource  # `_moved.py` refers to this name
-
-
 def _get_record_type(record: Mapping[str, object]) -> object:
     """Return a record's type under any accepted field name, or None."""
     with suppress(ValueError):

@@ -23,13 +23,13 @@ MOST = 12
 
 def anomaly_figure(anomaly: Anomaly, operations: Mapping[int, Operation]) -> str:
     """Return the SVG for a cycle.  Return an empty string if the anomaly is not a simple cycle, or is too long."""
-    nodes = [step.before for step in anomaly.steps]
+    nodes = [edge.before for edge in anomaly.steps]
     if not 2 <= len(nodes) <= MOST or len(set(nodes)) < len(nodes):
         return ""
     places = _ring(len(nodes))
     tall = round(max(y for _x, y in places) + TALL / 2 + (26 if len(nodes) == 2 else 8))
     where = dict(zip(nodes, places, strict=True))
-    edges = "".join(_edge(where[step.before], where[step.after], step, len(nodes)) for step in anomaly.steps)
+    edges = "".join(_edge(where[edge.before], where[edge.after], edge, len(nodes)) for edge in anomaly.steps)
     boxes = "".join(_box(identity, operations.get(identity), where[identity]) for identity in nodes)
     label = escape(f"cycle of {', '.join(f'T{identity}' for identity in nodes)}", quote=True)
     return f'<svg class="ring" viewBox="0 0 {WIDTH} {tall}" role="img" aria-label="{label}">{edges}{boxes}</svg>'
@@ -60,7 +60,7 @@ def _box(identity: int, operation: Operation | None, at: tuple[float, float]) ->
     return f'<g class="node" data-op="{identity}"><title>{escape(accesses)}</title>{frame}{name}{words}</g>'
 
 
-def _edge(start: tuple[float, float], end: tuple[float, float], step: Step, count: int) -> str:
+def _edge(start: tuple[float, float], end: tuple[float, float], edge: Step, count: int) -> str:
     """Return an arrow that curves outwards from the border of one box to the border of the next."""
     (x1, y1), (x2, y2) = start, end
     length = hypot(x2 - x1, y2 - y1) or 1.0
@@ -73,8 +73,8 @@ def _edge(start: tuple[float, float], end: tuple[float, float], step: Step, coun
     head = f"M{x2:.1f} {y2:.1f}l{-8 * ux - 3.4 * uy:.1f} {-8 * uy + 3.4 * ux:.1f}l{6.8 * uy:.1f} {-6.8 * ux:.1f}z"
     line = f'<path class="way" d="M{x1:.1f} {y1:.1f}Q{middle[0]:.1f} {middle[1]:.1f} {x2:.1f} {y2:.1f}"/><path class="head" d="{head}"/>'
     at = ((x1 + 2 * middle[0] + x2) / 4, (y1 + 2 * middle[1] + y2) / 4)
-    label = f'<text x="{at[0]:.1f}" y="{at[1] + 3:.1f}">{escape(short(step.label, 14))}</text>'
-    return f'<g class="edge {escape(step.kind)}"><title>{escape(step.why)}</title>{line}{label}</g>'
+    label = f'<text x="{at[0]:.1f}" y="{at[1] + 3:.1f}">{escape(short(edge.label, 14))}</text>'
+    return f'<g class="edge {escape(edge.kind)}"><title>{escape(edge.why)}</title>{line}{label}</g>'
 
 
 def _border(centre: tuple[float, float], towards: tuple[float, float]) -> tuple[float, float]:

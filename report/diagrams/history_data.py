@@ -254,11 +254,11 @@ def _encode_order(order: Order, number: dict[int, int], texts: _Texts, expired: 
 
 
 def _cycle(anomaly: Anomaly, number: dict[int, int]) -> tuple[str, list[int], list[tuple[int, int, str, str]], list[int]]:
-    steps = [(number[step.before], number[step.after], clean(step.label, 40), clean(step.why, 300)) for step in anomaly.steps]
+    edges = [(number[edge.before], number[edge.after], clean(edge.label, 40), clean(edge.why, 300)) for edge in anomaly.steps]
     involved = [number[identity] for identity in anomaly.operations if identity in number]
     return (
         anomaly.kind,
         involved,
-        steps,
+        edges,
         [number[identity] for identity in anomaly.mentioned_transactions if identity not in anomaly.operations],
     )

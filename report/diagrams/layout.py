@@ -26,13 +26,13 @@ __all__ = ["DiagramLayout", "Lane", "arrange"]
 
 TOP = 26.0
 ROW = 4.0
-"""Height of one causal step within an instant."""
+"""Height of one row of causally ordered events within an instant."""
 LABEL = 13.0
 """The least vertical distance between two labels."""
 _ROWS_PER_INSTANT = 30
 _STRETCH = ((200, 15.0), (12_000, 9.0))
 """Pairs of (most events, pixels per square root of a millisecond).  Longer traces get 5 pixels."""
-_STEPLESS = frozenset({"observe", "log", "drop", "strike", "cut", "heal", "calm"})
+_SHARES_ROW = frozenset({"observe", "log", "drop", "strike", "cut", "heal", "calm"})
 _LABELLED = frozenset({"invoke", "complete", "kill", "power-loss", "restart", "crash", "pause", "resume", "suspend"})
 
 
@@ -74,11 +74,11 @@ def _ranks(instant: Sequence[tuple[int, TraceEvent]]) -> dict[int, int]:
     for _, event in instant:
         row, kind = latest.get(event.host, (-1, "observe"))
         fan = event.kind == kind == "send"
-        own = max(row, 0) if fan or event.kind in _STEPLESS else row + 1
+        own = max(row, 0) if fan or event.kind in _SHARES_ROW else row + 1
         caused = rank.get(event.cause, -1) + 1 if event.cause is not None else 0
         rank[event.index] = max(own, caused)
         if event.host is not None:
-            latest[event.host] = (rank[event.index], kind if event.kind in _STEPLESS else event.kind)
+            latest[event.host] = (rank[event.index], kind if event.kind in _SHARES_ROW else event.kind)
     return rank
 
 

@@ -249,7 +249,13 @@ _PANEL = (
 def _filters(types: Sequence[tuple[str, int]], layout: DiagramLayout, events: Sequence[TraceEvent]) -> str:
     """Return the checkboxes that filter hosts, message types and event kinds."""
     present = {event.kind for event in events}
-    extra = [("routine", "routine messages"), ("disk", "disk"), ("step", "steps"), ("killpoint", "kill points"), ("log", "log lines")]
+    extra = [
+        ("routine", "routine messages"),
+        ("disk", "disk"),
+        ("step", "scheduling points"),
+        ("killpoint", "kill points"),
+        ("log", "log lines"),
+    ]
     extra += [("observe", "observations")]
     hosts = "".join(_box(f'data-host="{place}"', clean(lane.name, 20)) for place, lane in enumerate(layout.lanes))
     messages = "".join(

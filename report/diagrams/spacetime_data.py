@@ -129,10 +129,10 @@ def table(record: Record, events: Sequence[TraceEvent], layout: DiagramLayout, f
     types = [name for name, _ in message_types(flights)]
     rows = _Rows(lanes, types, flights)
     heights = [round(y * 10) for y in layout.y]
-    steps = [after - before for before, after in pairwise([0, *heights])]
+    gaps = [after - before for before, after in pairwise([0, *heights])]
     struck = {strike.index: strike for strike in record.strikes if strike.struck}
-    for place, (event, step) in enumerate(zip(events, steps, strict=True)):
-        rows.add(place, event, step, struck.get(event.index))
+    for place, (event, gap) in enumerate(zip(events, gaps, strict=True)):
+        rows.add(place, event, gap, struck.get(event.index))
     items, decisive = evidence_items(record, events)
     numbers = {operation.id: number for number, operation in enumerate(record.history.operations)}
     terms: dict[str, int] = {}
@@ -178,7 +178,7 @@ class _Rows:
         self._places: dict[int, int] = {}
         self._counters: dict[tuple[str, str | None], int] = {}
 
-    def add(self, place: int, event: TraceEvent, step: int, strike: Strike | None) -> None:
+    def add(self, place: int, event: TraceEvent, gap: int, strike: Strike | None) -> None:
         """Append one event.  `step` is its distance below the previous event, in tenths of a pixel."""
         cause = self._places.get(event.cause) if event.cause is not None else None
         self._places[event.index] = place
@@ -193,7 +193,7 @@ class _Rows:
         kind, lane = _intern(self.kinds, event.kind), self.lanes.get(event.host or "", -1)
         shape = _intern(self.shapes, (kind, lane, int(cause is not None), self.sends.get(place, -1), keys, *values))
         now = round(event.time * 1e6)
-        self.flat += [now - self._clock, step, shape, *([place - cause] if cause is not None else []), *numbers]
+        self.flat += [now - self._clock, gap, shape, *([place - cause] if cause is not None else []), *numbers]
         self._clock = now
 
     def _counts(self, event: TraceEvent, key: str) -> bool:

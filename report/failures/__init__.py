@@ -1,1 +1,1 @@
-"""The sections of a failure report: the causal past, crashes, races, steps, statements, shared state and notes."""
+"""The sections of a failure report: the causal past, crashes, races, statements, shared state and notes."""

@@ -10,7 +10,7 @@ import msgspec
 from ...properties._support.phrases import join_with_and
 from ..formatting import clean, duration, format_count, seconds, short
 
-__all__ = ["DisturbanceKind", "InnerPoint", "Interleaving", "Interruption", "Place", "RaceReport", "RaceStep", "SharedVariable", "TextRow"]
+__all__ = ["DisturbanceKind", "InnerPoint", "Interleaving", "Interruption", "Place", "RaceLine", "RaceReport", "SharedVariable", "TextRow"]
 __all__ += ["build_text", "closing_lines", "heading_text", "race_report_lines", "text_rows"]
 
 DisturbanceKind = Literal["preemption", "order", "timer", "wakeup", "sockets", "job", "timeout", "cancellation", "mock", "collection"]
@@ -28,7 +28,7 @@ class Place(msgspec.Struct, frozen=True):
     source: str
 
 
-class RaceStep(msgspec.Struct, frozen=True, tag_field="row", tag="step"):
+class RaceLine(msgspec.Struct, frozen=True, tag_field="row", tag="step"):  # JSON reports have this tag, so it cannot change
     """A line, or a part of one, that a thread or task executed at `time` in virtual seconds.
 
     Attributes:
@@ -37,7 +37,7 @@ class RaceStep(msgspec.Struct, frozen=True, tag_field="row", tag="step"):
         reads: The shared variables that it read.  If the line reaches one by another name, that follows in parentheses.
         writes: The shared variables that it wrote.
         raises: The type of the exception that it raised or passed on, such as `CancelledError`, or "".
-        skipped: The number of steps directly before it that are not shown.
+        skipped: The number of lines directly before it that are not shown.
     """
 
     actor: str
@@ -81,7 +81,7 @@ class SharedVariable(msgspec.Struct, frozen=True):
 
 
 class Interleaving(msgspec.Struct, frozen=True):
-    """The steps of one host around some interruptions, or its last steps.
+    """The lines of one host around some interruptions, or its last lines.
 
     Attributes:
         variables: The shared variables, the likeliest cause of the failure first.
@@ -91,7 +91,7 @@ class Interleaving(msgspec.Struct, frozen=True):
     """
 
     host: str
-    rows: tuple[RaceStep | Interruption, ...]
+    rows: tuple[RaceLine | Interruption, ...]
     variables: tuple[SharedVariable, ...] = ()
     free_threaded: bool | None = None
     indivisible: tuple[Place, ...] = ()
@@ -115,7 +115,7 @@ class RaceReport(msgspec.Struct, frozen=True):
 class TextRow(NamedTuple):
     """A row of an interleaving as printable text.
 
-    `kind` is `step`, `interruption` or `skipped`.  Only a step has a place.  It has a time if that differs from the previous step's.
+    `kind` is `step` for a `RaceLine`, `interruption` or `skipped`.  Only a line has a place.  It has a time if the time has changed.
     """
 
     kind: str
@@ -158,7 +158,7 @@ def _align(rows: Sequence[TextRow]) -> list[str]:
 def heading_text(interleaving: Interleaving) -> str:
     """Return a heading such as `Interleaving on n1 at 0.250 s, with the shared variable self.count`."""
     interruptions = [row for row in interleaving.rows if isinstance(row, Interruption)]
-    heading = f"Last steps on {interleaving.host}"
+    heading = f"Last lines on {interleaving.host}"
     if interruptions:
         heading = f"Interleaving on {interleaving.host} at {seconds(interruptions[0].time)}"
     if interleaving.variables:
@@ -168,9 +168,9 @@ def heading_text(interleaving: Interleaving) -> str:
 
 
 def text_rows(interleaving: Interleaving) -> list[TextRow]:
-    """Return the rows of an interleaving, with a row for each stretch of steps that is left out."""
+    """Return the rows of an interleaving, with a row for each stretch of lines that is left out."""
     rows = []
-    shows_times = len({seconds(row.time) for row in interleaving.rows if isinstance(row, RaceStep)}) > 1
+    shows_times = len({seconds(row.time) for row in interleaving.rows if isinstance(row, RaceLine)}) > 1
     last_time = ""
     for row in interleaving.rows:
         actor = short(row.actor, _NAME_WIDTH)
@@ -212,14 +212,14 @@ def _locate(place: Place) -> str:
     return f"{clean(place.file, 80)}:{place.line}"
 
 
-def _describe_accesses(step: RaceStep) -> str:
+def _describe_accesses(line: RaceLine) -> str:
     groups = {
-        "reads": [name for name in step.reads if name not in step.writes],
-        "reads and writes": [name for name in step.reads if name in step.writes],
-        "writes": [name for name in step.writes if name not in step.reads],
+        "reads": [name for name in line.reads if name not in line.writes],
+        "reads and writes": [name for name in line.reads if name in line.writes],
+        "writes": [name for name in line.writes if name not in line.reads],
     }
-    if step.raises:
-        groups["raises"] = [step.raises]
+    if line.raises:
+        groups["raises"] = [line.raises]
     return "; ".join(f"{verb} {', '.join(short(name, _NAME_WIDTH) for name in names)}" for verb, names in groups.items() if names)
 
 

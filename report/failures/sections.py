@@ -14,13 +14,13 @@ from ..formatting import clean, format_count, seconds
 from ..text import ScheduleRow, explain_process_names, list_run_rows
 from ..verdicts import columns, indent_lines, verdict_lines
 from .fitting import WIDTH, fit_lines, note_omission, wrap_line, wrap_lines
-from .races import Interleaving, Interruption, RaceReport, RaceStep, race_report_lines
+from .races import Interleaving, Interruption, RaceLine, RaceReport, race_report_lines
 from .tracebacks import find_own_frame, fold_tracebacks, read_crash_frames
 
 __all__ = ["fit_output", "fit_races", "fit_schedule", "fit_violation"]
 
 _REASON_LINES = 3
-_FEWEST_STEPS = 5
+_FEWEST_LINES = 5
 """A lost update needs two reads, two writes and the interruption."""
 _SERIOUS = "warning", "error", "critical"
 _LOGS = 500
@@ -93,28 +93,28 @@ def _describe_group(rows: Sequence[ScheduleRow]) -> str:
 
 
 def fit_races(report: RaceReport | None, room: int) -> list[str]:
-    """Return the interleavings.  Steps without a shared variable are left out first."""
+    """Return the interleavings.  Lines without a shared variable are left out first."""
     if report is None:
         return []
-    for most in range(max(room, _FEWEST_STEPS), _FEWEST_STEPS - 1, -1):
-        reduced = tuple(_keep_steps(each, most) for each in report.interleavings)
+    for most in range(max(room, _FEWEST_LINES), _FEWEST_LINES - 1, -1):
+        reduced = tuple(_keep_lines(each, most) for each in report.interleavings)
         lines = race_report_lines(msgspec.structs.replace(report, interleavings=reduced))
         if len(wrap_lines(lines)) <= room:
             break
     return fit_lines(lines, room)
 
 
-def _keep_steps(interleaving: Interleaving, most: int) -> Interleaving:
+def _keep_lines(interleaving: Interleaving, most: int) -> Interleaving:
     rows = interleaving.rows
     centres = [place for place, row in enumerate(rows) if isinstance(row, Interruption)] or [len(rows)]
 
     def rank(place: int) -> tuple[bool, int]:
         row = rows[place]
-        is_plain = isinstance(row, RaceStep) and not (row.reads or row.writes or row.raises)
+        is_plain = isinstance(row, RaceLine) and not (row.reads or row.writes or row.raises)
         return is_plain, min(abs(place - centre) for centre in centres)
 
     chosen = sorted(range(len(rows)), key=rank)[:most]
-    kept: list[RaceStep | Interruption] = []
+    kept: list[RaceLine | Interruption] = []
     skipped = 0
     for place, row in enumerate(rows):
         if isinstance(row, Interruption):

@@ -111,7 +111,7 @@ def _find_releaser(connection: Connection, reply: TraceEvent, releases: Iterable
     """Choose among the releases of one instant.  The last one before the reply is best, because the server handles one at a time."""
     others = sorted((each for each in releases if each[0] is not connection), key=lambda each: each[2].index)
     before = [exchange for _, exchange, event in others if event.index < reply.index]
-    # The replies of one step of the server are sent in any order.
+    # The replies of one turn of the server are sent in any order.
     after = [exchange for _, exchange, event in others if event.kind == "send"]
     return next(iter(before[-1:] or after), None)
 

@@ -165,7 +165,7 @@ class ProcessApp(ProcessProgram):
         """Fork the first process."""
         machine.world.noise.threaded_code.add((CodeUse.PROCESSES, machine.name))
         machine.world.noise.threaded_code.update((CodeUse.SLOW_IMPORT, text) for text in self._obstacles[machine.name])
-        self._launch(machine, engine, self._zygotes[machine.name](machine.world.config.repeatable_ids), Flag.HAS_STEPS)
+        self._launch(machine, engine, self._zygotes[machine.name](machine.world.config.repeatable_ids), Flag.HAS_SCHEDULING_POINTS)
 
     def _launch(self, machine: Machine, engine: LockstepEngine, zygote: ForkServer, flags: Flag | None) -> Instance:
         command = self.command

@@ -20,7 +20,7 @@ __all__ = ["can_reach_app"]
 
 _CONTAINERS = ("builtins", "collections", "functools", "types")
 _DEPTH = 8
-"""The most references to follow.  A wrapper is a few steps from its app, and a longer chain leads into the test's own data."""
+"""The most references to follow.  A wrapper is a few hops from its app, and a longer chain leads into the test's own data."""
 
 
 def can_reach_app(programs: Iterable[object]) -> bool:

@@ -31,7 +31,7 @@ class Noise(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fiel
         jobs: The probability that a job in an executor or a worker thread takes some virtual time.
         threads: How often threads are preempted at random within lines, in operations and in marked tests.
         mocks: The probability that a call of an `AsyncMock` suspends its task, in a marked test.
-        steps: The probability that a process of a process host is delayed before a step, such as a read of a file or a fork.
+        steps: The probability that a process of a process host is delayed at a scheduling point, such as a read of a file or a fork.
         step_time: The milliseconds that the concurrent processes of a host take before each change, lock or signal.
     """
 
@@ -121,7 +121,7 @@ class CodeUse(StrEnum):
     PROCESSES = "processes"
     """An app was a process host, which gets no memory faults, and no disk faults except power losses."""
     CONCURRENT_PROCESSES = "concurrent processes"
-    """Such a host had several processes or threads, which switch only at steps and when they block."""
+    """Such a host had several processes or threads, which switch only at scheduling points and when they block."""
     UNSEEN_FILES = "unseen files"
     """A process host changed files without the C library, so all its files counted as synced at that time."""
     UNWATCHED_PYTHON = "unwatched python"
@@ -300,14 +300,16 @@ class DelayNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="delay", om
 
 
 class StepNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="step", omit_defaults=True, forbid_unknown_fields=True):
-    """One process of a process host waits for `seconds` before one step.
+    """One process of a process host waits for `seconds` at one scheduling point.
+
+    The class is named after its tag and after `Noise.steps`.  Schedules store both, so they cannot change.
 
     Attributes:
         process: 0 for the host's first process.  Later processes and threads are numbered in the order of their starts.
-        call: The kind of step, such as `write`, `lock` or `fork`.
+        call: The kind of call, such as `write`, `lock` or `fork`.
         path: The file, or a phrase such as `a pipe`.  It is empty for a fork, a signal and an exit.
-        ordinal: Counts the steps of this process with this call and path, from 0.
-        time: The virtual time at which the step is expected.  It is only information, so deleting one delay does not detach the others.
+        ordinal: Counts the scheduling points of this process with this call and path, from 0.
+        time: The virtual time at which the call is expected.  It is only information, so deleting one delay does not detach the others.
     """
 
     host: str

@@ -32,7 +32,7 @@ class Instruction(NamedTuple):
         symbol: The name of the attribute or variable that it concerns, or "".
         line: Its line, or 0 if it has none.
         top: The index of the first free slot of the frame's variables and value stack before it runs, or 0 if that is not known.
-        visible: Whether its execution is shown as a step on its line.
+        visible: Whether its execution is shown as a visit to its line.
         switches: Whether CPython with the GIL can switch threads when it ends.  The start of a function does not count.
     """
 

@@ -103,7 +103,7 @@ class SwitchPoints(NamedTuple):
         return states.get(previous_line) or reduce(_join, states.values())
 
 
-class _Step(NamedTuple):
+class _Op(NamedTuple):
     """An instruction with its `EXTENDED_ARG` prefixes and inline caches, which occupy `offsets`."""
 
     instruction: dis.Instruction
@@ -115,24 +115,24 @@ class _Step(NamedTuple):
 @lru_cache(maxsize=4096)
 def find_switch_points(code: CodeType) -> SwitchPoints:
     """Analyse one code object."""
-    steps = _list_steps(code)
-    states, entries = _propagate(steps)
+    ops = _list_ops(code)
+    states, entries = _propagate(ops)
     inner: dict[int, list[InnerPoint]] = {}
     calls = []
-    written = _list_written_calls(steps)
-    entering = [index for index in range(len(steps)) if _is_entry(steps, index)]
-    for index, number in _number_in_lines(steps, written + entering):
-        after, is_entry = steps[index + 1], index in entering
+    written = _list_written_calls(ops)
+    entering = [index for index in range(len(ops)) if _is_entry(ops, index)]
+    for index, number in _number_in_lines(ops, written + entering):
+        after, is_entry = ops[index + 1], index in entering
         state = _YES if is_entry else states[index + 1]  # a thread that has to wait for a lock releases the GIL
-        point = InnerPoint(steps[index].line, number, 0, after.line, state, _is_distinct_call(steps, index), is_entry)
+        point = InnerPoint(ops[index].line, number, 0, after.line, state, _is_distinct_call(ops, index), is_entry)
         inner.setdefault(after.offsets.start, []).append(point)
-        first = steps[index - 1] if steps[index - 1].name == "PRECALL" else steps[index]  # Python 3.11 may call in either one
+        first = ops[index - 1] if ops[index - 1].name == "PRECALL" else ops[index]  # Python 3.11 may call in either one
         calls.append((range(first.offsets.start, after.offsets.start), point))
-    for index, number in _number_in_lines(steps, (index for index, step in enumerate(steps) if step.name in _STORES)):
-        step, state = steps[index], states[index]
-        is_distinct = state.switch is not Switch.YES and _follows_read(steps, index)
-        inner.setdefault(step.offsets.start, []).append(InnerPoint(step.line, 0, number, step.line, state, is_distinct))
-    return SwitchPoints(entries, inner, calls, _find_allocating_lines(steps) if _COLLECTS_AT_ALLOCATIONS else frozenset())
+    for index, number in _number_in_lines(ops, (index for index, op in enumerate(ops) if op.name in _STORES)):
+        op, state = ops[index], states[index]
+        is_distinct = state.switch is not Switch.YES and _follows_read(ops, index)
+        inner.setdefault(op.offsets.start, []).append(InnerPoint(op.line, 0, number, op.line, state, is_distinct))
+    return SwitchPoints(entries, inner, calls, _find_allocating_lines(ops) if _COLLECTS_AT_ALLOCATIONS else frozenset())
 
 
 def find_point_after(code: CodeType, offset: int) -> InnerPoint | None:
@@ -146,15 +146,15 @@ def list_switching_calls(code: CodeType, line: int) -> list[int]:
     return sorted({point.call for point in points if point.line == line and point.call and point.is_distinct})
 
 
-def _list_steps(code: CodeType) -> list[_Step]:
+def _list_ops(code: CodeType) -> list[_Op]:
     instructions = list(dis.get_instructions(code))
     ends = [instruction.offset for instruction in instructions[1:]] + [len(code.co_code)]
-    steps, start = [], 0
+    ops, start = [], 0
     for instruction, end in zip(instructions, ends, strict=True):
         if instruction.opname != "EXTENDED_ARG":
-            steps.append(_Step(instruction, range(start, end), line_of(instruction) or 0, name_of(instruction)))
+            ops.append(_Op(instruction, range(start, end), line_of(instruction) or 0, name_of(instruction)))
             start = end
-    return steps
+    return ops
 
 
 def _join(one: SwitchState, other: SwitchState) -> SwitchState:
@@ -164,110 +164,110 @@ def _join(one: SwitchState, other: SwitchState) -> SwitchState:
     return SwitchState(weaker, one.calls | other.calls)
 
 
-def _propagate(steps: list[_Step]) -> tuple[list[SwitchState], dict[int, dict[int, SwitchState]]]:
-    """Return the state before each step, and the states at the starts of lines.
+def _propagate(ops: list[_Op]) -> tuple[list[SwitchState], dict[int, dict[int, SwitchState]]]:
+    """Return the state before each instruction, and the states at the starts of lines.
 
     One pass is enough, because a backward jump always allows a switch and therefore weakens no state.
     """
     incoming: dict[int, SwitchState] = {}
     entries: dict[int, dict[int, SwitchState]] = {}
-    lines = {step.offsets.start: step.line for step in steps}
+    lines = {op.offsets.start: op.line for op in ops}
     states = []
-    for index, step in enumerate(steps):
-        before = incoming.get(step.offsets.start, _NO)
+    for index, op in enumerate(ops):
+        before = incoming.get(op.offsets.start, _NO)
         states.append(before)
-        for target, state in _list_edges(step, _transfer(steps, index, before)):
+        for target, state in _list_edges(op, _transfer(ops, index, before)):
             incoming[target] = _join(incoming.get(target, state), state)
-            if lines.get(target) != step.line or target < step.offsets.start:
+            if lines.get(target) != op.line or target < op.offsets.start:
                 known = entries.setdefault(target, {})
-                known[step.line] = _join(known.get(step.line, state), state)
+                known[op.line] = _join(known.get(op.line, state), state)
     return states, entries
 
 
-def _list_edges(step: _Step, after: SwitchState) -> Iterator[tuple[int, SwitchState]]:
-    """Yield the offset of each step that can follow, with the state on the way there."""
-    if step.name not in ENDS:
-        yield step.offsets.stop, after
-    if step.name in JUMPS:
-        yield step.instruction.argval, _YES if can_switch_after(step.instruction) else after
-    elif step.name == "END_ASYNC_FOR" and step.instruction.arg:  # not a jump, but the noise of saved schedules counts it on Python 3.14
-        yield step.instruction.argval, _YES
+def _list_edges(op: _Op, after: SwitchState) -> Iterator[tuple[int, SwitchState]]:
+    """Yield the offset of each instruction that can follow, with the state on the way there."""
+    if op.name not in ENDS:
+        yield op.offsets.stop, after
+    if op.name in JUMPS:
+        yield op.instruction.argval, _YES if can_switch_after(op.instruction) else after
+    elif op.name == "END_ASYNC_FOR" and op.instruction.arg:  # not a jump, but the noise of saved schedules counts it on Python 3.14
+        yield op.instruction.argval, _YES
 
 
-def _transfer(steps: list[_Step], index: int, before: SwitchState) -> SwitchState:
-    """Return the state after a step."""
-    step = steps[index]
-    if step.name not in JUMPS and can_switch_after(step.instruction):
-        return SwitchState(Switch.YES, frozenset((step.offsets,))) if step.name in CALLS else _YES
-    return before if _is_local(steps, index) else _NO
+def _transfer(ops: list[_Op], index: int, before: SwitchState) -> SwitchState:
+    """Return the state after an instruction."""
+    op = ops[index]
+    if op.name not in JUMPS and can_switch_after(op.instruction):
+        return SwitchState(Switch.YES, frozenset((op.offsets,))) if op.name in CALLS else _YES
+    return before if _is_local(ops, index) else _NO
 
 
-def _is_local(steps: list[_Step], index: int) -> bool:
-    name = steps[index].name
+def _is_local(ops: list[_Op], index: int) -> bool:
+    name = ops[index].name
     if name.startswith(_TRUTH_TESTS):  # `if items:` reads a container that another thread may change
-        return name.endswith("_NONE") or steps[index - 1].name in _CONDITIONS
+        return name.endswith("_NONE") or ops[index - 1].name in _CONDITIONS
     return name.startswith(_LOCAL)
 
 
-def _list_written_calls(steps: list[_Step]) -> list[int]:
+def _list_written_calls(ops: list[_Op]) -> list[int]:
     """Return the indices of the calls in the source.  On Python 3.15, only its position marks the call of a generator expression."""
-    functions = [step.instruction for step in steps if isinstance(step.instruction.argval, CodeType)]
+    functions = [op.instruction for op in ops if isinstance(op.instruction.argval, CodeType)]
     generators = {each.positions for each in functions if each.argval.co_name == "<genexpr>"}
-    return [index for index, step in enumerate(steps) if _is_written_call(steps, index) and step.instruction.positions not in generators]
+    return [index for index, op in enumerate(ops) if _is_written_call(ops, index) and op.instruction.positions not in generators]
 
 
-def _is_written_call(steps: list[_Step], index: int) -> bool:
+def _is_written_call(ops: list[_Op], index: int) -> bool:
     """Return True for a call in the source, and False for those that versions of Python add for `with` and for comprehensions."""
-    if steps[index].name not in CALLS:
+    if ops[index].name not in CALLS:
         return False
-    earlier = [step for step in steps[max(index - 4, 0) : index] if step.name != "PRECALL"]
+    earlier = [op for op in ops[max(index - 4, 0) : index] if op.name != "PRECALL"]
     if earlier[-1].name in ("GET_ITER", "GET_AITER", "LOAD_SPECIAL"):
         return False
     # The three arguments of `__exit__` have the position of the call itself.
-    return earlier[-1].instruction.positions != steps[index].instruction.positions or earlier[-1].name != "LOAD_CONST"
+    return earlier[-1].instruction.positions != ops[index].instruction.positions or earlier[-1].name != "LOAD_CONST"
 
 
-def _is_entry(steps: list[_Step], index: int) -> bool:
+def _is_entry(ops: list[_Op], index: int) -> bool:
     """Return True for the call of `__enter__` in a `with` statement."""
-    if steps[index].name in CALLS:
-        return steps[index - 1].name == "LOAD_SPECIAL" and steps[index - 1].instruction.argrepr == "__enter__"
-    return steps[index].name == "BEFORE_WITH"
+    if ops[index].name in CALLS:
+        return ops[index - 1].name == "LOAD_SPECIAL" and ops[index - 1].instruction.argrepr == "__enter__"
+    return ops[index].name == "BEFORE_WITH"
 
 
-def _number_in_lines(steps: list[_Step], indices: Iterable[int]) -> Iterator[tuple[int, int]]:
+def _number_in_lines(ops: list[_Op], indices: Iterable[int]) -> Iterator[tuple[int, int]]:
     """Yield each index with its number in its line.  Copies that the compiler made, as of a `finally` block, get the same number."""
     numbers: dict[int, dict[object, int]] = {}
     for index in indices:
-        known = numbers.setdefault(steps[index].line, {})
-        key: object = steps[index].instruction.positions
-        if _is_entry(steps, index):  # older versions give all items the position of the whole statement
-            key = key, steps[index - 1].instruction.positions
+        known = numbers.setdefault(ops[index].line, {})
+        key: object = ops[index].instruction.positions
+        if _is_entry(ops, index):  # older versions give all items the position of the whole statement
+            key = key, ops[index - 1].instruction.positions
         yield index, known.setdefault(key, len(known) + 1)
 
 
-def _find_allocating_lines(steps: list[_Step]) -> frozenset[int]:
+def _find_allocating_lines(ops: list[_Op]) -> frozenset[int]:
     first: dict[int, str] = {}
-    for step in steps:
-        if step.name in _ALLOCATIONS or step.name in _STORES or step.name in CALLS or step.name == "BEFORE_WITH":
-            first.setdefault(step.line, step.name)
+    for op in ops:
+        if op.name in _ALLOCATIONS or op.name in _STORES or op.name in CALLS or op.name == "BEFORE_WITH":
+            first.setdefault(op.line, op.name)
     return frozenset(line for line, name in first.items() if name in _ALLOCATIONS)
 
 
-def _is_distinct_call(steps: list[_Step], index: int) -> bool:
+def _is_distinct_call(ops: list[_Op], index: int) -> bool:
     """Return True if the line touches shared state again after this call."""
-    for later in range(index + 1, len(steps)):
-        if steps[later].line != steps[index].line or steps[later].name in RETURNS:
+    for later in range(index + 1, len(ops)):
+        if ops[later].line != ops[index].line or ops[later].name in RETURNS:
             return False
-        if not _is_local(steps, later):
+        if not _is_local(ops, later):
             return True
     return False
 
 
-def _follows_read(steps: list[_Step], index: int) -> bool:
+def _follows_read(ops: list[_Op], index: int) -> bool:
     """Return True if the line of this store has read or written shared state before."""
     for earlier in reversed(range(index)):
-        if steps[earlier].line != steps[index].line:
+        if ops[earlier].line != ops[index].line:
             return False
-        if steps[earlier].name in _READS or steps[earlier].name in _STORES:
+        if ops[earlier].name in _READS or ops[earlier].name in _STORES:
             return True
     return False

@@ -24,7 +24,7 @@ _leave_tracing = ctypes.PYFUNCTYPE(None, ctypes.c_void_p)(("PyThreadState_LeaveT
 
 _SEARCHED = 128
 """The number of bytes at the start of a thread state that are searched for the counter."""
-_STEP = 7
+_INCREMENT = 7
 """The amount by which the search raises the counter.  No other field changes by exactly this much meanwhile."""
 
 
@@ -33,12 +33,12 @@ def _find_counter() -> int:
     state = _thread_state()
     fields = (ctypes.c_int * (_SEARCHED // ctypes.sizeof(ctypes.c_int))).from_address(state)
     before = fields[:]
-    for _ in range(_STEP):
+    for _ in range(_INCREMENT):
         _enter_tracing(state)
     during = fields[:]
-    for _ in range(_STEP):
+    for _ in range(_INCREMENT):
         _leave_tracing(state)
-    (place,) = (place for place, (old, new) in enumerate(zip(before, during, strict=True)) if new == old + _STEP)
+    (place,) = (place for place, (old, new) in enumerate(zip(before, during, strict=True)) if new == old + _INCREMENT)
     return place * ctypes.sizeof(ctypes.c_int)
 
 

@@ -96,7 +96,7 @@ class KillChild(Fault, frozen=True):
     It applies to process hosts.  `child` selects among the live children, the oldest first, and wraps around.  The parent
     should replace the child, and work that was acknowledged must not be lost.  The host does not count as impaired.
 
-    With `running`, a child that has reached the fault's injection point is the one that dies, before its step.
+    With `running`, a child that has reached the fault's injection point is the one that dies, before its call.
     """
 
     _length_field: ClassVar[str | None] = None

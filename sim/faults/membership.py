@@ -88,7 +88,7 @@ class RollingRestart(Fault, frozen=True):
 
     If `version` names an entry of `Scenario.versions`, the hosts restart with its programs.  Two versions then run side by side for a
     while, and the new one reads the old one's files.  A nonzero `duration` starts a rollback after that many seconds.  All properties must
-    still hold, including progress.  Steps that remain when the recovery phase starts happen at once.
+    still hold, including progress.  Restarts that remain when the recovery phase starts happen at once.
     """
 
     tags: ClassVar[Collection[str]] = ("restart",)
@@ -133,8 +133,8 @@ class RollingRestart(Fault, frozen=True):
 
     def _roll(self, world: World, hosts: tuple[str, ...], version: str, after: float) -> None:
         for place, name in enumerate(hosts):
-            step = partial(self._restart, world, name, version, world.strike_index, world.strike_action)
-            world.schedule_end(world.now + after + place * self.gap, world.strike_action, step)
+            restart = partial(self._restart, world, name, version, world.strike_index, world.strike_action)
+            world.schedule_end(world.now + after + place * self.gap, world.strike_action, restart)
 
     def _restart(self, world: World, name: str, version: str, cause: int | None, action: int, tries: int = TRIES) -> None:
         """Install `version` on one host, and restart the host when the budget allows.  A host that is down gets the version at its next

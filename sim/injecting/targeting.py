@@ -14,7 +14,7 @@ ANY = "any"
 """A wildcard.  As a boundary's host it matches every system host.  As a fault's target it means the host that hit the boundary."""
 
 STEP = "child:step"
-"""A boundary event that matches any step of a process host, except those of its first process."""
+"""A boundary event that matches any scheduling point of a child process.  Schedules store this string, so it cannot change."""
 
 UNSYNCED = "disk:unsynced"
 """A boundary event that matches any boundary at which the host's disk holds unsynced changes.

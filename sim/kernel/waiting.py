@@ -33,7 +33,7 @@ class SocketWaiters:
         other, host = self._waiters.get(direction), self._machine.handle
         if other is not None and other.is_waiting():
             raise trio.BusyResourceError(f"another task is already waiting to {direction} this socket")
-        if host is None:  # the host was killed earlier in this step
+        if host is None:  # the host was killed earlier in this turn
             await trio.sleep_forever()
         self._waiters.pop(direction, None)  # the waiter of a cancelled task
         waiter = self._waiters[direction] = host.engine.create_waiter()

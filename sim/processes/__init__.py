@@ -5,7 +5,7 @@
 | `library/` | is preloaded into each process, and parks a thread wherever it would wait |
 | `fork_server.py` | loads a program once, and forks each start of a host |
 | `lockstep.py` | runs one thread at a time |
-| `steps.py` | delays the calls through which processes affect each other, and injects faults there |
+| `scheduling_points.py` | delays the calls through which processes affect each other, and injects faults there |
 | `relay.py` | joins the processes' sockets to simulated ones |
 | `output.py`, `notes.py`, `stacks.py` | read what the processes print and report |
 | `failures.py` | judges their exceptions |
@@ -24,7 +24,7 @@ from .engine import PROCESS_YIELDS, find_work
 from .faults import find_refusal, list_refused_kinds
 from .guards import list_missing_guards
 from .program import ProcessProgram, find_process_hosts, prepare_process_hosts
-from .steps import LONGEST_DELAY, read_steps
+from .scheduling_points import LONGEST_DELAY, read_scheduling_points
 
 __all__ = [
     "LONGEST_DELAY",
@@ -36,5 +36,5 @@ __all__ = [
     "list_missing_guards",
     "list_refused_kinds",
     "prepare_process_hosts",
-    "read_steps",
+    "read_scheduling_points",
 ]

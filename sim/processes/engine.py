@@ -31,8 +31,8 @@ from .output import PipeReader
 from .protocol import NEVER, Answer, Flag, Message, Report
 from .relay import Relay
 from .runtimes import RuntimeWatch
+from .scheduling_points import SchedulingPoints
 from .stacks import describe_threads, describe_wait, list_sites
-from .steps import Steps
 from .stuck import TurnWatch
 
 if TYPE_CHECKING:
@@ -57,7 +57,7 @@ class LockstepEngine:
     notes: Notes
     instance: Instance
     _runtimes: RuntimeWatch
-    _steps: Steps
+    _steps: SchedulingPoints
     _changes: Changes
 
     def __init__(self, machine: Machine, program: ProcessProgram) -> None:
@@ -91,7 +91,7 @@ class LockstepEngine:
         self._runtimes = RuntimeWatch(instance.folder.root, program.stuck_executables, is_tool=program.is_tool)
         lockstep.on_end = self._runtimes.check_end
         self.notes = Notes(machine, instance, self._first_pid, self._runtimes)
-        self._steps = Steps(machine, self, self._first_pid)
+        self._scheduling_points = SchedulingPoints(machine, self, self._first_pid)
         if instance.shadow is not None:
             self._changes = Changes(instance.shadow)
         self._group = group  # last, because a signal handler takes it as the sign that the attributes above exist
@@ -300,8 +300,8 @@ class LockstepEngine:
             for process in list(self.lockstep.processes.values()):
                 name = f"process {self._first_pid + process.number}"
                 stacks = self.notes.read_stacks(self._dump_stacks(process))
-                # Steps do not name their thread.
-                locked = self._steps.locking.get(process.number, "") if len(stacks) == 1 else ""
+                # Scheduling points do not name their thread.
+                locked = self._scheduling_points.locking.get(process.number, "") if len(stacks) == 1 else ""
                 for number, frames in enumerate(stacks, 1):
                     waits.append((name if number == 1 else f"thread {number} of {name}", describe_wait(frames, locked)))
         return describe_threads(self._machine.name, waits)
@@ -344,8 +344,8 @@ class LockstepEngine:
         return order
 
     def _answer(self, message: Message) -> Answer:
-        if message.kind == Report.STEP:
-            return self._steps.take(message)
+        if message.kind == Report.SCHEDULING_POINT:
+            return self._scheduling_points.handle(message)
         if message.kind == Report.DISK:
             return self._changes.answer(message)
         if message.kind == Report.FLUSH:

@@ -33,7 +33,7 @@ class Process:
     """One process.  `number` is that of its first thread, and `pid` is its real id.  `threads` has the main thread first.
 
     `stubs` are the real ids that it had before each takeover (see `library/takeover.c`), the latest first.  `is_killed` is set
-    once a fault has chosen it, so that it takes no further step.  It gets `death_signal` when its parent ends.
+    once a fault has chosen it, so that it makes no further call.  It gets `death_signal` when its parent ends.
     """
 
     number: int

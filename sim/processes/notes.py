@@ -33,7 +33,7 @@ class Notes:
     Attributes:
         failures: The exceptions of the processes.
         list_real_paths: Returns the real paths that a path of the host may stand for.
-        on_dump: Receives the stacks that a process writes when it is killed at a step.
+        on_dump: Receives the stacks that a process writes when it is killed at a scheduling point.
     """
 
     def __init__(self, machine: Machine, instance: Instance, first_pid: int, runtimes: RuntimeWatch) -> None:

@@ -40,8 +40,8 @@ class ProcessProgram(ABC):
         return set()
 
     @property
-    def has_steps(self) -> bool:
-        """True if noise can delay the processes at steps."""
+    def has_scheduling_points(self) -> bool:
+        """True if noise can delay the processes at scheduling points."""
         return self.is_app
 
     @abstractmethod

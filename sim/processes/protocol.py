@@ -24,7 +24,7 @@ __all__ = [
     "Message",
     "Report",
 ]
-__all__ += ["CHANGES", "KILL_SELF", "STEP_CALLS", "receive"]
+__all__ += ["CHANGES", "KILL_SELF", "POINT_KINDS", "receive"]
 
 NEVER = 2**63 - 1
 NOT_SIMULATED = -(2**63)
@@ -37,10 +37,10 @@ FILLER = 65536
 """The bytes that keep a connecting socket unwritable."""
 
 KILL_SELF = -1
-"""The answer to a step at which the process must die."""
+"""The answer to a scheduling point at which the process must die."""
 CHANGES = ("create", "mkdir", "link", "write", "truncate", "rename", "remove", "fsync", "fsync_directory")
-STEP_CALLS = ("open", "stat", "list", "read", "close", "lock", "unlock", "fork", "signal", "exit", "replay", *CHANGES)
-"""The kinds of step, by number."""
+POINT_KINDS = ("open", "stat", "list", "read", "close", "lock", "unlock", "fork", "signal", "exit", "replay", *CHANGES)
+"""The kinds of scheduling point, by number."""
 
 IS_ESTABLISHED, HAS_TOKEN = 0x100, 0x200
 """The flags beside the errno in the answer to `CHECK`.  See `library/socket_states.c`."""
@@ -59,7 +59,7 @@ class Flag(IntFlag):
     IS_APP = 1
     NOTES_READS = 2
     SKIPS_SYNCS = 4
-    HAS_STEPS = 64
+    HAS_SCHEDULING_POINTS = 64
 
 
 class Report(IntEnum):
@@ -70,7 +70,7 @@ class Report(IntEnum):
     OPEN, BIND, LISTEN, ACCEPT, CONNECT, LOCAL, PEER = 11, 12, 13, 14, 15, 16, 17
     SET_OPTION, GET_OPTION, TAKE_ERROR, DESTINATION, SOURCE = 18, 19, 20, 21, 22
     CHECK, FAILURES, DEATH_SIGNAL, TICKS = 70, 71, 72, 73
-    STEP = 40
+    SCHEDULING_POINT = 40
     DISK = 50
 
 

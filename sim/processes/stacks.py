@@ -76,7 +76,7 @@ def list_sites(stacks: Iterable[Sequence[Frame]]) -> tuple[str, ...]:
 def describe_wait(frames: Sequence[Frame], locked: str) -> tuple[str, ...]:
     """Return the predicate of a sentence about a thread, followed by the lines of its stack.  An idle thread has no stack.
 
-    `locked` is the file or semaphore that the thread has asked to lock in its latest step, or "".
+    `locked` is the file or semaphore that the thread has asked to lock at its latest scheduling point, or "".
     """
     goal = _find_goal(frames[0], locked)
     selected = _select_frames(frames)
@@ -108,7 +108,7 @@ def _find_goal(frame: Frame, locked: str) -> str:
     for (file, function), goal in _GOALS.items():
         if frame.function == function and frame.file.endswith(file):
             return goal
-    # A function written in C has no frame, and the step alone does not show whether the call has returned.
+    # A function written in C has no frame, and the scheduling point alone does not show whether the call has returned.
     if locked and _LOCKING.search(frame.source):
         return _SEMAPHORE if locked == "a semaphore" else f"waits for the lock on {locked}"
     return ""

@@ -39,7 +39,7 @@ class Tag:
     FAULT = 11
     COMPLETE = 12
     TELL = 13
-    STEP = 14
+    PROCESS_DELAY = 14
 
 
 class Digest:

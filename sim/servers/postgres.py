@@ -91,8 +91,8 @@ class Postgres(ServerProgram):
         self._schema = schema
 
     @property
-    def has_steps(self) -> bool:
-        """True for a standby, whose replay of a transaction is a step."""
+    def has_scheduling_points(self) -> bool:
+        """True for a standby, whose replay of a transaction is a scheduling point."""
         return self.replica_of is not None
 
     def source_files(self) -> set[Path]:

@@ -3,7 +3,7 @@
 import pytest
 
 from killpoint.report.failures.race_html import race_report_html
-from killpoint.report.failures.races import Interleaving, Interruption, Place, RaceReport, RaceStep, SharedVariable, race_report_lines
+from killpoint.report.failures.races import Interleaving, Interruption, Place, RaceLine, RaceReport, SharedVariable, race_report_lines
 from killpoint.report.text import override_text
 from killpoint.sim.schedule import DelayNoise, PreemptNoise
 
@@ -12,10 +12,10 @@ LINE = Place("a.py", 3, "add", "n += 1")
 
 def make_report(last_time=0.0, actor="A", place=LINE, name="n"):
     rows = (
-        RaceStep(actor, "thread", 0.0, place, reads=(name,)),
+        RaceLine(actor, "thread", 0.0, place, reads=(name,)),
         Interruption(actor, "preemption", 0.0, place=place, inside="before store", operand=name),
-        RaceStep("B", "thread", 0.0, place, reads=(name,), writes=(name,), skipped=2),
-        RaceStep(actor, "thread", last_time, place, writes=(name,)),
+        RaceLine("B", "thread", 0.0, place, reads=(name,), writes=(name,), skipped=2),
+        RaceLine(actor, "thread", last_time, place, writes=(name,)),
     )
     return RaceReport((Interleaving("n1", rows, (SharedVariable(name, (actor, "B")),), True, (place, place)),), 1, "3.12")
 

@@ -27,7 +27,7 @@ class Actors:
 
     def record_creation(self, frame: FrameType) -> None:
         """Record the actor that creates a thread or task in this frame, and when."""
-        self._created[self._identities.number(read_slot(frame, 0))] = self.find_running(), len(self._timeline.steps)
+        self._created[self._identities.number(read_slot(frame, 0))] = self.find_running(), len(self._timeline.visits)
 
     def find_running(self) -> Actor | None:
         """Return the calling task, or else the calling thread.  Return None in trio's scheduler."""

@@ -7,14 +7,14 @@ from collections.abc import Iterator
 from ....sim.base.frames import is_installed
 from .conflicts import find_gap
 from .files import shorten_path
-from .timeline import Actor, Decision, Disturbance, Step, Timeline
+from .timeline import Actor, Decision, Disturbance, LineVisit, Timeline
 
 __all__ = ["attribute_decisions", "format_location", "list_turns"]
 
 _DECISIONS = 200
 """How many of the last decisions are attributed."""
 _HORIZON = 5_000
-"""How many steps after a decision are searched."""
+"""How many visits after a decision are searched."""
 _DELIVERY = 0.01
 """The virtual seconds after the end of a delay within which its timeout must have cancelled a task."""
 
@@ -33,36 +33,36 @@ def attribute_decisions(timeline: Timeline) -> list[Disturbance]:
 
 def list_turns(timeline: Timeline, start: int) -> Iterator[int]:
     """Yield the positions from `start` on at which another actor takes over or time has passed."""
-    steps = timeline.steps
-    for position in range(start, min(start + _HORIZON, len(steps))):
-        step, previous = steps[position], steps[position - 1]
-        if position == start or step.actor is not previous.actor or step.time != previous.time:
+    visits = timeline.visits
+    for position in range(start, min(start + _HORIZON, len(visits))):
+        visit, previous = visits[position], visits[position - 1]
+        if position == start or visit.actor is not previous.actor or visit.time != previous.time:
             yield position
 
 
 def _find_actor(timeline: Timeline, decision: Decision) -> Actor | None:
-    steps = timeline.steps
-    resumed = [steps[position] for position in list_turns(timeline, decision.position)]
+    visits = timeline.visits
+    resumed = [visits[position] for position in list_turns(timeline, decision.position)]
     if decision.kind in ("timeout", "cancellation"):
-        cancelled = [step for step in steps[decision.position : decision.position + _HORIZON] if step.cancelled]
+        cancelled = [visit for visit in visits[decision.position : decision.position + _HORIZON] if visit.cancelled]
         if decision.kind == "cancellation":  # the tasks that it awaits get the exception first
-            cancelled = [step for step in cancelled if _locate(step) == decision.where]
+            cancelled = [visit for visit in cancelled if _locate(visit) == decision.where]
         else:
             due = decision.time + decision.seconds
-            cancelled = [step for step in cancelled if due <= step.time <= due + _DELIVERY]
+            cancelled = [visit for visit in cancelled if due <= visit.time <= due + _DELIVERY]
         if cancelled:
             return cancelled[0].actor
     if decision.kind in ("wakeup", "sockets"):
         return resumed[0].actor if resumed else None
-    for actor in dict.fromkeys(step.actor for step in resumed):
+    for actor in dict.fromkeys(visit.actor for visit in resumed):
         before = find_gap(timeline, actor, decision.position).before
-        if any(_locate(steps[position]) == decision.where for position in before):
+        if any(_locate(visits[position]) == decision.where for position in before):
             return actor
-    return next((step.actor for step in reversed(steps[: decision.position]) if _locate(step) == decision.where), None)
+    return next((visit.actor for visit in reversed(visits[: decision.position]) if _locate(visit) == decision.where), None)
 
 
-def _locate(step: Step) -> str:
-    return format_location(step.code.co_filename, step.line)
+def _locate(visit: LineVisit) -> str:
+    return format_location(visit.code.co_filename, visit.line)
 
 
 def format_location(filename: str, line: int) -> str:

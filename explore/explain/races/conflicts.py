@@ -14,22 +14,22 @@ from .timeline import LOCK, WHOLE, Access, Actor, Timeline, Variable
 __all__ = ["Conflict", "Gap", "PlacedAccess", "find_conflicts", "find_gap", "find_indivisible", "find_lock_users", "overlap"]
 
 REACH = 60
-"""How many of the actor's steps on each side of a gap are examined."""
+"""How many of the actor's visits on each side of a gap are examined."""
 MAX_GAP = 20_000
-"""How many steps of other actors are examined."""
+"""How many visits of other actors are examined."""
 
 
 class PlacedAccess(NamedTuple):
-    """An access, and the position of its step."""
+    """An access, and the position of its visit."""
 
     position: int
     access: Access
 
 
 class Gap(NamedTuple):
-    """The steps from `start` up to `end`, during which `actor` did not run.
+    """The visits from `start` up to `end`, during which `actor` did not run.
 
-    `before` and `after` are the positions of the actor's nearest steps on each side, in order.
+    `before` and `after` are the positions of the actor's nearest visits on each side, in order.
     """
 
     actor: Actor
@@ -77,19 +77,19 @@ def overlap(first: Variable, second: Variable) -> bool:
 
 
 def find_gap(timeline: Timeline, actor: Actor, start: int) -> Gap:
-    """Return the gap that begins at the position `start` and lasts until the actor's next step."""
-    own = actor.steps
+    """Return the gap that begins at the position `start` and lasts until the actor's next visit."""
+    own = actor.visits
     tasks = [other for other in timeline.actors if other.thread is actor]
     if tasks:
-        own = sorted(position for each in (actor, *tasks) for position in each.steps)
+        own = sorted(position for each in (actor, *tasks) for position in each.visits)
     place = bisect_left(own, start)
     after = own[place : place + REACH]
-    return Gap(actor, start, after[0] if after else len(timeline.steps), own[max(place - REACH, 0) : place], after)
+    return Gap(actor, start, after[0] if after else len(timeline.visits), own[max(place - REACH, 0) : place], after)
 
 
 def _list_accesses(timeline: Timeline, positions: Iterable[int]) -> Iterator[PlacedAccess]:
     for position in positions:
-        for access in timeline.steps[position].accesses:
+        for access in timeline.visits[position].accesses:
             yield PlacedAccess(position, access)
 
 
@@ -124,7 +124,7 @@ def _find_conflict(
 ) -> Conflict | None:
     """Return the conflict between the actor's nearest accesses to a variable and the accesses inside a gap, or None."""
     # The first read and write of each item by each actor stand for the others, because a gap may have thousands.
-    distinct = {(timeline.steps[each.position].actor, each.access.variable, each.access.writes): each for each in reversed(inside)}
+    distinct = {(timeline.visits[each.position].actor, each.access.variable, each.access.writes): each for each in reversed(inside)}
     own = [each for each in own if overlap(each.access.variable, variable)]
     own = [each for each in own if any(_conflict(timeline, each, other) for other in distinct.values())]
     if not own:
@@ -140,7 +140,7 @@ def _find_conflict(
     write = next(each for each in (*nearest, *shown) if each.access.writes)
     distances = [len(gap.before) - gap.before.index(before.position)] if before else []
     distances += [gap.after.index(after.position)] if after else []
-    installed = is_installed(timeline.steps[write.position].code.co_filename)
+    installed = is_installed(timeline.visits[write.position].code.co_filename)
     is_read = any(not each.access.writes for each in (*nearest, *inside))
     rank = -len(nearest), not is_read, last_write is None, sum(distances), installed, variable.member == WHOLE
     return Conflict(variable, before, shown, after, write, rank)
@@ -148,7 +148,7 @@ def _find_conflict(
 
 def _conflict(timeline: Timeline, own: PlacedAccess, foreign: PlacedAccess) -> bool:
     """Return True if the order of two accesses matters.  An actor may safely prepare a variable for another that it starts later."""
-    if not foreign.access.writes and timeline.steps[foreign.position].actor.starts_after(timeline.steps[own.position], own.position):
+    if not foreign.access.writes and timeline.visits[foreign.position].actor.starts_after(timeline.visits[own.position], own.position):
         return False
     return (own.access.writes or foreign.access.writes) and overlap(own.access.variable, foreign.access.variable)
 
@@ -161,7 +161,7 @@ def find_lock_users(timeline: Timeline, gap: Gap) -> list[int]:
 
 
 def find_indivisible(timeline: Timeline, gap: Gap, conflicts: list[Conflict]) -> tuple[int, int] | None:
-    """Return the positions of two steps around a preemption between which CPython with the GIL cannot switch threads, or None.
+    """Return the positions of two visits around a preemption between which CPython with the GIL cannot switch threads, or None.
 
     A preemption has the same effect anywhere between the thread's nearest conflicting accesses or uses of a lock.  So the GIL allows
     the interleaving if that stretch contains a call, the start of a function or a backward jump.

@@ -1,4 +1,4 @@
-"""Choose the few steps of a timeline that show a race, and turn them into an `Interleaving`."""
+"""Choose the few line visits of a timeline that show a race, and turn them into an `Interleaving`."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from itertools import islice
 from types import CodeType
 
-from ....report.failures.races import InnerPoint, Interleaving, Interruption, Place, RaceStep, SharedVariable
+from ....report.failures.races import InnerPoint, Interleaving, Interruption, Place, RaceLine, SharedVariable
 from ....sim.base.frames import is_installed
 from .attribution import format_location, list_turns
 from .conflicts import Conflict, Gap, find_conflicts, find_gap, find_indivisible, find_lock_users, overlap
@@ -19,22 +19,22 @@ from .timeline import WHOLE, Access, Actor, Disturbance, Timeline
 
 __all__ = ["Focus", "build_interleaving", "examine", "examine_end"]
 
-STEPS = 14
-"""The number of steps up to which an interleaving is filled with context."""
+SHOWN_VISITS = 14
+"""The number of visits up to which an interleaving is filled with context."""
 VARIABLES = 3
 """The most variables that an interleaving names."""
 _TAIL = 200
-"""How many of the last steps are searched for a conflict if nothing has disturbed the run."""
+"""How many of the last visits are searched for a conflict if nothing has disturbed the run."""
 _TURNS = 3
 """How many turns of actors after a delay are shown."""
 _FRAMES = 3
 """How many functions of a cancelled task are shown."""
 _SOON = 12
-"""How many steps after a gap are searched for an exception."""
+"""How many visits after a gap are searched for an exception."""
 _CHECK_REACH = 5_000
-"""How many steps before an access are searched for a read of the same variable."""
+"""How many visits before an access are searched for a read of the same variable."""
 _CONTEXT = 3
-"""How far from an essential step the context reaches, in steps."""
+"""How far from an essential visit the context reaches, in visits."""
 
 
 @dataclass(eq=False)
@@ -42,8 +42,8 @@ class Focus:
     """A gap that may explain the failure.
 
     Attributes:
-        essential: The positions of the steps that show it, apart from its conflicts.
-        outcome: The positions of further steps, which show its result and need no context.
+        essential: The positions of the visits that show it, apart from its conflicts.
+        outcome: The positions of further visits, which show its result and need no context.
     """
 
     timeline: Timeline
@@ -62,7 +62,7 @@ class Focus:
 
 
 def examine(timeline: Timeline, disturbance: Disturbance) -> Focus:
-    """Return the conflicts across a disturbance, and the steps at which the actors stopped and continued."""
+    """Return the conflicts across a disturbance, and the visits at which the actors stopped and continued."""
     gap = _find_disturbed_gap(timeline, disturbance)
     essential = [*gap.before[-1:], *gap.after[:1]]
     if disturbance.submission is not None and disturbance.submission.position is not None:
@@ -70,7 +70,7 @@ def examine(timeline: Timeline, disturbance: Disturbance) -> Focus:
     if disturbance.kind not in ("preemption", "order", "cancellation", "mock", "collection"):
         # A delay changes which actors continue next.
         for position in islice(list_turns(timeline, disturbance.position), _TURNS):
-            essential += [position, *find_gap(timeline, timeline.steps[position].actor, position).before[-1:]]
+            essential += [position, *find_gap(timeline, timeline.visits[position].actor, position).before[-1:]]
     if disturbance.kind in ("cancellation", "timeout", "job"):
         essential += _list_abandoned_work(timeline, gap)
     if disturbance.kind == "collection":  # the thread itself runs the finalizers
@@ -85,25 +85,25 @@ def examine(timeline: Timeline, disturbance: Disturbance) -> Focus:
     outcome = _find_exception(timeline, gap)
     if not conflicts:
         for position in find_lock_users(timeline, gap)[:2]:
-            essential += [position, *find_gap(timeline, timeline.steps[position].actor, position).before[-1:]]
-        if all(timeline.steps[position].actor is gap.actor for position in essential):
-            essential += _list_last_steps(timeline, range(gap.start, gap.end))[-3:]
+            essential += [position, *find_gap(timeline, timeline.visits[position].actor, position).before[-1:]]
+        if all(timeline.visits[position].actor is gap.actor for position in essential):
+            essential += _list_last_visits(timeline, range(gap.start, gap.end))[-3:]
     return Focus(timeline, disturbance, gap, conflicts, essential, outcome)
 
 
 def _list_cancelled_awaits(timeline: Timeline, gap: Gap) -> list[int]:
     """Return the positions of the user's awaits through which a cancellation passes right after a gap, the innermost first."""
-    steps = timeline.steps
-    soon = [position for position in gap.after[:_SOON] if steps[position].time == steps[gap.after[0]].time]
-    return [position for position in soon if steps[position].cancelled and not is_installed(steps[position].code.co_filename)]
+    visits = timeline.visits
+    soon = [position for position in gap.after[:_SOON] if visits[position].time == visits[gap.after[0]].time]
+    return [position for position in soon if visits[position].cancelled and not is_installed(visits[position].code.co_filename)]
 
 
 def _list_abandoned_work(timeline: Timeline, gap: Gap) -> list[int]:
     """Return the positions of the cancelled awaits, and of the lines before them in their functions, whose effects may remain."""
     positions = []
     for position in _list_cancelled_awaits(timeline, gap)[:_FRAMES]:
-        code = timeline.steps[position].code
-        positions += [position, *[each for each in gap.before if timeline.steps[each].code is code][-_CONTEXT:]]
+        code = timeline.visits[position].code
+        positions += [position, *[each for each in gap.before if timeline.visits[each].code is code][-_CONTEXT:]]
     return positions
 
 
@@ -117,31 +117,31 @@ def _find_disturbed_gap(timeline: Timeline, disturbance: Disturbance) -> Gap:
 
 def _find_exception(timeline: Timeline, gap: Gap) -> list[int]:
     """Return the position of the first exception of the user's code in a gap or soon after it, or nothing."""
-    for position in range(gap.start, min(gap.end + _SOON, len(timeline.steps))):
-        step = timeline.steps[position]
-        if step.raised and not is_installed(step.code.co_filename):
+    for position in range(gap.start, min(gap.end + _SOON, len(timeline.visits))):
+        visit = timeline.visits[position]
+        if visit.raised and not is_installed(visit.code.co_filename):
             return [position]
     return []
 
 
 def examine_end(timeline: Timeline) -> Focus:
-    """Return the last steps of a timeline, and the last variable that changed while an actor that used it was waiting."""
-    steps = timeline.steps
-    end = len(steps)
-    while end > 1 and steps[end - 1].raised and steps[end - 2].raised and steps[end - 1].actor is steps[end - 2].actor:
+    """Return the last visits of a timeline, and the last variable that changed while an actor that used it was waiting."""
+    visits = timeline.visits
+    end = len(visits)
+    while end > 1 and visits[end - 1].raised and visits[end - 2].raised and visits[end - 1].actor is visits[end - 2].actor:
         end -= 1  # the exception only passes through this line
     tail = range(max(end - _TAIL, 0), end)
-    ending = _list_last_steps(timeline, tail)[-4:]
+    ending = _list_last_visits(timeline, tail)[-4:]
     for position in reversed(tail[1:]):
-        waiting = steps[position - 1].actor
-        if waiting is steps[position].actor:
+        waiting = visits[position - 1].actor
+        if waiting is visits[position].actor:
             continue
         gap = find_gap(timeline, waiting, position)
         conflicts = [each for each in find_conflicts(timeline, gap) if _is_stale_read(each)]
         if conflicts:
             return Focus(timeline, None, gap, conflicts, [position - 1], ending)
     last_turn = max(list_turns(timeline, tail.start))
-    gap = find_gap(timeline, steps[last_turn].actor, last_turn)
+    gap = find_gap(timeline, visits[last_turn].actor, last_turn)
     return Focus(timeline, None, gap, [], [*ending, *gap.before[-1:]], [])
 
 
@@ -152,9 +152,9 @@ def _is_stale_read(conflict: Conflict) -> bool:
     return conflict.after is not None
 
 
-def _list_last_steps(timeline: Timeline, positions: range) -> list[int]:
-    """Return the position of each actor's last step among `positions`, in order."""
-    return sorted({timeline.steps[position].actor: position for position in positions}.values())
+def _list_last_visits(timeline: Timeline, positions: range) -> list[int]:
+    """Return the position of each actor's last visit among `positions`, in order."""
+    return sorted({timeline.visits[position].actor: position for position in positions}.values())
 
 
 def build_interleaving(foci: Sequence[Focus]) -> Interleaving:
@@ -165,14 +165,14 @@ def build_interleaving(foci: Sequence[Focus]) -> Interleaving:
     essential = {position for focus in foci for position in focus.essential}
     essential |= {each.position for conflict in conflicts for each in conflict.accesses}
     essential |= {position for conflict in conflicts[:1] for position in _find_earlier_reads(timeline, conflict)}
-    essential |= {caller for position in essential if (caller := _find_own_step(timeline, position)) is not None}
+    essential |= {caller for position in essential if (caller := _find_own_visit(timeline, position)) is not None}
     shown = sorted(_add_context(timeline, essential).union(*(focus.outcome for focus in foci)))
     labels = _label_actors(timeline.actors)
     disturbances = _choose_disturbances(foci, shown)
-    rows: list[tuple[int, RaceStep | Interruption]] = [(each.position, _describe(timeline, each, labels)) for each in disturbances]
+    rows: list[tuple[int, RaceLine | Interruption]] = [(each.position, _describe(timeline, each, labels)) for each in disturbances]
     for previous, position in zip([None, *shown], shown, strict=False):
         skipped = 0 if previous is None else position - previous - 1
-        rows.append((position, _describe_step(timeline, position, labels, zip(conflicts, names, strict=True), skipped)))
+        rows.append((position, _describe_visit(timeline, position, labels, zip(conflicts, names, strict=True), skipped)))
     rows.sort(key=lambda row: row[0])
     variables = [_describe_variable(timeline, conflict, name, labels) for conflict, name in zip(conflicts, names, strict=True)]
     free_threaded, indivisible = _decide_build(foci)
@@ -181,12 +181,12 @@ def build_interleaving(foci: Sequence[Focus]) -> Interleaving:
         rows=tuple(row for _, row in rows),
         variables=tuple(variables),
         free_threaded=free_threaded,
-        indivisible=tuple(_place_step(timeline, position) for position in indivisible),
+        indivisible=tuple(_place_visit(timeline, position) for position in indivisible),
     )
 
 
 def _decide_build(foci: Sequence[Focus]) -> tuple[bool | None, tuple[int, ...]]:
-    """Return `Interleaving.free_threaded`, and the positions of the two steps between which the GIL prevents a switch, if they are known."""
+    """Return `Interleaving.free_threaded`, and the positions of the two visits between which the GIL prevents a switch, if they are known."""
     needed = None
     for focus in foci:
         if focus.disturbance is None or focus.disturbance.kind != "preemption":
@@ -217,16 +217,16 @@ def _find_earlier_reads(timeline: Timeline, conflict: Conflict) -> Iterator[int]
     if conflict.before is None and conflict.after is not None:
         accesses.append(conflict.after)
     for each in accesses:
-        own = timeline.steps[each.position].actor.steps
+        own = timeline.visits[each.position].actor.visits
         earlier = own[: bisect_left(own, each.position)]
         for position in reversed(earlier[-_CHECK_REACH:]):
-            if any(overlap(access.variable, conflict.variable) and not access.writes for access in timeline.steps[position].accesses):
+            if any(overlap(access.variable, conflict.variable) and not access.writes for access in timeline.visits[position].accesses):
                 yield position
                 break
 
 
 def _choose_disturbances(foci: Sequence[Focus], shown: Sequence[int]) -> list[Disturbance]:
-    """Return the disturbances of the foci, and the other preemptions of a thread between two of its shown steps."""
+    """Return the disturbances of the foci, and the other preemptions of a thread between two of its shown visits."""
     timeline = foci[0].timeline
     chosen = {focus.disturbance for focus in foci}
     for each in timeline.disturbances:
@@ -237,28 +237,28 @@ def _choose_disturbances(foci: Sequence[Focus], shown: Sequence[int]) -> list[Di
     return [each for each in timeline.disturbances if each in chosen]
 
 
-def _find_own_step(timeline: Timeline, position: int) -> int | None:
-    """Return the actor's last step outside installed packages, up to `position`.  That is the line that called the package."""
-    own = timeline.steps[position].actor.steps
+def _find_own_visit(timeline: Timeline, position: int) -> int | None:
+    """Return the actor's last visit outside installed packages, up to `position`.  That is the line that called the package."""
+    own = timeline.visits[position].actor.visits
     for place in range(bisect_left(own, position), -1, -1):
-        if not is_installed(timeline.steps[own[place]].code.co_filename):
+        if not is_installed(timeline.visits[own[place]].code.co_filename):
             return own[place]
     return None
 
 
 def _add_context(timeline: Timeline, essential: set[int]) -> set[int]:
-    """Return the essential positions and their nearest neighbours in the same actors and functions, up to `STEPS` in all."""
-    steps, shown = timeline.steps, set(essential)
-    actors = {steps[position].actor for position in essential}
-    functions = {id(steps[position].code) for position in essential}
+    """Return the essential positions and their nearest neighbours in the same actors and functions, up to `SHOWN_VISITS` in all."""
+    visits, shown = timeline.visits, set(essential)
+    actors = {visits[position].actor for position in essential}
+    functions = {id(visits[position].code) for position in essential}
     first = min(essential)
     for distance in range(1, _CONTEXT + 1):
         for position in sorted((each + way * distance for each in essential for way in (1, -1)), reverse=True):
-            if len(shown) >= STEPS or not max(first - 1, 0) <= position < len(steps) or steps[position].actor not in actors:
+            if len(shown) >= SHOWN_VISITS or not max(first - 1, 0) <= position < len(visits) or visits[position].actor not in actors:
                 continue
-            if id(steps[position].code) in functions:
+            if id(visits[position].code) in functions:
                 shown.add(position)
-    # A single step takes no more room than the note that it is left out.
+    # A single visit takes no more room than the note that it is left out.
     return shown | {position + 1 for position in shown if position + 2 in shown}
 
 
@@ -274,11 +274,11 @@ def _label_actors(actors: Sequence[Actor]) -> dict[Actor, str]:
 
 def _name_conflict(timeline: Timeline, conflict: Conflict) -> str:
     whole = any(each.access.variable.member == WHOLE for each in conflict.accesses)
-    return name_variable(timeline.steps[conflict.write.position].code, conflict.write.access, whole=whole)
+    return name_variable(timeline.visits[conflict.write.position].code, conflict.write.access, whole=whole)
 
 
 def _describe_variable(timeline: Timeline, conflict: Conflict, name: str, labels: dict[Actor, str]) -> SharedVariable:
-    actors = dict.fromkeys(labels[timeline.steps[each.position].actor] for each in conflict.accesses)
+    actors = dict.fromkeys(labels[timeline.visits[each.position].actor] for each in conflict.accesses)
     return SharedVariable(name, tuple(actors))
 
 
@@ -286,24 +286,31 @@ def _place(code: CodeType, line: int) -> Place:
     return Place(shorten_path(code.co_filename), line, code.co_name, read_source_line(code, line))
 
 
-def _place_step(timeline: Timeline, position: int) -> Place:
-    return _place(timeline.steps[position].code, timeline.steps[position].line)
+def _place_visit(timeline: Timeline, position: int) -> Place:
+    return _place(timeline.visits[position].code, timeline.visits[position].line)
 
 
-def _describe_step(
+def _describe_visit(
     timeline: Timeline, position: int, labels: dict[Actor, str], named: Iterable[tuple[Conflict, str]], skipped: int
-) -> RaceStep:
-    step = timeline.steps[position]
+) -> RaceLine:
+    visit = timeline.visits[position]
     reads, writes = [], []
     for conflict, name in named:
-        accesses = [access for access in step.accesses if overlap(access.variable, conflict.variable)]
-        label = _add_alias(name, step.code, accesses)
+        accesses = [access for access in visit.accesses if overlap(access.variable, conflict.variable)]
+        label = _add_alias(name, visit.code, accesses)
         if any(not access.writes for access in accesses):
             reads.append(label)
         if any(access.writes for access in accesses):
             writes.append(label)
-    return RaceStep(
-        labels[step.actor], step.actor.kind, step.time, _place_step(timeline, position), tuple(reads), tuple(writes), step.raised, skipped
+    return RaceLine(
+        labels[visit.actor],
+        visit.actor.kind,
+        visit.time,
+        _place_visit(timeline, position),
+        tuple(reads),
+        tuple(writes),
+        visit.raised,
+        skipped,
     )
 
 
@@ -321,16 +328,16 @@ def _describe(timeline: Timeline, disturbance: Disturbance, labels: dict[Actor, 
     last = max(gap.before, default=None)
     if disturbance.submission is not None:
         actor, last = disturbance.submission
-    elif disturbance.kind == "cancellation":  # the last step may be the body of an `async with`, and not an await
+    elif disturbance.kind == "cancellation":  # the last visit may be the body of an `async with`, and not an await
         last = next(iter(_list_cancelled_awaits(timeline, gap)), last)
-    elif disturbance.kind == "mock":  # the last steps may be those of the mock's side effect
-        lines = {format_location(timeline.steps[each].code.co_filename, timeline.steps[each].line): each for each in gap.before}
+    elif disturbance.kind == "mock":  # the last visits may be those of the mock's side effect
+        lines = {format_location(timeline.visits[each].code.co_filename, timeline.visits[each].line): each for each in gap.before}
         last = lines.get(disturbance.origin, last)
     if disturbance.place is not None:
         place = _place(*disturbance.place)
     elif last is not None:
-        own = _find_own_step(timeline, last)
-        place = _place_step(timeline, last if own is None else own)
+        own = _find_own_visit(timeline, last)
+        place = _place_visit(timeline, last if own is None else own)
     ahead = tuple(labels[actor] for actor in disturbance.ahead)
     inside, operand = _describe_inner_point(disturbance)
     return Interruption(

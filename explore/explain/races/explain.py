@@ -79,7 +79,7 @@ def explain_races(record: Record, scenario: type[Scenario], stop: Callable[[], b
         notes.append(
             f"Lines after {seconds(recorder.stopped_at)} are not shown, because only {MAX_INSTRUCTIONS:,} instructions are recorded."
         )
-    elif not foci and alone and timelines and sum(bool(actor.steps) for actor in timelines[-1].actors) > 1:
+    elif not foci and alone and timelines and sum(bool(actor.visits) for actor in timelines[-1].actors) > 1:
         foci = [examine_end(timelines[-1])]
     elif not foci:
         return None
@@ -168,7 +168,7 @@ def _rank_focus(focus: Focus) -> tuple[object, ...]:
 
 
 def _group_overlapping(foci: Sequence[Focus]) -> list[list[Focus]]:
-    """Group the foci whose steps overlap, in the order of time."""
+    """Group the foci whose visits overlap, in the order of time."""
     groups: list[list[Focus]] = []
     for timeline in dict.fromkeys(focus.timeline for focus in foci):
         end = None

@@ -24,6 +24,6 @@ class JobTracker:
         """Record the start of a frame in which `actor` submits or runs a job."""
         queue = self._queued[self._functions.number(read_job(frame))]
         if submits_job(frame):
-            queue.append(Submission(actor, actor.steps[-1] if actor.steps else None))
+            queue.append(Submission(actor, actor.visits[-1] if actor.visits else None))
         else:
             self.running[actor] = queue.popleft() if queue else None

@@ -23,7 +23,7 @@ from ....sim.schedule import CollectionNoise, DelayNoise, Override, Place, Preem
 from .actors import Actors
 from .files import is_observed
 from .jobs import JobTracker
-from .timeline import LOCK, Access, Actor, Decision, Disturbance, Step, Timeline
+from .timeline import LOCK, Access, Actor, Decision, Disturbance, LineVisit, Timeline
 from .variables import VariableFinder, get_type_name
 
 if TYPE_CHECKING:
@@ -92,7 +92,7 @@ class RaceRecorder(Observer, ThreadObserver):
         if where is None:
             self._disturb("cancellation", 0.0)
         elif (timeline := self._find_timeline()) is not None:
-            timeline.decisions.append(Decision("cancellation", len(timeline.steps), self._now(), 0.0, where))
+            timeline.decisions.append(Decision("cancellation", len(timeline.visits), self._now(), 0.0, where))
 
     def end(self, _world: World) -> None:
         """Stop recording, because the hosts' code also runs during teardown."""
@@ -126,7 +126,7 @@ class RaceRecorder(Observer, ThreadObserver):
         timeline, actor = self._find_timeline(), self._find_actor()
         if timeline is None or actor is None:
             return None
-        disturbance = Disturbance(kind, actor, len(timeline.steps), self._now(), seconds)
+        disturbance = Disturbance(kind, actor, len(timeline.visits), self._now(), seconds)
         timeline.disturbances.append(disturbance)
         return disturbance
 
@@ -172,7 +172,7 @@ class RaceRecorder(Observer, ThreadObserver):
             disturbance.submission = submission
             disturbance.origin = decision.where if kind == "timeout" else ""
         else:
-            timeline.decisions.append(Decision(kind, len(timeline.steps), self._now(), decision.seconds, decision.where))
+            timeline.decisions.append(Decision(kind, len(timeline.visits), self._now(), decision.seconds, decision.where))
 
     def _order(self, arrange: Callable[[list[Any]], None], batch: list[Any]) -> None:
         usual = batch[::-1]
@@ -188,7 +188,7 @@ class RaceRecorder(Observer, ThreadObserver):
         before, after = [*map(actors.find, usual)], [*map(actors.find, chosen)]
         for place, actor in enumerate(after):
             if ahead := tuple(other for other in after[:place] if before.index(other) > before.index(actor)):
-                timeline.disturbances.append(Disturbance("order", actor, len(timeline.steps), self._now(), ahead=ahead))
+                timeline.disturbances.append(Disturbance("order", actor, len(timeline.visits), self._now(), ahead=ahead))
 
     # -- instructions -----------------------------------------------------------------------------
 
@@ -211,10 +211,10 @@ class RaceRecorder(Observer, ThreadObserver):
         # A nursery passes on the cancellation of its tasks as a group, which is not an `ExceptionGroup`.
         cancelled = issubclass(error, asyncio.CancelledError | trio.Cancelled) or error is BaseExceptionGroup
         if cancelled:  # the task has waited since the first part of the line
-            step = self._add_step(timeline, actor, frame.f_code, frame.f_lineno)
+            visit = self._add_visit(timeline, actor, frame.f_code, frame.f_lineno)
         else:
-            step = self._find_step(timeline, actor, frame.f_code, frame.f_lineno)
-        step.raised, step.cancelled = get_type_name(error), cancelled
+            visit = self._find_visit(timeline, actor, frame.f_code, frame.f_lineno)
+        visit.raised, visit.cancelled = get_type_name(error), cancelled
 
     def execute(self, frame: FrameType, offset: int) -> None:
         """Record an instruction."""
@@ -233,7 +233,7 @@ class RaceRecorder(Observer, ThreadObserver):
         if actor is None:
             return
         if instruction.visible:
-            self._add_accesses(self._find_step(timeline, actor, code, instruction.line), frame, instruction)
+            self._add_accesses(self._find_visit(timeline, actor, code, instruction.line), frame, instruction)
         actor.switches += instruction.switches
 
     def _describe(self, code: CodeType) -> dict[int, Instruction]:
@@ -241,26 +241,26 @@ class RaceRecorder(Observer, ThreadObserver):
             self._codes[id(code)] = code, describe_code(code)
         return self._codes[id(code)][1]
 
-    def _find_step(self, timeline: Timeline, actor: Actor, code: CodeType, line: int) -> Step:
-        """Return the last step if the instruction continues it, and otherwise add one."""
-        steps, now = timeline.steps, self._now()
-        last = steps[-1] if steps else None
+    def _find_visit(self, timeline: Timeline, actor: Actor, code: CodeType, line: int) -> LineVisit:
+        """Return the last visit if the instruction continues it, and otherwise add one."""
+        visits, now = timeline.visits, self._now()
+        last = visits[-1] if visits else None
         if last is not None and last.actor is actor and last.time == now:
             if last.line == line and last.code.co_filename == code.co_filename:  # also for a comprehension or lambda in the line
                 return last
         elif not actor.preempted:  # it has waited, and so released the GIL
             actor.switches += 1
-        return self._add_step(timeline, actor, code, line)
+        return self._add_visit(timeline, actor, code, line)
 
-    def _add_step(self, timeline: Timeline, actor: Actor, code: CodeType, line: int) -> Step:
+    def _add_visit(self, timeline: Timeline, actor: Actor, code: CodeType, line: int) -> LineVisit:
         actor.preempted = False
-        actor.steps.append(len(timeline.steps))
-        timeline.steps.append(Step(actor, code, line, self._now()))
-        return timeline.steps[-1]
+        actor.visits.append(len(timeline.visits))
+        timeline.visits.append(LineVisit(actor, code, line, self._now()))
+        return timeline.visits[-1]
 
-    def _add_accesses(self, step: Step, frame: FrameType, instruction: Instruction) -> None:
+    def _add_accesses(self, visit: LineVisit, frame: FrameType, instruction: Instruction) -> None:
         if self._variables is not None:
             for use in self._variables.find(frame, instruction):
-                step.accesses.append(Access(use.variable, use.writes, step.actor.switches, instruction, use.owner_type))
+                visit.accesses.append(Access(use.variable, use.writes, visit.actor.switches, instruction, use.owner_type))
                 if use.variable.member == LOCK:  # a thread that has to wait for a lock releases the GIL
-                    step.actor.switches += 1
+                    visit.actor.switches += 1

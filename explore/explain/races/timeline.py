@@ -1,4 +1,4 @@
-"""The recorded steps of one process, and the disturbances between them.  Nothing here refers to an object of the program."""
+"""The recorded line visits of one process, and the disturbances between them.  Nothing here refers to an object of the program."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from ....report.failures.races import DisturbanceKind
 from ....sim.cpython.bytecode import Instruction
 from ....sim.schedule import Place
 
-__all__ = ["LOCK", "WHOLE", "Access", "Actor", "Decision", "Disturbance", "Step", "Submission", "Timeline", "Variable"]
+__all__ = ["LOCK", "WHOLE", "Access", "Actor", "Decision", "Disturbance", "LineVisit", "Submission", "Timeline", "Variable"]
 
 WHOLE = ("whole",)
 """The member of a variable that stands for all items of a container."""
@@ -53,7 +53,7 @@ class Actor:
         thread: The thread that runs an asyncio task.
         creator: The actor that started it, if that is known, and `created` is the position at which it did.
         switches: See `Access`.
-        steps: The positions of its steps in the timeline.
+        visits: The positions of its visits in the timeline.
         preempted: Whether it was preempted after its last instruction.
     """
 
@@ -63,22 +63,22 @@ class Actor:
     creator: Actor | None = None
     created: int = 0
     switches: int = 0
-    steps: list[int] = field(default_factory=list)
+    visits: list[int] = field(default_factory=list)
     preempted: bool = False
 
-    def starts_after(self, step: Step, position: int) -> bool:
-        """Return True if the actor of a step has created this actor, or one of its creators, after that step."""
+    def starts_after(self, visit: LineVisit, position: int) -> bool:
+        """Return True if the actor of a visit has created this actor, or one of its creators, after that visit."""
         actor = self
         while actor.creator is not None:
-            if actor.creator is step.actor:
+            if actor.creator is visit.actor:
                 return position < actor.created
             actor = actor.creator
         return False
 
 
 @dataclass(eq=False, slots=True)
-class Step:
-    """An uninterrupted part of the execution of one line, at `time` in virtual seconds.
+class LineVisit:
+    """A **visit**: an uninterrupted part of the execution of one line, at `time` in virtual seconds.
 
     Attributes:
         raised: The name of the type of the last exception that it raised or passed on, or "".
@@ -95,7 +95,7 @@ class Step:
 
 
 class Submission(NamedTuple):
-    """The actor that gave a job to a worker thread, and the position of the step that did so."""
+    """The actor that gave a job to a worker thread, and the position of the visit that did so."""
 
     actor: Actor
     position: int | None
@@ -113,7 +113,7 @@ class Decision(NamedTuple):
 
 @dataclass(eq=False)
 class Disturbance:
-    """A decision of the schedule that held an actor back, just before the step at `position`.
+    """A decision of the schedule that held an actor back, just before the visit at `position`.
 
     Attributes:
         place: The code and line at which the actor was stopped, if that is known.
@@ -146,10 +146,10 @@ class Disturbance:
 
 @dataclass(eq=False)
 class Timeline:
-    """The steps of one incarnation of a host, in order."""
+    """The visits of one incarnation of a host, in order."""
 
     host: str
-    steps: list[Step] = field(default_factory=list)
+    visits: list[LineVisit] = field(default_factory=list)
     disturbances: list[Disturbance] = field(default_factory=list)
     decisions: list[Decision] = field(default_factory=list)
     actors: list[Actor] = field(default_factory=list)

@@ -5,8 +5,8 @@
 | `items.py` | find the violation's keys and values, and where they occur |
 | `selection.py` | the `Candidate` rows, and the choice among them |
 | `events.py` | candidates from the trace: faults, calls, roles and messages |
-| `steps.py`, `details.py` | candidates from what the hosts' code changed, decided, wrote and sent |
-| `statements.py`, `requests.py`, `processes.py` | candidates from SQL and Redis, HTTP, and the steps of process hosts |
+| `reactions.py`, `details.py` | candidates from the changes, decisions, writes and messages of the hosts' code |
+| `statements.py`, `requests.py`, `processes.py` | candidates from SQL and Redis, HTTP, and the scheduling points of process hosts |
 | `libraries.py` | leave out the routine of installed packages |
 | `locks.py` | name the locks that are never released |
 | `amnesia.py` | find a forgotten variable with which the run passes |

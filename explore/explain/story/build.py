@@ -20,11 +20,11 @@ from .amnesia import find_amnesia
 from .events import propose_calls, propose_events, propose_faults, propose_messages
 from .items import find_items, follow_items
 from .locks import describe_stale_locks
-from .processes import propose_process_steps
+from .processes import propose_scheduling_points
+from .reactions import propose_reactions
 from .requests import propose_requests
 from .selection import Candidate, Context, fold_hosts, select_rows
 from .statements import list_shown_values, propose_statements
-from .steps import propose_steps
 
 __all__ = ["build_story"]
 
@@ -33,10 +33,10 @@ SOURCES: tuple[Callable[[Context], Iterable[Candidate]], ...] = (
     propose_calls,
     propose_events,
     propose_messages,
-    propose_steps,
+    propose_reactions,
     propose_statements,
     propose_requests,
-    propose_process_steps,
+    propose_scheduling_points,
 )
 
 _EVENTS = 8_000

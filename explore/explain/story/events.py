@@ -19,7 +19,7 @@ __all__ = ["describe_message", "propose_calls", "propose_events", "propose_fault
 
 _ENDS = {"kill": "restart", "power-loss": "restart", "pause": "resume"}
 _FEW_MESSAGES = 4
-"""The most messages of a type for which a loss gets its own row.  The summary of the sender's step may not mention it."""
+"""The most messages of a type for which a loss gets its own row.  The summary of the sender's reaction may not mention it."""
 
 
 def describe_message(event: TraceEvent) -> str:
@@ -104,7 +104,7 @@ def propose_calls(context: Context) -> Iterator[Candidate]:
 
 
 def propose_events(context: Context) -> Iterator[Candidate]:
-    """Yield crashes, the events of the evidence, and the changes of roles and files that no step shows."""
+    """Yield crashes, the events of the evidence, and the changes of roles and files that no reaction shows."""
     roles: dict[str | None, object] = {}
     for event in context.trace:
         if event.kind in ("invoke", "complete", "strike") or event.index in context.stacks:
@@ -127,7 +127,7 @@ def propose_events(context: Context) -> Iterator[Candidate]:
 
 
 def propose_messages(context: Context) -> Iterator[Candidate]:
-    """Yield the messages that were late, duplicated or lost, and the rare ones that no step shows."""
+    """Yield the messages that were late, duplicated or lost, and the rare ones that no reaction shows."""
     recorded = context.stacks.keys() | {index for request in context.requests for index in request.events}
     counts = Counter(flight.type for flight in context.flights)
     for flight in context.flights:

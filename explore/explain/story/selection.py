@@ -31,7 +31,7 @@ _FLOOR = 0.4
 _NEXT_TOPIC = 0.5
 """The factor by which each further topic of a row counts less."""
 _QUOTAS = {"fault": 2, "call": 1, "event": 4, "item": 4, "message": 2}
-"""How many rows of a kind rank before the rare steps, among which the bug usually is.  The schedule and the evidence have the others."""
+"""How many rows of a kind rank before the rare reactions, among which the bug usually is.  The schedule and the evidence have the others."""
 _MANY_HOSTS = 3
 """The fewest hosts that share a row.  Two hosts that do the same are often the bug, as two leaders are."""
 
@@ -77,7 +77,7 @@ class Context:
 
     @cached_property
     def stacks(self) -> dict[int, tuple[SourceLine, ...]]:
-        """The stack of each event that belongs to a step of the hosts' code."""
+        """The stack of each event that belongs to a reaction of the hosts' code."""
         effects = self.recording.effects if self.recording else ()
         return {effect.event.index: effect.stack for effect in effects if isinstance(effect, Output) and effect.stack}
 
@@ -105,7 +105,7 @@ def select_rows(candidates: Sequence[Candidate], limit: int | None) -> list[Stor
             if heap and (-weight, -place) > heap[0]:  # of equal rows, the latest is chosen
                 heapq.heappush(heap, (-weight, -place))
                 continue
-        if row.stack and limit is not None:  # the step names the message to which it reacted
+        if row.stack and limit is not None:  # a reaction's row names the message that caused it
             chosen = [other for other in chosen if not _is_bare_message(candidates[other].row, row.events)]
         chosen.append(place)
         shown.update(row.events)

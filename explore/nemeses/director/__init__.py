@@ -8,7 +8,7 @@ that is drawn beforehand meets each of these relations only by chance.  The dire
 | `phases` | the order of hand-overs, reads and writes |
 | `hand_overs`, `allowed_faults` | which hosts are excluded and restarted, and by which faults |
 | `calls` | operations, keys and outcomes |
-| `steps`, `interruptions` | the steps of an unknown protocol, and faults between them |
+| `milestones`, `interruptions` | the milestones of an unknown protocol, and faults between them |
 | `tuning`, `style` | all probabilities and times with their reasons, and those that one run draws |
 | `live_run` | recording all that as ordinary actions |
 | `nemesis` | the entry points |

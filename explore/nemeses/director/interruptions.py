@@ -1,4 +1,4 @@
-"""Choose the step at which an election or a write is interrupted, by a crash or by the next hand-over."""
+"""Choose the milestone at which an election or a write is interrupted, by a crash or by the next hand-over."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from random import Random
 
 from ....sim.schedule import Boundary
 from . import tuning
-from .steps import Stage
+from .milestones import Stage
 from .style import Style
 
 __all__ = ["Interruptions"]
@@ -26,8 +26,8 @@ class Interruptions:
     def learn(self, stage: Stage) -> None:
         """Remember the length of a stage that has just ended."""
         stage.on_effect = None
-        if stage.steps > 1:
-            self._completed.append(Stage(stage.steps, stage.effects, stage.syncs))
+        if stage.milestones > 1:
+            self._completed.append(Stage(stage.milestones, stage.effects, stage.syncs))
 
     def plan(self, stage: Stage) -> Callable[[], bool]:
         """Perhaps arm a crash in a stage that is beginning.  Return the condition on which the next hand-over comes early."""
@@ -40,30 +40,30 @@ class Interruptions:
         if random.random() >= self._style.interrupt:
             return bool
         if self._elects and random.random() < tuning.INTERRUPT_WINNER_CHANCE:
-            further = random.choice(tuning.STEPS_AFTER_WIN_CHOICES)
-            return lambda: stage.elected_at is not None and stage.steps >= stage.elected_at + further
-        step = self._draw_ordinal(usual.steps)
-        return lambda: stage.steps >= step
+            further = random.choice(tuning.MILESTONES_AFTER_WIN_CHOICES)
+            return lambda: stage.elected_at is not None and stage.milestones >= stage.elected_at + further
+        milestone = self._draw_ordinal(usual.milestones)
+        return lambda: stage.milestones >= milestone
 
     def _arm_crash(self, stage: Stage, usual: Stage) -> Callable[[], bool]:
-        """Draw N, and crash the host that is about to make the stage's Nth sync or effect (see `steps`).
+        """Crash a host just before one of the stage's syncs, or before one of its effects: a disk change, kill point or new message.
 
-        Return a condition that holds at the crash, or a few steps later.
+        Return a condition that holds at the crash, or a few milestones later.
         """
         counts_syncs = usual.syncs > 0 and self._random.random() < tuning.CRASH_AT_SYNC_CHANCE
         ordinal = self._draw_ordinal(usual.syncs if counts_syncs else usual.effects)
-        further = self._random.choice(tuning.STEPS_AFTER_CRASH_CHOICES)
+        further = self._random.choice(tuning.MILESTONES_AFTER_CRASH_CHOICES)
         crashed_at: int | None = None
 
         def crash_if_due(boundary: Boundary) -> None:
             nonlocal crashed_at
             count = stage.syncs if counts_syncs else stage.effects
             if count == ordinal:
-                stage.on_effect, crashed_at = None, stage.steps
+                stage.on_effect, crashed_at = None, stage.milestones
                 self._crash_at(boundary)
 
         stage.on_effect = crash_if_due
-        return lambda: crashed_at is not None and stage.steps >= crashed_at + further
+        return lambda: crashed_at is not None and stage.milestones >= crashed_at + further
 
     def _draw_ordinal(self, length: int) -> int:
-        return self._random.randint(1, min(max(length, 1), tuning.LATEST_STEP))
+        return self._random.randint(1, min(max(length, 1), tuning.LATEST_MILESTONE))

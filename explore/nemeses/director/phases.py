@@ -6,7 +6,7 @@
 4. Read the recent writes, before any other write can hide their loss.
 5. Make a few writes, and let other clients read.
 
-The next phase begins as soon as that is done, or at a drawn step of the election or of the last write.
+The next phase begins as soon as that is done, or at a drawn milestone of the election or of the last write.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from .calls import Attempt, Callers
 from .hand_overs import HandOvers
 from .interruptions import Interruptions
 from .live_run import LiveRun
-from .steps import StepCounter
+from .milestones import MilestoneCounter
 from .style import Style
 
 __all__ = ["Director"]
@@ -38,7 +38,7 @@ class Director:
         self._has_leader = ctx.election_seconds is not None
         self._has_roles = ctx.failover is not None
         self._start_seconds = min(LONGEST, tuning.FIRST_LEADER_UNITS * unit)
-        self._counter = StepCounter(run.world, ctx.leader if self._has_roles else None, ctx.scenario.killpoints)
+        self._counter = MilestoneCounter(run.world, ctx.leader if self._has_roles else None, ctx.scenario.killpoints)
         self._callers = Callers(ctx, run, operations)
         self._faults = HandOvers(ctx, run, style, unit)
         self._elections = Interruptions(ctx.random, style, self._faults.crash_at, elects=self._has_roles)
@@ -159,7 +159,7 @@ class Director:
         if not self._list_working() or random.random() < tuning.SILENT_ELECTION_CHANCE:
             run.wait(random.uniform(*tuning.SILENT_ELECTION_UNITS) * self._unit, is_interrupted)
             return not is_interrupted() and bool(self._list_working())
-        if self._probe(is_interrupted, at_each_step=random.random() < tuning.PROBE_EACH_STEP_CHANCE):
+        if self._probe(is_interrupted, at_each_milestone=random.random() < tuning.PROBE_EACH_MILESTONE_CHANCE):
             self._faults.note_service()
             return True
         if not is_interrupted():
@@ -167,18 +167,18 @@ class Director:
             self._faults.note_stall()
         return False
 
-    def _probe(self, is_interrupted: Callable[[], bool], *, at_each_step: bool) -> bool:
-        """Read after steps of the protocol, and now and then.  Return True when a call has succeeded."""
+    def _probe(self, is_interrupted: Callable[[], bool], *, at_each_milestone: bool) -> bool:
+        """Read after milestones of the protocol, and now and then.  Return True when a call has succeeded."""
         run, callers, stage = self._run, self._callers, self._counter.stage
         patience = self._random.uniform(*tuning.EXPECTED_STALL_UNITS) if self._faults.expects_stall else tuning.PATIENCE_UNITS
         deadline = run.world.now + patience * self._unit
         served = len(callers.served)
         began = due = run.world.now
-        steps = ended = 0
+        milestones = ended = 0
         probe: Attempt | None = None
 
         def has_changed() -> bool:
-            return stage.steps > steps or callers.ended > ended or is_interrupted()
+            return stage.milestones > milestones or callers.ended > ended or is_interrupted()
 
         while run.world.now < deadline and not run.is_over and not is_interrupted():
             if self._awaits_successor(began):
@@ -186,9 +186,9 @@ class Director:
             if any(attempt.call.client not in self._faults.sides.stranded for attempt in callers.served[served:]):
                 return True
             if probe is None or probe.has_ended():
-                is_due = stage.steps > steps or run.world.now >= due
+                is_due = stage.milestones > milestones or run.world.now >= due
             else:
-                is_due = stage.steps > steps and at_each_step
+                is_due = stage.milestones > milestones and at_each_milestone
             if is_due and (client := self._find_caller()):
                 about = (
                     callers.writes[-1]
@@ -197,7 +197,7 @@ class Director:
                 )
                 probe = callers.read(client, self._faults.sides.majority, about)
                 due = run.world.now + tuning.PROBE_INTERVAL_UNITS * self._unit
-            steps, ended = stage.steps, callers.ended
+            milestones, ended = stage.milestones, callers.ended
             run.wait(tuning.POLL_UNITS * self._unit, has_changed)
         return False
 

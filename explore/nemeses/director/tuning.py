@@ -31,7 +31,7 @@ GUESSED_UNIT_SECONDS = 0.1, 0.6
 UNITS_IN_CALM = 4
 # A call needs several round trips, however fast a failover is.
 SHORTEST_UNIT_SECONDS = 15 * LATENCY
-# Noise blurs the steps of the protocol, and multiplies the cost of a message.  A little jitter still varies who wins a race.
+# Noise blurs the milestones of the protocol, and multiplies the cost of a message.  A little jitter still varies who wins a race.
 QUIET_CHANCE = 0.9
 QUIET_LATENCY_CHOICES = 0.0, 0.0, 0.2
 # The first election may wait for a start-up delay that no failover has.
@@ -107,20 +107,21 @@ SECOND_RESTART_SECONDS = 1.5 * LATENCY
 
 # -- interruptions ----------------------------------------------------------------------------------
 
-# The steps, effects and syncs of about one round of a quorum.  They stand in until a stage has been seen to finish.
+# The milestones, effects and syncs of about one round of a quorum.  They stand in until a stage has been seen to finish.
 GUESSED_STAGE = 5, 6, 3
 # A longer stage mostly repeats itself.
-LATEST_STEP = 16
+LATEST_MILESTONE = 16
 # Scales `Style.crash` for elections, where a crash may cost another timeout.
 ELECTION_CRASH_FACTOR = 0.5
 # Syncs are few among the effects, but most is at stake just before one.
 CRASH_AT_SYNC_CHANCE = 0.5
-# A hand-over right after a crash keeps peers from repairing the host.  Two steps let the host first answer from its recovered state.
+# A hand-over right after a crash keeps peers from repairing the host.  A wait of two milestones lets the host first
+# answer from its recovered state.
 HAND_OVER_AT_CRASH_CHANCE = 0.5
-STEPS_AFTER_CRASH_CHOICES = 0, 2
-# A leader that has won but replicated nothing is the classic hard case, and a uniform step would seldom meet it.
+MILESTONES_AFTER_CRASH_CHOICES = 0, 2
+# A leader that has won but replicated nothing is the classic hard case, and a uniform draw would seldom meet it.
 INTERRUPT_WINNER_CHANCE = 0.5
-STEPS_AFTER_WIN_CHOICES = 0, 0, 0, 1, 2
+MILESTONES_AFTER_WIN_CHOICES = 0, 0, 0, 1, 2
 
 # -- calls during an election -----------------------------------------------------------------------
 
@@ -140,11 +141,11 @@ SKIP_STRANDING_MORE_CHANCE = 0.5
 # A read may itself commit or repair something, so some elections get none, and only their usual time.
 SILENT_ELECTION_CHANCE = 0.15
 SILENT_ELECTION_UNITS = 1.0, 2.5
-# A read at every step finds a leader that serves too early, but uses up clients and actions.
-PROBE_EACH_STEP_CHANCE = 0.2
+# A read at every milestone finds a leader that serves too early, but uses up clients and actions.
+PROBE_EACH_MILESTONE_CHANCE = 0.2
 # The latest write may be unacknowledged, so it can appear and vanish again.  Only an acknowledged one proves a loss at once.
 PROBE_LATEST_WRITE_CHANCE = 0.3
-# A few reads in each failover notice service that no step announces.  The clock is checked twice as often.
+# A few reads in each failover notice service that no milestone announces.  The clock is checked twice as often.
 PROBE_INTERVAL_UNITS = 0.4
 POLL_UNITS = 0.2
 # Enough for a few split votes.  An expected stall gets less, so that the host returns either before or after its peers time out.

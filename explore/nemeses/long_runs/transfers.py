@@ -11,14 +11,14 @@ from collections.abc import Hashable
 from msgspec.structs import replace
 
 from ....sim.schedule import Boundary
-from ..rehearsed.rehearsal import CLIENT, Rehearsal, Step
+from ..rehearsed.rehearsal import CLIENT, Rehearsal, Site
 
 __all__ = ["interrupt_transfer"]
 
 _MOST_STAGES = 5
 """Bounds the faults if a protocol has many kinds of message."""
-_LATER_STEPS = (0, 0, 0, 1, 2, 3, 5)
-"""The host's steps from a message to the crash.  With 0 the message is lost, and otherwise it may be half applied."""
+_LATER_SITES = (0, 0, 0, 1, 2, 3, 5)
+"""The number of sites that the host reaches from a message to the crash.  With 0 the message is lost, and otherwise it may be half applied."""
 
 
 def interrupt_transfer(rehearsal: Rehearsal, host: str, patience: float, downtime: float) -> None:
@@ -36,22 +36,22 @@ def interrupt_transfer(rehearsal: Rehearsal, host: str, patience: float, downtim
 def _aim_at_next_stage(rehearsal: Rehearsal, host: str, seen: set[Hashable], downtime: float) -> None:
     random = rehearsal.ctx.random
     crashes = rehearsal.list_faults(host, "crash")
-    remaining = random.choice(_LATER_STEPS) if crashes else 0
+    remaining = random.choice(_LATER_SITES) if crashes else 0
     has_begun = False
 
-    def on_step(step: Step, boundary: Boundary) -> bool:
+    def on_site(site: Site, boundary: Boundary) -> bool:
         nonlocal remaining, has_begun
-        if has_begun and step.host == host:
+        if has_begun and site.host == host:
             remaining -= 1
-        is_incoming = step.peer == host and step.host != CLIENT
-        if not has_begun and is_incoming and step.content not in seen:
-            seen.add(step.content)
+        is_incoming = site.peer == host and site.host != CLIENT
+        if not has_begun and is_incoming and site.content not in seen:
+            seen.add(site.content)
             has_begun = True
         if not has_begun or remaining:
             return False
-        faults = [replace(crash, target=host) for crash in crashes] or rehearsal.list_cuts(step)
+        faults = [replace(crash, target=host) for crash in crashes] or rehearsal.list_cuts(site)
         if faults:
             rehearsal.run.inject_here(replace(random.choice(faults), duration=downtime), boundary)
         return True
 
-    rehearsal.aim(on_step)
+    rehearsal.aim(on_site)

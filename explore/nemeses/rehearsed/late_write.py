@@ -21,7 +21,7 @@ from ....sim.noise import LATENCY
 from ....sim.schedule import Boundary, Inject
 from ..context import Context
 from ..late_messages import MOST
-from .rehearsal import CLIENT, Rehearsal, Step, sample_faults
+from .rehearsal import CLIENT, Rehearsal, Site, sample_faults
 
 __all__ = ["can_hold_back", "play_late_writes"]
 
@@ -65,9 +65,9 @@ def play_late_writes(rehearsal: Rehearsal, rounds: int) -> None:
 
 
 class _Round:
-    """One late write.  `idle` has the steps that hosts take without calls."""
+    """One late write.  `idle` has the sites that hosts reach without calls."""
 
-    def __init__(self, rehearsal: Rehearsal, idle: set[Step]) -> None:
+    def __init__(self, rehearsal: Rehearsal, idle: set[Site]) -> None:
         self._rehearsal = rehearsal
         self._ctx = rehearsal.ctx
         self._run = rehearsal.run
@@ -82,7 +82,7 @@ class _Round:
         began = world.now
         first = rehearsal.write()
         self._run.wait(_INSTANT / 2)
-        at_once = sum(map(self._is_request, rehearsal.steps))
+        at_once = sum(map(self._is_request, rehearsal.sites))
         rehearsal.finish(first)
         requests = list(filter(self._is_request, rehearsal.record()))
         if first is None or not requests:
@@ -104,10 +104,10 @@ class _Round:
         self._run.wait(max(self._arrival - world.now, 0.0) + usual)
         rehearsal.finish(rehearsal.read(abandoned, client))
 
-    def _is_request(self, step: Step) -> bool:
-        if step.event != "send" or step in self._idle:
+    def _is_request(self, site: Site) -> bool:
+        if site.event != "send" or site in self._idle:
             return False
-        return step.peer != CLIENT and step.host not in self._rehearsal.servers
+        return site.peer != CLIENT and site.host not in self._rehearsal.servers
 
     def _cancel_after(self, seconds: float) -> bool:
         """Usually cancel the next call or its handler some seconds after its start, if the mix allows that.  Return True if so."""
@@ -120,27 +120,27 @@ class _Round:
         self._run.inject(replace(random.choice(faults), awaits=1, after=seconds))
         return True
 
-    def _arm(self, ordinal: int, hold: Callable[[Step], Fault | None]) -> None:
+    def _arm(self, ordinal: int, hold: Callable[[Site], Fault | None]) -> None:
         """Inject the result of `hold` at request number `ordinal` of the next call."""
         world = self._run.world
         # In a replay, a fault that follows the call comes too late for the requests of the call's own instant.
         earliest = world.now + _INSTANT / 2
         remaining = ordinal
 
-        def on_step(step: Step, boundary: Boundary) -> bool:
+        def on_site(site: Site, boundary: Boundary) -> bool:
             nonlocal remaining
-            if not self._is_request(step):
+            if not self._is_request(site):
                 return False
             remaining -= 1
             if remaining > 0 or world.now < earliest:
                 return False
-            if (fault := hold(step)) is not None:
+            if (fault := hold(site)) is not None:
                 self._run.inject_here(fault, boundary)
             return True
 
-        self._rehearsal.aim(on_step)
+        self._rehearsal.aim(on_site)
 
-    def _draw_hold(self, gives_up: float, overtaking: float, request: Step) -> Fault | None:
+    def _draw_hold(self, gives_up: float, overtaking: float, request: Site) -> Fault | None:
         """Return a fault that holds a request until `overtaking` seconds after the time at which its caller `gives_up`."""
         now = self._run.world.now
         waits = max(gives_up - now, _INSTANT)
@@ -151,7 +151,7 @@ class _Round:
         self._arrival = now + 2 * waits + _RETRANSMISSION  # the pauses between retransmissions double
         return self._draw_loss(request, waits)
 
-    def _draw_delay(self, request: Step, seconds: float) -> Delay | Reorder | None:
+    def _draw_delay(self, request: Site, seconds: float) -> Delay | Reorder | None:
         """Return a fault that delays a request by up to `seconds`, or None if the scenario allows none."""
         ctx = self._ctx
         faults = self._list_faults(request)
@@ -178,7 +178,7 @@ class _Round:
         undeclared = min(MOST * ctx.time_scale, ctx.scenario.calm / 3)
         return max((action.fault.duration for action in fitted if action is not None), default=undeclared)
 
-    def _draw_loss(self, request: Step, seconds: float) -> Fault | None:
+    def _draw_loss(self, request: Site, seconds: float) -> Fault | None:
         """Return a fault that drops a request for `seconds`, or None if the mix has none."""
         faults = self._rehearsal.list_cuts(request)
         faults += [replace(fault, rate=1.0) for fault in self._list_faults(request) if isinstance(fault, Loss)]
@@ -186,5 +186,5 @@ class _Round:
             return None
         return replace(self._ctx.random.choice(faults), duration=round(seconds, 5))
 
-    def _list_faults(self, request: Step) -> list[Fault]:
+    def _list_faults(self, request: Site) -> list[Fault]:
         return self._rehearsal.list_faults(request.peer) + self._rehearsal.list_faults(request.host)

@@ -35,7 +35,7 @@ class _Player(NamedTuple):
 
 @built_in("operations, and a fault tagged crash")
 def recovery_faults(ctx: Context) -> Sequence[Action] | None:
-    """Crash a host during its work, and aim a second fault at a step that only its recovery takes."""
+    """Crash a host during its work, and aim a second fault at a site that only its recovery reaches."""
     return _run_schedule(ctx, REHEARSED["recovery-faults"])
 
 

@@ -1,8 +1,8 @@
-"""Aim a second fault at a step that a host takes only while it recovers.
+"""Aim a second fault at a site that a host reaches only while it recovers.
 
-Recovery code runs once, and often lacks the retries of the main loop.  Its few steps hide among the usual checks of a start, and exist only
-if the crash has interrupted some work.  So a round first crashes a host at several steps of its work, and compares the recoveries with
-normal service and with other starts.  It then repeats one of these crashes, and injects the second fault at a step that was unusual.
+Recovery code runs once, and often lacks the retries of the main loop.  Its few sites hide among the usual checks of a start, and exist only
+if the crash has interrupted some work.  So a round first crashes a host at several sites of its work, and compares the recoveries with
+normal service and with other starts.  It then repeats one of these crashes, and injects the second fault at a site that was unusual.
 """
 
 from __future__ import annotations
@@ -19,18 +19,18 @@ from ....sim.schedule import Boundary
 from ...calibration import log_uniform
 from ..context import Context
 from ..director.calls import Attempt
-from .rehearsal import CLIENT, Rehearsal, Step, sample_faults
+from .rehearsal import CLIENT, Rehearsal, Site, sample_faults
 
 __all__ = ["can_crash", "play_recoveries"]
 
 _REHEARSALS = 4
-"""The most crashes that look for a step which depends on interrupted work.  Each costs a start."""
+"""The most crashes that look for a site which depends on interrupted work.  Each costs a start."""
 _ATTEMPTS = 2
-"""The most repetitions of a crash.  Other calls or other timing may lead to a recovery without the chosen step."""
+"""The most repetitions of a crash.  Other calls or other timing may lead to a recovery without the chosen site."""
 _PREFERENCE = 0.9
 """The probability of taking the more promising of two choices.  The rest covers the programs for which that guess is wrong."""
 _AT_REPAIR = 0.6
-"""The extra share of faults for the steps that depend on interrupted work, beside the steps of every recovery."""
+"""The extra share of faults for the sites that depend on interrupted work, beside the sites of every recovery."""
 _HOSTS = 2
 """The most hosts whose recoveries a run without roles interrupts."""
 _WITH_SERVERS = 0.25
@@ -45,33 +45,33 @@ _WINDOWS = 10
 """The waits for a recovery that must fit into a scenario's `run_for`."""
 _WRITES = 1, 1, 2, 3
 """The writes before a crash.  With several, a recovery can be interrupted between two of them."""
-_LATER_STEPS = 0, 0, 0, 0, 0, 0, 1, 2
-"""The steps from the chosen one to the fault.  An unusual statement is often followed by a usual one, such as its commit."""
+_LATER_SITES = 0, 0, 0, 0, 0, 0, 1, 2
+"""The number of sites from the chosen one to the fault.  An unusual statement is often followed by a usual one, such as its commit."""
 _ARRIVAL = 1.5 * LATENCY
 """The seconds after a send at which the request has arrived, and its reply has not."""
 
 
 class _Crash(NamedTuple):
-    """A repeatable crash: before or after a step of the last of some writes, or at once if `step` is None."""
+    """A repeatable crash: before or after a site of the last of some writes, or at once if `step` is None."""
 
     fault: Fault
-    step: Step | None
+    site: Site | None
     is_after: bool
     writes: int
 
 
 class _Recovery(NamedTuple):
-    """The steps that followed a crash.  `repairs` are those that the recoveries from other crashes lacked."""
+    """The sites that followed a crash.  `repairs` are those that the recoveries from other crashes lacked."""
 
     crash: _Crash
-    steps: Sequence[Step]
-    repairs: Sequence[Step] = ()
+    sites: Sequence[Site]
+    repairs: Sequence[Site] = ()
 
 
 class _Aim(NamedTuple):
-    """The point `later` steps of its host after occurrence number `ordinal` of a step."""
+    """The point `later` sites of its host after occurrence number `ordinal` of a site."""
 
-    step: Step
+    site: Site
     ordinal: int = 1
     later: int = 0
 
@@ -101,12 +101,12 @@ class _Recoveries:
         self._random = ctx.random
         window = ctx.scenario.calm if ctx.failover_seconds is None else _FAILOVERS * ctx.failover_seconds
         self._window = min(window, rehearsal.duration / _WINDOWS)
-        self._first_start: set[Step] = set()
-        self._usual: Counter[Step] = Counter()
+        self._first_start: set[Site] = set()
+        self._usual: Counter[Site] = Counter()
         self._written: Attempt | None = None
 
     def learn_service(self) -> None:
-        """Record the steps of the first start, and then those of normal service."""
+        """Record the sites of the first start, and then those of normal service."""
         rehearsal = self._rehearsal
         rehearsal.watch(self._window)
         rehearsal.await_service()
@@ -131,7 +131,7 @@ class _Recoveries:
         """Rehearse the recovery of one host, interrupt it, and call the system afterwards."""
         rehearsal = self._rehearsal
         recovery = self._rehearse(host)
-        if recovery is None or not recovery.steps:
+        if recovery is None or not recovery.sites:
             return
         for _ in range(_ATTEMPTS):
             self._crash(recovery.crash)
@@ -153,7 +153,7 @@ class _Recoveries:
     # -- the first crash --------------------------------------------------------------------------
 
     def _rehearse(self, host: str) -> _Recovery | None:
-        """Crash a host until one recovery has steps that another lacks, and return it.  Return None if the host may not crash."""
+        """Crash a host until one recovery has sites that another lacks, and return it.  Return None if the host may not crash."""
         faults = self._rehearsal.list_faults(host, "crash")
         if not faults:  # it has lost the role that the mix names
             return None
@@ -161,34 +161,34 @@ class _Recoveries:
         for crash in self._draw_crashes(host, faults):
             self._crash(crash)
             self._await_recovery(crash)
-            recoveries.append(_Recovery(crash, self._select_steps(host, self._rehearsal.record())))
-            common = set.intersection(*(set(each.steps) for each in recoveries))
+            recoveries.append(_Recovery(crash, self._select_sites(host, self._rehearsal.record())))
+            common = set.intersection(*(set(each.sites) for each in recoveries))
             for each in recoveries:
-                repairs = [step for step in dict.fromkeys(each.steps) if self._is_new(step) and step not in common]
+                repairs = [site for site in dict.fromkeys(each.sites) if self._is_new(site) and site not in common]
                 if repairs:
                     return each._replace(repairs=repairs)
         return recoveries[-1]
 
     def _draw_crashes(self, host: str, faults: Sequence[Fault]) -> list[_Crash]:
-        """Draw at least one crash, each at another point.  Rare steps tend to come first, because frequent ones are polls."""
+        """Draw at least one crash, each at another point.  Rare sites tend to come first, because frequent ones are polls."""
         random = self._random
         fault = replace(random.choice(faults), duration=round(log_uniform(random, *_DOWNTIMES), 3))
         writes = random.choice(_WRITES)
-        points = [(step, is_after) for step in self._usual if step.host == host for is_after in (False, True)]
+        points = [(site, is_after) for site in self._usual if site.host == host for is_after in (False, True)]
         points.sort(key=lambda point: random.expovariate(1.0) * self._usual[point[0]])
-        crashes = [_Crash(fault, step, is_after, writes) for step, is_after in points[:_REHEARSALS]]
+        crashes = [_Crash(fault, site, is_after, writes) for site, is_after in points[:_REHEARSALS]]
         return crashes or [_Crash(fault, None, is_after=True, writes=writes)]
 
     def _crash(self, crash: _Crash) -> None:
         rehearsal = self._rehearsal
         for _ in range(crash.writes - 1):
             rehearsal.finish(rehearsal.write())
-        # Work on the disk takes no time, so only the host's next step marks the point after it.
-        is_timed = crash.step is None or (crash.is_after and crash.step.event == "send")
-        if crash.step is not None and is_timed:
-            self._arm(_Aim(crash.step), None)
-        elif crash.step is not None:
-            self._arm(_Aim(crash.step, later=int(crash.is_after)), crash.fault)
+        # Work on the disk takes no time, so only the host's next site marks the point after it.
+        is_timed = crash.site is None or (crash.is_after and crash.site.event == "send")
+        if crash.site is not None and is_timed:
+            self._arm(_Aim(crash.site), None)
+        elif crash.site is not None:
+            self._arm(_Aim(crash.site, later=int(crash.is_after)), crash.fault)
         self._written = rehearsal.write()
         rehearsal.watch(self._window, rehearsal.has_hit)
         if is_timed or not rehearsal.has_hit():
@@ -208,40 +208,40 @@ class _Recoveries:
 
     # -- the second fault -------------------------------------------------------------------------
 
-    def _select_steps(self, crashed: str, steps: Sequence[Step]) -> list[Step]:
-        """Return the steps of the crashed host, or those of the hosts that reconnect to it or take over its work."""
+    def _select_sites(self, crashed: str, sites: Sequence[Site]) -> list[Site]:
+        """Return the sites of the crashed host, or those of the hosts that reconnect to it or take over its work."""
         servers = self._rehearsal.servers
-        steps = [step for step in steps if CLIENT not in (step.host, step.peer)]
-        own = [step for step in steps if step.host == crashed]
-        others = [step for step in steps if step.host != crashed and step.host not in servers]
+        sites = [site for site in sites if CLIENT not in (site.host, site.peer)]
+        own = [site for site in sites if site.host == crashed]
+        others = [site for site in sites if site.host != crashed and site.host not in servers]
         if crashed in servers:
             return others or own
         if any(map(self._is_new, others)) and not self._prefers():
             return others
         return own or others
 
-    def _is_new(self, step: Step) -> bool:
-        return step not in self._usual and step not in self._first_start
+    def _is_new(self, site: Site) -> bool:
+        return site not in self._usual and site not in self._first_start
 
     def _draw_aim(self, recovery: _Recovery) -> _Aim:
-        """Prefer a step that only a recovery takes, and then one that every start takes.  Repetitions add no weight."""
-        counts = Counter(recovery.steps)
-        new = [step for step in counts if self._is_new(step)]
-        unusual = [step for step in counts if step not in self._usual]
+        """Prefer a site that only a recovery reaches, and then one that every start reaches.  Repetitions add no weight."""
+        counts = Counter(recovery.sites)
+        new = [site for site in counts if self._is_new(site)]
+        unusual = [site for site in counts if site not in self._usual]
         candidates = next((each for each in (new, unusual) if each and self._prefers()), list(counts))
         if recovery.repairs and self._random.random() < _AT_REPAIR:
             candidates = list(recovery.repairs)
-        step = self._random.choice(candidates)
-        return _Aim(step, int(log_uniform(self._random, 1, counts[step] + 1)), self._random.choice(_LATER_STEPS))
+        site = self._random.choice(candidates)
+        return _Aim(site, int(log_uniform(self._random, 1, counts[site] + 1)), self._random.choice(_LATER_SITES))
 
-    def _draw_second_fault(self, step: Step) -> Fault | None:
-        """Prefer an outage of the host that the step addresses, and then a crash of the host that takes it."""
+    def _draw_second_fault(self, site: Site) -> Fault | None:
+        """Prefer an outage of the host that the site addresses, and then a crash of the host that reaches it."""
         rehearsal = self._rehearsal
         outages: list[Fault] = []
-        if step.peer:
-            outages = rehearsal.list_faults(step.peer, "crash") + rehearsal.list_faults(step.peer, "halt") + rehearsal.list_cuts(step)
-        preferred = outages, rehearsal.list_faults(step.host, "crash")
-        others = rehearsal.list_faults(step.host) + rehearsal.list_faults(step.peer)
+        if site.peer:
+            outages = rehearsal.list_faults(site.peer, "crash") + rehearsal.list_faults(site.peer, "halt") + rehearsal.list_cuts(site)
+        preferred = outages, rehearsal.list_faults(site.host, "crash")
+        others = rehearsal.list_faults(site.host) + rehearsal.list_faults(site.peer)
         candidates = next((each for each in preferred if each and self._prefers()), others)
         if not candidates:
             return None
@@ -253,7 +253,7 @@ class _Recoveries:
     def _interrupt(self, crash: _Crash, aim: _Aim) -> bool:
         """Inject a second fault, and wait for its end.  Return False if the recovery did not reach the aim."""
         rehearsal = self._rehearsal
-        fault = self._draw_second_fault(aim.step)
+        fault = self._draw_second_fault(aim.site)
         is_after = not self._prefers()
         self._arm(aim, None if is_after else fault)
         self._await_recovery(crash, rehearsal.has_hit)
@@ -270,13 +270,13 @@ class _Recoveries:
         """Let the rehearsal wait for a point, and inject the fault there if one is given."""
         remaining = aim.ordinal + aim.later
 
-        def on_step(step: Step, boundary: Boundary) -> bool:
+        def on_site(site: Site, boundary: Boundary) -> bool:
             nonlocal remaining
             has_passed = remaining <= aim.later
-            if step == aim.step or (has_passed and step.host == aim.step.host):
+            if site == aim.site or (has_passed and site.host == aim.site.host):
                 remaining -= 1
             if remaining == 0 and fault is not None:
                 self._run.inject_here(fault, boundary)
             return remaining == 0
 
-        self._rehearsal.aim(on_step)
+        self._rehearsal.aim(on_site)

@@ -1,4 +1,4 @@
-"""Record the steps that hosts take in a live run, and inject a fault at a chosen one."""
+"""Record the sites that hosts reach in a live run, and inject a fault at a chosen one."""
 
 from __future__ import annotations
 
@@ -23,23 +23,23 @@ from ..director.calls import Attempt, Callers
 from ..director.live_run import LiveRun
 from ..kinds import Kind
 
-__all__ = ["CLIENT", "Rehearsal", "Step", "sample_faults"]
+__all__ = ["CLIENT", "Rehearsal", "Site", "sample_faults"]
 
 CLIENT = "a client"
-"""The name of every client in a `Step`, because clients are interchangeable."""
+"""The name of every client in a `Site`, because clients are interchangeable."""
 
 _SAMPLES_PER_HOST = 30
 """The draws from an entry of the mix.  They are enough to show each host that it can hit."""
 _STATEMENT_BYTES = 512
 """How much of a message is examined.  Two SQL statements may differ only in their last clause."""
 _WORDS = re.compile(rb"(?<![\w-])[A-Za-z_]{2,}(?![\w-])")
-_MOST_STEPS = 600
-"""The steps after which `watch` returns early, which bounds the cost of a system that is never quiet."""
+_MOST_SITES = 600
+"""The number of sites after which `watch` returns early, which bounds the cost of a system that is never quiet."""
 _START_ATTEMPTS = 6
 """The writes that may fail while the system starts.  They are spread over `calm`."""
 
 
-class Step(NamedTuple):
+class Site(NamedTuple):
     """A send, a disk operation or a kill point, without the values that differ from one time to the next."""
 
     host: str
@@ -78,7 +78,7 @@ class Rehearsal:
         servers: The hosts that run a database server, and so none of the user's code.
         timeout: The longest time limit of an operation, in seconds.
         duration: The scenario's `run_for`, or infinity.
-        steps: The steps since the last call of `record`, in order.
+        sites: The sites reached since the last call of `record`, in order.
     """
 
     def __init__(self, ctx: Context, run: LiveRun, operations: Mapping[str, OperationSpec]) -> None:
@@ -89,37 +89,37 @@ class Rehearsal:
         self.servers = [name for name, program in find_process_hosts(ctx.scenario) if not program.is_app]
         self.timeout = max(spec.timeout for spec in self.operations)
         self.duration = ctx.scenario.mutant(ctx.header.mutant)._duration() or inf
-        self.steps: list[Step] = []
+        self.sites: list[Site] = []
         self._callers = Callers(ctx, run, operations)
-        self._on_step: Callable[[Step, Boundary], bool] | None = None
+        self._on_site: Callable[[Site, Boundary], bool] | None = None
         self._instant = -1.0
         self._hits: Counter[tuple[str, str]] = Counter()
 
-    # -- steps ------------------------------------------------------------------------------------
+    # -- sites ------------------------------------------------------------------------------------
 
     @contextmanager
     def observe(self) -> Iterator[None]:
-        """Follow the steps and the calls while the block runs."""
+        """Follow the sites and the calls while the block runs."""
         with self.run.session.report_events(self._note_boundary, self._callers.note_end, clients=True):
             yield
 
-    def record(self) -> list[Step]:
-        """Return the steps so far, and start a new list."""
-        steps, self.steps = self.steps, []
-        return steps
+    def record(self) -> list[Site]:
+        """Return the sites so far, and start a new list."""
+        sites, self.sites = self.sites, []
+        return sites
 
     def watch(self, seconds: float, until: Callable[[], bool] = bool) -> None:
-        """Process events for `seconds`, or until a condition holds or many steps have passed."""
-        limit = len(self.steps) + _MOST_STEPS
-        self.run.wait(seconds, lambda: len(self.steps) >= limit or until())
+        """Process events for `seconds`, or until a condition holds or many sites have passed."""
+        limit = len(self.sites) + _MOST_SITES
+        self.run.wait(seconds, lambda: len(self.sites) >= limit or until())
 
-    def aim(self, on_step: Callable[[Step, Boundary], bool] | None) -> None:
-        """Call a function just before each step, until it returns True.  None removes the function."""
-        self._on_step = on_step
+    def aim(self, on_site: Callable[[Site, Boundary], bool] | None) -> None:
+        """Call a function just before each site, until it returns True.  None removes the function."""
+        self._on_site = on_site
 
     def has_hit(self) -> bool:
         """Return True if no function of `aim` is waiting."""
-        return self._on_step is None
+        return self._on_site is None
 
     def _note_boundary(self, machine: Machine, event: str, peer: str, body: object) -> None:
         if event == "deliver":
@@ -132,10 +132,10 @@ class Rehearsal:
         if peer == machine.name:
             return
         host, peer = (CLIENT if name in world.clients else name for name in (machine.name, peer))
-        step = Step(host, event, peer, _classify(body))
-        self.steps.append(step)
-        if self._on_step is not None and self._on_step(step, Boundary(machine.name, event, self._hits[machine.name, event])):
-            self._on_step = None
+        site = Site(host, event, peer, _classify(body))
+        self.sites.append(site)
+        if self._on_site is not None and self._on_site(site, Boundary(machine.name, event, self._hits[machine.name, event])):
+            self._on_site = None
 
     # -- faults -----------------------------------------------------------------------------------
 
@@ -148,7 +148,7 @@ class Rehearsal:
         found = [fault for fault in self.faults if getattr(fault, "target", "") in names]
         return [fault for fault in found if tag is None or tag in fault.tagged()]
 
-    def list_cuts(self, send: Step) -> list[Fault]:
+    def list_cuts(self, send: Site) -> list[Fault]:
         """Return the sampled partitions that stop a send."""
         cuts: list[Fault] = []
         for host, other, one_way in ((send.host, send.peer, "outbound"), (send.peer, send.host, "inbound")):

@@ -1,4 +1,4 @@
-"""A pass that deletes the steps of transactions, and the items of other arguments that hold `unique` or `any_key`."""
+"""A pass that deletes the micro-operations of transactions, and the items of other arguments that hold `unique` or `any_key`."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ POOLS = 10
 """The pools of a strategy's examples in which a shorter value is looked up.  Collecting them takes about a second, once."""
 
 FEW_ITEMS = 5
-"""Up to this length, every subset of a tuple is tried.  A source may lack the values in between, as one of pairs of steps does."""
+"""Up to this length, every subset of a tuple is tried.  A source may lack the values in between, as one that draws pairs does."""
 
 
 def shorten_arguments(runner: CandidateRunner) -> None:

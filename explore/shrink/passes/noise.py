@@ -63,7 +63,7 @@ def keep_two_calls(runner: CandidateRunner) -> None:
 def remove_noise(runner: CandidateRunner, seeds: int = VARIANTS) -> None:
     """Try to remove all noise, also under other seeds.  Otherwise remove one kind of noise at a time."""
     if not has_noise(runner.schedule):
-        _delete_decisions(runner)  # only TCP writes and delayed steps can be left
+        _delete_decisions(runner)  # only TCP writes and delays of processes can be left
         return
     quiet = without_noise(runner.schedule)
     variants = (variant(quiet, number, runner.scenario) for number in range(seeds))

@@ -17,7 +17,7 @@ from ....sim.schedule import Schedule
 from ...inspection.cost import is_expensive
 from ..ordering import LONG, READABLE, SHORT, has_noise, load
 from ..runner import CandidateRunner, Pass
-from . import arguments, deletion, details, gil, idle_time, injection, long_runs, noise, search, single_fault, steps
+from . import arguments, deletion, details, gil, idle_time, injection, long_runs, noise, process_delays, search, single_fault
 
 
 class Shape(Flag):
@@ -52,7 +52,7 @@ def shape_of(schedule: Schedule) -> Shape:
     return Shape.READABLE
 
 
-class Step:
+class PassGroup:
     """One row of the table: passes that run in order if the schedule has one of the `shapes`."""
 
     def __init__(self, shapes: Shape, *passes: Pass) -> None:
@@ -60,12 +60,12 @@ class Step:
         self.passes = passes
 
 
-def _batches(shapes: Shape, function: Callable[[CandidateRunner, int], None], numbers: Iterable[int]) -> list[Step]:
-    """Return one step for each of these batches of a pass."""
-    return [Step(shapes, update_wrapper(partial(function, batch=number), function)) for number in numbers]  # type: ignore[call-arg]
+def _batches(shapes: Shape, function: Callable[[CandidateRunner, int], None], numbers: Iterable[int]) -> list[PassGroup]:
+    """Return one group for each of these batches of a pass."""
+    return [PassGroup(shapes, update_wrapper(partial(function, batch=number), function)) for number in numbers]  # type: ignore[call-arg]
 
 
-def _searches(number: int) -> list[Step]:
+def _searches(number: int) -> list[PassGroup]:
     """Return an evolutionary search, and the long outages that are tried if it makes no progress."""
     return _batches(Shape.UNREADABLE, search.evolve, [number]) + _batches(Shape.UNREADABLE, search.lengthen_outages, [number])
 
@@ -84,27 +84,27 @@ _REFINE_ACTIONS = (
 _REFINE = (*_REFINE_ACTIONS, idle_time.remove_idle_time, details.simplify_times)
 
 ROUND = (
-    Step(Shape.OVER_40, noise.remove_noise, deletion.delete_idle, deletion.delete_chunks),
-    Step(Shape.UNREADABLE & ~Shape.OVER_40, *_DELETE, details.replace_harmless_power_losses),
+    PassGroup(Shape.OVER_40, noise.remove_noise, deletion.delete_idle, deletion.delete_chunks),
+    PassGroup(Shape.UNREADABLE & ~Shape.OVER_40, *_DELETE, details.replace_harmless_power_losses),
     *_searches(0),
-    Step(Shape.ANY, *_REDUCE, details.replace_harmless_power_losses),
-    Step(Shape.NOISY_OR_LONG, noise.replace_noise, idle_time.remove_idle_time),
+    PassGroup(Shape.ANY, *_REDUCE, details.replace_harmless_power_losses),
+    PassGroup(Shape.NOISY_OR_LONG, noise.replace_noise, idle_time.remove_idle_time),
     *_batches(Shape.NOISY_OR_LONG, search.resample, range(3)),
-    Step(Shape.QUIET, *_REFINE, *_REDUCE),
+    PassGroup(Shape.QUIET, *_REFINE, *_REDUCE),
     *_searches(1),
-    Step(Shape.QUIET, deletion.swap_actions),
-    Step(Shape.NOISY_TO_10 | Shape.UP_TO_20, *_REFINE, *_REDUCE),
+    PassGroup(Shape.QUIET, deletion.swap_actions),
+    PassGroup(Shape.NOISY_TO_10 | Shape.UP_TO_20, *_REFINE, *_REDUCE),
     *_searches(2),
     *_batches(Shape.QUIET, search.resample, range(3)),
     *_searches(3),
     *_batches(Shape.ANY, search.resample, range(3, 6)),
     *_searches(4),
-    Step(Shape.UP_TO_40 | Shape.OVER_40, *_REFINE, *_REDUCE),
-    Step(Shape.NOISY_OR_LONG, deletion.swap_actions),
+    PassGroup(Shape.UP_TO_40 | Shape.OVER_40, *_REFINE, *_REDUCE),
+    PassGroup(Shape.NOISY_OR_LONG, deletion.swap_actions),
     *_batches(Shape.ANY, search.resample, range(6, 200)),  # the pass has its own limit, which grows with the number of actions
     *_batches(Shape.READABLE, search.lengthen_outages, range(2)),
 )
-"""The steps of one round."""
+"""The groups of one round."""
 
 
 def _limit_search(runs: int, function: Pass) -> Pass:
@@ -121,7 +121,7 @@ _MINIMAL = 2
 """The load up to which `SHORT_ROUND` does not search: one call and one fault, or two calls."""
 
 _REMOVE_NOISE_BRIEFLY = update_wrapper(partial(noise.remove_noise, seeds=2), noise.remove_noise)
-_ISOLATE_DELAY_BRIEFLY = update_wrapper(partial(steps.isolate_delay, runs=25), steps.isolate_delay)
+_ISOLATE_DELAY_BRIEFLY = update_wrapper(partial(process_delays.isolate_delay, runs=25), process_delays.isolate_delay)
 
 
 def _refine_times(runner: CandidateRunner) -> None:
@@ -133,20 +133,20 @@ def _refine_times(runner: CandidateRunner) -> None:
 
 
 SHORT_ROUND = (
-    Step(Shape.ANY, _limit_search(14, single_fault.try_single_fault)),
-    Step(Shape.ANY, _limit_search(8, noise.keep_two_calls)),
-    Step(Shape.ANY, noise.remove_all_noise, _ISOLATE_DELAY_BRIEFLY, steps.delete_around_delay),
-    Step(Shape.ANY, deletion.delete_idle, deletion.delete_actions, details.replace_harmless_power_losses),
-    Step(Shape.ANY, _limit_search(40, deletion.delete_after_arming)),
-    Step(Shape.ANY, _limit_search(5, noise.align_calls), _REMOVE_NOISE_BRIEFLY),
-    Step(Shape.ANY, steps.isolate_delay),
-    Step(Shape.NOISY_OR_LONG, _limit_search(15, noise.replace_noise)),
-    Step(Shape.ANY, _limit_search(10, deletion.change_settings), *_REFINE_ACTIONS, _refine_times, steps.update_delay_times),
-    Step(Shape.ANY, _limit_search(10, partial(search.resample, batch=0))),
-    Step(Shape.UNREADABLE, _limit_search(20, partial(search.evolve, batch=0))),
-    Step(Shape.ANY, _limit_search(10, deletion.swap_actions)),
+    PassGroup(Shape.ANY, _limit_search(14, single_fault.try_single_fault)),
+    PassGroup(Shape.ANY, _limit_search(8, noise.keep_two_calls)),
+    PassGroup(Shape.ANY, noise.remove_all_noise, _ISOLATE_DELAY_BRIEFLY, process_delays.delete_around_delay),
+    PassGroup(Shape.ANY, deletion.delete_idle, deletion.delete_actions, details.replace_harmless_power_losses),
+    PassGroup(Shape.ANY, _limit_search(40, deletion.delete_after_arming)),
+    PassGroup(Shape.ANY, _limit_search(5, noise.align_calls), _REMOVE_NOISE_BRIEFLY),
+    PassGroup(Shape.ANY, process_delays.isolate_delay),
+    PassGroup(Shape.NOISY_OR_LONG, _limit_search(15, noise.replace_noise)),
+    PassGroup(Shape.ANY, _limit_search(10, deletion.change_settings), *_REFINE_ACTIONS, _refine_times, process_delays.update_delay_times),
+    PassGroup(Shape.ANY, _limit_search(10, partial(search.resample, batch=0))),
+    PassGroup(Shape.UNREADABLE, _limit_search(20, partial(search.evolve, batch=0))),
+    PassGroup(Shape.ANY, _limit_search(10, deletion.swap_actions)),
 )
-"""The steps of a round that takes a few dozen runs."""
+"""The groups of a round that takes a few dozen runs."""
 
 
 LONG_OPENING = (
@@ -159,20 +159,20 @@ LONG_OPENING = (
 """The passes that make the runs of a long schedule cheaper.  They run once, before its rounds."""
 
 _REFINE_LOADS = (long_runs.simplify_patterns, long_runs.round_gaps, long_runs.bisect_counts, long_runs.unroll_loads)
-_LONG_STEPS = (
-    Step(Shape.ANY, noise.remove_all_noise, deletion.delete_idle, long_runs.absorb_calls, long_runs.delete_keeping_outages),
-    Step(Shape.ANY, *_REFINE_LOADS, long_runs.bisect_waits, long_runs.bisect_durations, details.replace_harmless_power_losses),
+_LONG_GROUPS = (
+    PassGroup(Shape.ANY, noise.remove_all_noise, deletion.delete_idle, long_runs.absorb_calls, long_runs.delete_keeping_outages),
+    PassGroup(Shape.ANY, *_REFINE_LOADS, long_runs.bisect_waits, long_runs.bisect_durations, details.replace_harmless_power_losses),
 )
 
 
-def add_long_steps(steps: tuple[Step, ...], schedule: Schedule) -> tuple[Step, ...]:
+def add_long_groups(groups: tuple[PassGroup, ...], schedule: Schedule) -> tuple[PassGroup, ...]:
     """Return the round for a long schedule.  Once that is readable, the random searches of `ROUND` are not worth their runs."""
     if shape_of(schedule) is Shape.READABLE:
-        return (*_LONG_STEPS, *SHORT_ROUND)
-    return (*_LONG_STEPS, *steps)
+        return (*_LONG_GROUPS, *SHORT_ROUND)
+    return (*_LONG_GROUPS, *groups)
 
 
-def choose_round(scenario: type[Scenario]) -> tuple[Step, ...]:
+def choose_round(scenario: type[Scenario]) -> tuple[PassGroup, ...]:
     """Return `SHORT_ROUND` if runs are expensive or if schedules have only noise, as those of a marked test, and otherwise `ROUND`."""
     has_actions = bool(scenario.faults or scenario.operations() or scenario.mutants or scenario._private_hooks().script_source())
     if is_expensive(scenario) or not has_actions:

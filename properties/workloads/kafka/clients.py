@@ -131,15 +131,15 @@ class _ConsumerPositions:
 
     def _record_jump(self, key: Value, log: PartitionLog, place: int, message: Message, one: Operation, before: Place) -> None:
         """Record a skip or a nonmonotonic poll."""
-        step = place - before[0]
+        distance = place - before[0]
         inside = "int-" if before[1] is one else ""
         describe = partial(_describe_order, "polled", key, message, one, before[2], before[1])
-        if step < 1:
+        if distance < 1:
             self._findings.record_violation(f"{inside}nonmonotonic-poll", describe, before[1], one)
             return
         log.record_skip(before[0], place)
         between = log.order[before[0] + 1]
-        more = f" and {count_noun(step - 2, 'more message')}" if step > 2 else ""
+        more = f" and {count_noun(distance - 2, 'more message')}" if distance > 2 else ""
         missed = describe_message(key, (between, log.values[between])) + more
         self._findings.record_violation(f"{inside}poll-skip", partial(_describe_skip, describe, missed), before[1], one)
 

@@ -62,7 +62,7 @@ static void count_reading(void) {
     thread.readings = FREE_READINGS - READINGS_PER_PAUSE;
 }
 
-/* Return the cycle counter, which runs at 1 GHz.  Its steps vary, because collectors of entropy reject a timer without jitter. */
+/* Return the cycle counter, which runs at 1 GHz.  Its increments vary, because collectors of entropy reject a timer without jitter. */
 uint64_t read_cycles(void) {
     count_reading();
     if (shared->last_cycles < shared->monotonic) shared->last_cycles = shared->monotonic;

@@ -24,7 +24,7 @@ struct __attribute__((packed)) rule { uint64_t allowed; int32_t file; };
 
 /* Refuse network sockets, also those of the resolver, and the calls in which a logical process id would name a real process. */
 void forbid_calls(void) {
-    struct sock_filter steps[] = {
+    struct sock_filter instructions[] = {
         LOAD(nr),
         REFUSE_UNLESS(SYS_socket, 0, AF_UNIX, EAFNOSUPPORT),
         REFUSE_UNLESS(SYS_setpriority, 1, 0, EPERM),
@@ -40,7 +40,7 @@ void forbid_calls(void) {
         REFUSE_CALL(SYS_io_setup, ENOSYS), /* asynchronous I/O would end in real time, and programs fall back to plain calls */
         ALLOW,
     };
-    struct sock_fprog filter = {COUNT(steps), steps};
+    struct sock_fprog filter = {COUNT(instructions), instructions};
     prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
     prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter);
 }

@@ -57,7 +57,7 @@ void release_other_threads(void) {
 }
 
 int close(int descriptor) {
-    step_at_file(STEP_CLOSE, descriptor);
+    reach_file_point(POINT_CLOSE, descriptor);
     if (is_reserved(descriptor)) return fail(EBADF);
     thread.readings = 0; /* see `count_reading` */
     record_close(descriptor);
@@ -111,7 +111,7 @@ static int await_file_lock(long call, int file, long operation, void *argument) 
 }
 
 int flock(int file, int operation) {
-    step_at_file(operation & LOCK_UN ? STEP_UNLOCK : STEP_LOCK, file);
+    reach_file_point(operation & LOCK_UN ? POINT_UNLOCK : POINT_LOCK, file);
     if (!is_scheduled() || operation & LOCK_NB) return sys(SYS_flock, file, operation);
     return await_file_lock(SYS_flock, file, operation | LOCK_NB, NULL);
 }
@@ -134,7 +134,7 @@ int fcntl(int file, int command, ...) {
     if (command == F_SETOWN_EX) return argument ? set_owner(file, argument) : fail(EFAULT);
     if (command == F_GETOWN_EX) return argument ? get_owner(file, argument) : fail(EFAULT);
     if (!is_scheduled()) return sys(SYS_fcntl, file, command, argument);
-    step_at_fcntl(file, command, argument);
+    reach_fcntl_point(file, command, argument);
     if (command == F_SETLKW) return await_file_lock(SYS_fcntl, file, F_SETLK, argument);
     if (command == F_OFD_SETLKW) return await_file_lock(SYS_fcntl, file, F_OFD_SETLK, argument);
     if (command == F_GETLK || command == F_OFD_GETLK) return find_lock(file, command, argument);
@@ -154,7 +154,7 @@ int ioctl(int file, unsigned long request, ...) {
 }
 
 int lockf(int file, int command, off_t length) {
-    if (command == F_TLOCK || command == F_ULOCK) step_at_file(command == F_ULOCK ? STEP_UNLOCK : STEP_LOCK, file);
+    if (command == F_TLOCK || command == F_ULOCK) reach_file_point(command == F_ULOCK ? POINT_UNLOCK : POINT_LOCK, file);
     if (command != F_LOCK) return REAL(lockf)(file, command, length);
     struct flock region = {.l_type = F_WRLCK, .l_whence = SEEK_CUR, .l_len = length};
     return fcntl(file, F_SETLKW, &region);

@@ -113,7 +113,7 @@ static int spawn(__typeof__(posix_spawn) *real, pid_t *pid, const char *path, co
     touches++;
     if (!is_scheduled()) return is_app() ? EAGAIN : real(pid, path, actions, given_attributes, arguments, given);
     note_program(path);
-    step(STEP_FORK, "");
+    reach_point(POINT_FORK, "");
     struct thread child;
     int scheduler_end;
     if (create_thread(&child, &scheduler_end)) return errno;

@@ -21,7 +21,7 @@ static int open_at(int folder, const char *path, int flags, mode_t mode) {
     enum access access = FOLLOWS | (flags & O_CREAT ? CREATES : 0) | (flags & (O_WRONLY | O_RDWR | O_TRUNC) ? CHANGES : 0);
     if (flags & O_EXCL && flags & O_CREAT && is_attached()) access = CREATES;
     if (access != FOLLOWS && refuse_write(folder, path, access)) return -1;
-    step_at_open(folder, path, flags);
+    reach_open_point(folder, path, flags);
     if (flags & O_DSYNC && !is_app()) note("sync", "O_SYNC or O_DSYNC");
     return adapt_proc_file(record_open(sys(SYS_openat, folder, path, flags, mode), flags));
 }
@@ -56,15 +56,15 @@ ALIAS(fopen64, fopen);
 DIR *opendir(const char *path) {
     note_read("list", path);
     LOCATE(path);
-    step_at_path(STEP_LIST, AT_FDCWD, path);
+    reach_path_point(POINT_LIST, AT_FDCWD, path);
     return adapt_proc_folder(REAL(opendir)(path), path);
 }
 
 /* -- reading names ------------------------------------------------------------------------------- */
 
 int chdir(const char *path) { LOCATE(path); return sys(SYS_chdir, path); }
-int faccessat(int folder, const char *path, int mode, int flags) { NOTE_AND_LOCATE(folder, path); step_at_path(STEP_STAT, folder, path); return REAL(faccessat)(folder, path, mode, flags); }
-int access(const char *path, int mode) { LOCATE(path); step_at_path(STEP_STAT, AT_FDCWD, path); return sys(SYS_faccessat, AT_FDCWD, path, mode); }
+int faccessat(int folder, const char *path, int mode, int flags) { NOTE_AND_LOCATE(folder, path); reach_path_point(POINT_STAT, folder, path); return REAL(faccessat)(folder, path, mode, flags); }
+int access(const char *path, int mode) { LOCATE(path); reach_path_point(POINT_STAT, AT_FDCWD, path); return sys(SYS_faccessat, AT_FDCWD, path, mode); }
 int statvfs(const char *path, struct statvfs *status) { LOCATE(path); return REAL(statvfs)(path, status); }
 ALIAS(statvfs64, statvfs);
 
@@ -104,7 +104,7 @@ ALIAS(__getcwd_chk, getcwd);
 
 int mkdirat(int folder, const char *path, mode_t mode) {
     LOCATE_AT(folder, path);
-    step_at_path(STEP_MKDIR, folder, path);
+    reach_path_point(POINT_MKDIR, folder, path);
     return CHANGE(folder, path, CREATES, ENTRY(MADE, folder, path, sys(SYS_mkdirat, folder, path, mode)));
 }
 int mkdir(const char *path, mode_t mode) { return mkdirat(AT_FDCWD, path, mode); }
@@ -116,7 +116,7 @@ int mkfifo(const char *path, mode_t mode) {
 
 int unlinkat(int folder, const char *path, int flags) {
     LOCATE_AT(folder, path);
-    step_at_path(STEP_REMOVE, folder, path);
+    reach_path_point(POINT_REMOVE, folder, path);
     return CHANGE(folder, path, CHANGES, ENTRY(REMOVED, folder, path, sys(SYS_unlinkat, folder, path, flags)));
 }
 int unlink(const char *path) { return unlinkat(AT_FDCWD, path, 0); }
@@ -126,7 +126,7 @@ int remove(const char *path) { return unlink(path) == 0 ? 0 : errno == EISDIR ? 
 int renameat2(int from, const char *source, int to, const char *target, unsigned flags) {
     LOCATE_AT(from, source);
     LOCATE_AT(to, target);
-    step_at_path(STEP_RENAME, to, target);
+    reach_path_point(POINT_RENAME, to, target);
     if (refuse_write(from, source, CHANGES) || refuse_write(to, target, CREATES | CHANGES)) return -1;
     int parent = open_parent(to, target);
     int result = ENTRY(MOVED_FROM, from, source, sys(SYS_renameat2, from, source, to, target, flags));
@@ -138,7 +138,7 @@ int rename(const char *source, const char *target) { return renameat2(AT_FDCWD, 
 int linkat(int from, const char *source, int to, const char *target, int flags) {
     LOCATE_AT(from, source);
     LOCATE_AT(to, target);
-    step_at_path(STEP_LINK, to, target);
+    reach_path_point(POINT_LINK, to, target);
     if (refuse_write(from, source, CHANGES | FOLLOWS) || refuse_write(to, target, CREATES)) return -1;
     return ENTRY(LINKED, to, target, sys(SYS_linkat, from, source, to, target, flags));
 }
@@ -149,7 +149,7 @@ int symlinkat(const char *content, int folder, const char *path) {
     char room[PATH_MAX];
     if (*content == '/') content = locate(content, room);
     LOCATE_AT(folder, path);
-    step_at_path(STEP_LINK, folder, path);
+    reach_path_point(POINT_LINK, folder, path);
     return CHANGE(folder, path, CREATES, ENTRY(MADE, folder, path, sys(SYS_symlinkat, content, folder, path)));
 }
 int symlink(const char *content, const char *path) { return symlinkat(content, AT_FDCWD, path); }
@@ -160,7 +160,7 @@ static enum access access_for(int flags) { return flags & AT_SYMLINK_NOFOLLOW ? 
 
 int truncate(const char *path, off_t size) {
     LOCATE(path);
-    step_at_path(STEP_TRUNCATE, AT_FDCWD, path);
+    reach_path_point(POINT_TRUNCATE, AT_FDCWD, path);
     return CHANGE(AT_FDCWD, path, access_for(0), record_path(sys(SYS_truncate, path, size), RESIZED, AT_FDCWD, path, 0));
 }
 ALIAS(truncate64, truncate);
@@ -204,7 +204,7 @@ int utime(const char *path, const struct utimbuf *times) {
 
 int fstatat(int folder, const char *path, struct stat *status, int flags) {
     NOTE_AND_LOCATE(folder, path);
-    step_at_path(STEP_STAT, folder, path);
+    reach_path_point(POINT_STAT, folder, path);
     if (sys(SYS_newfstatat, folder, path, status, flags)) return -1;
     if (S_ISLNK(status->st_mode)) note_project_link("link-seen", folder, path);
     status->st_dev = find_device(folder, path, status, flags);
@@ -225,7 +225,7 @@ static struct statx_timestamp widen(struct timespec time) { return (struct statx
 /* The simulated disk has no birth times. */
 int statx(int folder, const char *path, int flags, unsigned mask, struct statx *status) {
     LOCATE_AT(folder, path);
-    step_at_path(STEP_STAT, folder, path);
+    reach_path_point(POINT_STAT, folder, path);
     if (sys(SYS_statx, folder, path, flags, mask | STATX_TYPE | STATX_INO | STATX_CTIME, status)) return -1;
     struct stat plain = {.st_ino = status->stx_ino, .st_mode = status->stx_mode, .st_ctim.tv_sec = status->stx_ctime.tv_sec};
     plain.st_dev = makedev(status->stx_dev_major, status->stx_dev_minor);

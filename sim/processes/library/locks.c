@@ -66,11 +66,11 @@ void forget_waiters(int process) {
 /* glibc leaves the second half of a semaphore unused.  A number there identifies it in every process that maps it. */
 static uint64_t *find_ticket(sem_t *semaphore) { return (uint64_t *)(semaphore + 1) - 1; }
 
-/* Python's own locks are semaphores too.  Only those that processes share have steps. */
+/* Python's own locks are semaphores too.  Only those that processes share have scheduling points. */
 static uint64_t *find_sharing(sem_t *semaphore) { return find_ticket(semaphore) - 1; }
 
-static void step_at_semaphore(enum step kind, sem_t *semaphore) {
-    if (*find_sharing(semaphore)) step(kind, "a semaphore");
+static void reach_semaphore_point(enum point_kind kind, sem_t *semaphore) {
+    if (*find_sharing(semaphore)) reach_point(kind, "a semaphore");
 }
 
 int sem_init(sem_t *semaphore, int is_shared, unsigned value) {
@@ -80,7 +80,7 @@ int sem_init(sem_t *semaphore, int is_shared, unsigned value) {
 }
 
 int sem_post(sem_t *semaphore) {
-    step_at_semaphore(STEP_UNLOCK, semaphore);
+    reach_semaphore_point(POINT_UNLOCK, semaphore);
     uint64_t ticket = *find_ticket(semaphore);
     int result = REAL(sem_post)(semaphore);
     if (ticket) wake_key(ANY_PROCESS, ticket, INT_MAX);
@@ -88,12 +88,12 @@ int sem_post(sem_t *semaphore) {
 }
 
 int sem_trywait(sem_t *semaphore) {
-    step_at_semaphore(STEP_LOCK, semaphore);
+    reach_semaphore_point(POINT_LOCK, semaphore);
     return REAL(sem_trywait)(semaphore);
 }
 
 static int await_semaphore(sem_t *semaphore, int64_t deadline) {
-    step_at_semaphore(STEP_LOCK, semaphore);
+    reach_semaphore_point(POINT_LOCK, semaphore);
     for (int error = 0; REAL(sem_trywait)(semaphore); error = await_key(ANY_PROCESS, *find_ticket(semaphore), deadline)) {
         if (error) return fail(error);
         if (!*find_ticket(semaphore)) *find_ticket(semaphore) = ++shared->tickets;

@@ -63,7 +63,7 @@ enum { MEMORY_FD = 512, ROOT_FD, NOTES_FD, LIFELINE_FD, LIBRARY_FD, SPARE_FD, TA
 #define KILL_SELF -1
 #define NOT_SIMULATED INT64_MIN
 
-enum flag { IS_APP = 1, NOTES_READS = 2, SKIPS_SYNCS = 4, HAS_STEPS = 64 };
+enum flag { IS_APP = 1, NOTES_READS = 2, SKIPS_SYNCS = 4, HAS_SCHEDULING_POINTS = 64 };
 enum command { RUN, DUMP_STACKS };
 enum report {
     PARKED, THREAD_ENDED, WOKE, SIGNALLED, EXECUTED,
@@ -71,12 +71,12 @@ enum report {
     STARTED, KILLED, FLUSH, SYNC, SUSPEND, RESOLVE,
     OPEN, BIND, LISTEN, ACCEPT, CONNECT, LOCAL, PEER, SET_OPTION, GET_OPTION, TAKE_ERROR, DESTINATION, SOURCE,
     CHECK = 70, FAILURES, DEATH_SIGNAL, TICKS,
-    STEP = 40,
+    SCHEDULING_POINT = 40,
     DISK = 50,
 };
-enum step {
-    STEP_OPEN, STEP_STAT, STEP_LIST, STEP_READ, STEP_CLOSE, STEP_LOCK, STEP_UNLOCK, STEP_FORK, STEP_SIGNAL, STEP_EXIT, STEP_REPLAY,
-    STEP_CREATE, STEP_MKDIR, STEP_LINK, STEP_WRITE, STEP_TRUNCATE, STEP_RENAME, STEP_REMOVE, STEP_FSYNC, STEP_FSYNC_DIRECTORY,
+enum point_kind {
+    POINT_OPEN, POINT_STAT, POINT_LIST, POINT_READ, POINT_CLOSE, POINT_LOCK, POINT_UNLOCK, POINT_FORK, POINT_SIGNAL, POINT_EXIT, POINT_REPLAY,
+    POINT_CREATE, POINT_MKDIR, POINT_LINK, POINT_WRITE, POINT_TRUNCATE, POINT_RENAME, POINT_REMOVE, POINT_FSYNC, POINT_FSYNC_DIRECTORY,
 };
 enum change { /* see changes.py */
     MADE, LINKED, REMOVED, MOVED_FROM, MOVED_TO, EXCHANGED, /* these have a folder and a name */
@@ -111,7 +111,7 @@ struct host {
 
 /* `poller` is an epoll object with the descriptors that the parked thread waits for.  lockstep.py polls it.
  * `spins` and `readings` count the polls and clock readings of a busy loop.  `blocks_trap` is set if the program has asked to block SIGSEGV. */
-struct thread { int number, channel, poller, is_main, spins, readings, skips_steps, blocks_trap; };
+struct thread { int number, channel, poller, is_main, spins, readings, skips_points, blocks_trap; };
 
 /* One call that may wait.  `mask` replaces the signal mask meanwhile.  With `restarts`, a handler with SA_RESTART does not end it. */
 struct wait { int64_t deadline; const struct pollfd *files; nfds_t count; const sigset_t *mask; int restarts, is_interrupted; };
@@ -155,17 +155,17 @@ void await_turn(int64_t deadline);
 int64_t deadline_after(int64_t nanoseconds);
 int wait_once(struct wait *wait);
 void pause_for(int64_t nanoseconds);
-void delay_step(int64_t nanoseconds);
+void delay_thread(int64_t nanoseconds);
 
-/* steps.c */
-void report_step(enum step kind, const char *name);
-void step(enum step kind, const char *name);
-void step_at_path(enum step kind, int folder, const char *path);
-void step_at_open(int folder, const char *path, int flags);
-void step_at_file(enum step kind, int file);
-void step_at_fcntl(int file, int command, const struct flock *region);
-void exclude_output_from_steps(void);
-void exclude_socket_from_steps(int socket);
+/* scheduling_points.c */
+void report_point(enum point_kind kind, const char *name);
+void reach_point(enum point_kind kind, const char *name);
+void reach_path_point(enum point_kind kind, int folder, const char *path);
+void reach_open_point(int folder, const char *path, int flags);
+void reach_file_point(enum point_kind kind, int file);
+void reach_fcntl_point(int file, int command, const struct flock *region);
+void exclude_output_from_points(void);
+void exclude_socket_from_points(int socket);
 
 /* clocks.c */
 int64_t nanoseconds_of(const struct timespec *time);

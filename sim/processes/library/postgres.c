@@ -15,9 +15,9 @@ static void suspend_and_start(void *query, int flags) {
     start_executor(query, flags);
 }
 
-/* This is the only step of a server. */
+/* This is the only scheduling point of a server. */
 static void suspend_and_redo(void *record) {
-    if (is_scheduled() && *is_standby && *is_consistent) report_step(STEP_REPLAY, "a transaction");
+    if (is_scheduled() && *is_standby && *is_consistent) report_point(POINT_REPLAY, "a transaction");
     redo_transaction(record);
 }
 

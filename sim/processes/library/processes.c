@@ -68,7 +68,7 @@ void adopt_child(void) {
 pid_t fork(void) {
     touches++;
     if (!is_scheduled()) return is_app() ? fail(EAGAIN) : REAL(fork)();
-    step(STEP_FORK, "");
+    reach_point(POINT_FORK, "");
     struct thread child;
     int scheduler_end;
     if (create_thread(&child, &scheduler_end)) return -1;

@@ -5,7 +5,7 @@
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
 
-/* SIGCHLD arrives at some real time meanwhile.  Its handler may take a step, which must not overtake the report. */
+/* SIGCHLD arrives at some real time meanwhile.  Its handler may reach a scheduling point, which must not overtake the report. */
 static int kill_process(int process) {
     uint64_t mask = block_signals();
     int result = sys(SYS_kill, shared->processes[process].real, SIGKILL);
@@ -43,7 +43,7 @@ static int signal_group(pid_t pid, int number) {
 int kill(pid_t pid, int number) {
     if (number < 0 || number >= NSIG) return fail(EINVAL);
     if (!is_scheduled()) return pid == getpid() ? raise(number) : fail(ESRCH);
-    step(STEP_SIGNAL, "");
+    reach_point(POINT_SIGNAL, "");
     if (pid <= 0) return signal_group(pid, number);
     return find_process(pid) < 0 ? fail(ESRCH) : signal_process(find_process(pid), number);
 }

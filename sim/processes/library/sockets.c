@@ -44,7 +44,7 @@ int open_simulated(enum report kind, int64_t origin, int type, void *address, so
     for (int end = 0; end < 2; end++) sys(SYS_setsockopt, ends[end], SOL_SOCKET, SO_SNDBUF, &(int){BUFFER}, sizeof(int));
     struct message message = {.kind = kind, .first = kind == ACCEPT ? find_inode(origin) : origin, .second = type & TYPE_MASK};
     message.third = find_inode(ends[0]);
-    exclude_socket_from_steps(ends[0]);
+    exclude_socket_from_points(ends[0]);
     int64_t answer = exchange(&message, 0, &ends[1], 1);
     sys(SYS_close, ends[1]);
     copy_answer(&message, address, size);

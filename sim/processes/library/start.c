@@ -59,7 +59,7 @@ static int attach(const struct request *request, const int *passed, int keeps_sp
     shared->first_pid = DETACHED_PID + shared->entropy % PID_RANGE; /* programs seed rand with it, and Sentinels with equal seeds split every vote */
     shared->flags = request->flags;
     shared->real_start = request->real_start;
-    exclude_output_from_steps();
+    exclude_output_from_points();
     memcpy(shared->name, request->name, sizeof shared->name - 1);
     shared->processes[shared->count++] = (struct process){.real = sys(SYS_getpid), .parent = -1, .alarm = NEVER};
     if (sys(SYS_readlinkat, AT_FDCWD, ROOT_PATH, shared->root, sizeof shared->root - 1) < 0) abort_start("cannot read /proc");

@@ -11,12 +11,13 @@ static ssize_t (*read_really)(FILE *, void *, ssize_t);
 static ssize_t (*write_really)(FILE *, const void *, ssize_t);
 static int (*close_really)(FILE *);
 
-/* The caller holds the stream's lock, for which another thread would wait in the kernel.  So there are no steps if there are threads. */
+/* The caller holds the stream's lock, for which another thread would wait in the kernel.  So a process with threads has no
+ * scheduling points here. */
 static ssize_t read_stream(FILE *stream, void *buffer, ssize_t size) {
     if (!is_scheduled() || !is_app()) return read_really(stream, buffer, size);
-    thread.skips_steps = has_threads();
+    thread.skips_points = has_threads();
     ssize_t result = read(stream->_fileno, buffer, size);
-    thread.skips_steps = 0;
+    thread.skips_points = 0;
     return result;
 }
 
@@ -24,9 +25,9 @@ static ssize_t read_stream(FILE *stream, void *buffer, ssize_t size) {
 static ssize_t write_stream(FILE *stream, const void *data, ssize_t size) {
     if (!is_scheduled() || !is_app()) return write_really(stream, data, size);
     ssize_t done = 0, written;
-    thread.skips_steps = has_threads();
+    thread.skips_points = has_threads();
     while (done < size && (written = write(stream->_fileno, (const char *)data + done, size - done)) >= 0) done += written;
-    thread.skips_steps = 0;
+    thread.skips_points = 0;
     if (done < size) stream->_flags |= _IO_ERR_SEEN;
     if (stream->_offset >= 0) stream->_offset += done;
     return done;

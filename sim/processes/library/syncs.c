@@ -14,7 +14,7 @@ static int sync_file(int file, enum change change) {
     struct stat status;
     if (sys(SYS_fstat, file, &status)) return -1;
     if (!S_ISREG(status.st_mode) && !S_ISDIR(status.st_mode)) return fail(EINVAL);
-    step_at_file(STEP_FSYNC, file);
+    reach_file_point(POINT_FSYNC, file);
     if (!is_app() && S_ISREG(status.st_mode) && status.st_mtime) sync_for_server(file);
     return record_path(0, change, file, NULL, 0);
 }
@@ -23,7 +23,7 @@ int fsync(int file) { return sync_file(file, SYNCED); }
 int fdatasync(int file) { return sync_file(file, SYNCED_DATA); }
 
 int syncfs(int file UNUSED) {
-    step(STEP_FSYNC, "all files");
+    reach_point(POINT_FSYNC, "all files");
     if (has_shadow()) record(SYNCED_ALL, -1, 0, 0);
     else sync_for_server(-1);
     return 0;
@@ -36,7 +36,7 @@ int msync(void *address, size_t size, int flags) {
     if (!(flags & MS_SYNC)) return 0;
     if (!is_app()) note("sync", "msync");
     if (!has_shadow()) return 0;
-    step(STEP_FSYNC, "a mapped file");
+    reach_point(POINT_FSYNC, "a mapped file");
     int maps = sys(SYS_openat, AT_FDCWD, "/proc/self/maps", O_RDONLY);
     if (maps < 0) return -1;
     record(SYNCED_MAP, maps, (intptr_t)address, size);

@@ -45,7 +45,7 @@ static long add_error(const struct call *call, long result) {
 
 static long transfer(struct call *call) {
     if (!is_scheduled()) return call_once(call);
-    step_at_file(call->events == POLLIN ? STEP_READ : STEP_WRITE, call->file);
+    reach_file_point(call->events == POLLIN ? POINT_READ : POINT_WRITE, call->file);
     int previous = errno;
     long result = attempt(call);
     if (result < 0 && errno == EAGAIN && call->is_blocking) {

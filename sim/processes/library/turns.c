@@ -132,7 +132,7 @@ int wait_once(struct wait *wait) {
 }
 
 /* A signal during the delay must still end the call if that waits.  Otherwise Python would not run its handler until the call returns. */
-void delay_step(int64_t nanoseconds) {
+void delay_thread(int64_t nanoseconds) {
     struct wait wait = {.deadline = deadline_after(nanoseconds), .restarts = 1};
     int has_signal = was_delay_interrupted();
     while (shared->monotonic < wait.deadline) {

@@ -63,7 +63,7 @@ def test_a_sweep_meets_the_same_states_as_every_keep_at_every_boundary(written: 
     script = written("generated", generated(Random(seed)))
     calls = workload(script, 0)
     expected = set()
-    for step in CrashSweep(script, calls).plan().steps:
+    for step in CrashSweep(script, calls).plan().route:
         (strike,) = run(schedule_with(calls, [Crash(step.point, "none")], 0), script).strikes
         places = range(int(strike.detail.split()[3]) if strike.detail else 0)  # kept 0 of N units
         subsets = [subset for size in range(len(places) + 1) for subset in combinations(places, size)]
@@ -133,7 +133,7 @@ def test_check_does_not_see_what_main_left_in_a_module_of_the_user(written: Writ
 def test_a_run_in_which_the_crash_never_comes_is_not_valid(written: Written) -> None:
     script = written("short", f"{HEAD}def main(): pass\ndef check(): pass\n")
     calls = workload(script, 0)
-    (step,) = CrashSweep(script, calls).plan().steps
+    (step,) = CrashSweep(script, calls).plan().route
     crashes = [Crash(Point(step.point.host, "disk:write", 1, 0.0), KILL)]
     outcome = make_crash_outcome(0, crashes, 0, run(schedule_with(calls, crashes, 0), script))
     assert (outcome.verdict, outcome.reached) == ("unknown", False)

@@ -251,7 +251,7 @@ def interrupts_a_write(phase):
     return phase.writes and phase.calls[-1] in phase.writes
 
 
-@move("INTERRUPT_WINNER_CHANCE", INTERRUPT_CHOICES=[1], LATEST_STEP=1, PHASES=2, **ALWAYS_DEPOSE)
+@move("INTERRUPT_WINNER_CHANCE", INTERRUPT_CHOICES=[1], LATEST_MILESTONE=1, PHASES=2, **ALWAYS_DEPOSE)
 def interrupts_the_winner_of_an_election(phase):
     return phase.sides.has_deposed and phase.has_leader and not phase.has_served
 
@@ -266,7 +266,7 @@ def crashes_a_host_during_an_election(phase):
     return any(crash.boundary for crash in phase.crashes)
 
 
-@move("CRASH_AT_SYNC_CHANCE", CRASH_CHOICES=[1], LATEST_STEP=1)
+@move("CRASH_AT_SYNC_CHANCE", CRASH_CHOICES=[1], LATEST_MILESTONE=1)
 def crashes_a_host_at_a_sync(phase):
     return any(crash.boundary.event == "disk:fsync" for crash in phase.crashes)
 
@@ -333,7 +333,7 @@ def waits_without_a_read(phase):
     return phase.writes and not phase.reads
 
 
-@move("PROBE_EACH_STEP_CHANCE", **ALWAYS_DEPOSE)
+@move("PROBE_EACH_MILESTONE_CHANCE", **ALWAYS_DEPOSE)
 def reads_at_each_step_of_an_election(phase):
     return len({read.client for read in phase.reads}) > 1
 

@@ -6,7 +6,7 @@ from pathlib import Path
 from killpoint.explore.explain.races import explain_races
 from killpoint.explore.marked.body import Body
 from killpoint.explore.marked.scenario import make_scenario
-from killpoint.report.failures.races import Interruption, RaceStep
+from killpoint.report.failures.races import Interruption, RaceLine
 from killpoint.sim.faults import Preemption
 from killpoint.sim.schedule import Inject, Noise, Schedule
 from killpoint.sim.session import run
@@ -56,8 +56,8 @@ def explain_decision(function, loop, noise, what=None):
     raise AssertionError("no single decision makes the program fail")
 
 
-def list_steps(interleaving):
-    return [row for row in interleaving.rows if isinstance(row, RaceStep)]
+def list_lines(interleaving):
+    return [row for row in interleaving.rows if isinstance(row, RaceLine)]
 
 
 def list_interruptions(interleaving):

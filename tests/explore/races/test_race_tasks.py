@@ -7,7 +7,7 @@ from typing import ClassVar
 
 import pytest
 import trio
-from race_helpers import as_scenario, explain_decision, explain_one, list_interruptions, list_steps, list_variables
+from race_helpers import as_scenario, explain_decision, explain_one, list_interruptions, list_lines, list_variables
 
 from killpoint import Scenario, operation
 from killpoint.sim.faults import Cancellation
@@ -28,7 +28,7 @@ async def gather(loop, **functions):
 
 
 def list_sources(interleaving, actor):
-    return [step.place.source for step in list_steps(interleaving) if step.actor == actor]
+    return [line.place.source for line in list_lines(interleaving) if line.actor == actor]
 
 
 @on_both_loops
@@ -49,10 +49,10 @@ def test_a_failure_without_noise_shows_the_last_steps(loop):
     scenario = as_scenario(program, loop)
     interleaving = explain_one(run(Schedule(scenario.reference, 0), scenario), scenario)
     assert list_variables(interleaving) == ["seats[0]"]
-    assert [step.actor for step in list_steps(interleaving) if step.actor in ("ann", "bob")] == ["ann", "ann", "bob", "bob", "ann", "bob"]
+    assert [line.actor for line in list_lines(interleaving) if line.actor in ("ann", "bob")] == ["ann", "ann", "bob", "bob", "ann", "bob"]
     assert list_sources(interleaving, "bob") == ["if seats[0]:", "await sleep(0.001)", "seats[0] -= 1"]
     assert interleaving.free_threaded is None
-    assert list_steps(interleaving)[-1].place.source == "assert seats == [0]"
+    assert list_lines(interleaving)[-1].place.source == "assert seats == [0]"
 
 
 def test_a_task_order_names_both_tasks_and_their_awaits():
@@ -126,7 +126,7 @@ def test_a_slow_job_names_the_task_that_submitted_it(loop):
     (job,) = list_interruptions(interleaving)
     assert (job.kind, job.actor, job.place.source) == ("job", "first", "await to_thread(work, name)")
     assert "await to_thread(work, name)" in list_sources(interleaving, "second")
-    assert len([step for step in list_steps(interleaving) if step.kind == "thread" and step.writes == ("done",)]) == 2
+    assert len([line for line in list_lines(interleaving) if line.kind == "thread" and line.writes == ("done",)]) == 2
 
 
 @on_both_loops
@@ -158,7 +158,7 @@ def test_a_forced_timeout_shows_the_await_that_it_cancels(loop):
     (timeout,) = list_interruptions(interleaving)
     assert (timeout.kind, timeout.actor) == ("timeout", "caller")
     assert timeout.origin.startswith("test_race_tasks.py:")
-    cancelled = next(step for step in list_steps(interleaving) if step.raises.startswith("Cancelled"))
+    cancelled = next(line for line in list_lines(interleaving) if line.raises.startswith("Cancelled"))
     assert cancelled.actor == "caller"
     assert cancelled.place.source.startswith("await sleep(")
 
@@ -228,5 +228,5 @@ def test_a_cancelled_handler_names_its_task_and_await(loop, after):
     assert (interleaving.host, cancellation.kind) == ("pool", "cancellation")
     assert "handle" in cancellation.actor
     assert cancellation.place.source.startswith(("await asyncio.gather", "async with trio.open_nursery"))
-    assert any(step.raises for step in list_steps(interleaving) if step.actor == cancellation.actor)
+    assert any(line.raises for line in list_lines(interleaving) if line.actor == cancellation.actor)
     assert "slots.pop()" in list_sources(interleaving, cancellation.actor)

@@ -7,7 +7,7 @@ from collections import OrderedDict, defaultdict, deque
 from types import SimpleNamespace
 
 import pytest
-from race_helpers import as_scenario, explain_one, explain_preempted, list_interruptions, list_steps, list_variables, run_preempted
+from race_helpers import as_scenario, explain_one, explain_preempted, list_interruptions, list_lines, list_variables, run_preempted
 
 from killpoint.explore.explain.races import explain_races, recorder
 from killpoint.report.failures.races import race_report_lines
@@ -178,22 +178,22 @@ def test_the_shared_variable_is_named(program, name):
     interleaving = explain_preempted(program)
     assert list_variables(interleaving)[0] == name
     assert interleaving.variables[0].actors == ("A", "B")
-    assert any(name in step.writes for step in list_steps(interleaving) if step.actor == "B")
+    assert any(name in line.writes for line in list_lines(interleaving) if line.actor == "B")
 
 
 def test_the_lines_of_both_threads_are_shown_in_order():
     interleaving = explain_preempted(attribute)
-    touching = [(step.actor, step.reads, step.writes) for step in list_steps(interleaving) if step.actor != "MainThread"]
+    touching = [(line.actor, line.reads, line.writes) for line in list_lines(interleaving) if line.actor != "MainThread"]
     read, write = (("account.balance",), ()), ((), ("account.balance",))
     assert touching == [("A", *read), ("B", *read), ("B", *write), ("A", *write)]
     (preemption,) = list_interruptions(interleaving)
     assert (preemption.actor, preemption.place.source) == ("A", "account.balance = seen + 1  # preempted")
     assert interleaving.rows.index(preemption) == 1
-    assert list_steps(interleaving)[-1].raises == "AssertionError"
+    assert list_lines(interleaving)[-1].raises == "AssertionError"
 
 
 def test_a_line_that_reaches_the_variable_by_another_name_says_so():
-    reads = [step.reads for step in list_steps(explain_preempted(class_attribute)) if step.actor == "A"]
+    reads = [line.reads for line in list_lines(explain_preempted(class_attribute)) if line.actor == "A"]
     assert ("Counter.count (here self.count)",) in reads
 
 
@@ -222,7 +222,7 @@ def nothing_shared():
 def test_equal_names_are_not_taken_for_a_shared_variable():
     interleaving = explain_preempted(nothing_shared)
     assert interleaving.variables == ()
-    assert {"A", "B"} <= {step.actor for step in list_steps(interleaving)}
+    assert {"A", "B"} <= {line.actor for line in list_lines(interleaving)}
 
 
 def test_no_method_of_the_program_is_called_to_explain_it():
@@ -343,7 +343,7 @@ def before_a_store():
 def test_a_line_that_is_preempted_inside_is_shown_in_two_parts(program, place, name, words, needed):
     report = explain_races(*run_preempted(program, **place))
     (interleaving,) = report.interleavings
-    touching = [(step.actor, step.reads, step.writes) for step in list_steps(interleaving) if step.actor != "MainThread"]
+    touching = [(line.actor, line.reads, line.writes) for line in list_lines(interleaving) if line.actor != "MainThread"]
     assert touching == [("A", (name,), ()), ("B", (name,), (name,)), ("A", (), (name,))]
     assert any(words in line for line in race_report_lines(report))
     assert interleaving.free_threaded is needed
@@ -379,7 +379,7 @@ def test_a_race_in_a_package_shows_its_lines_and_the_lines_that_call_it(tmp_path
     assert run_lines(record)[0].endswith("preempt thread 2 of test after call 1 of site-packages/chat/rooms.py:7")
     interleaving = explain_one(record, scenario)
     assert list_variables(interleaving)[0] == "self.rooms['hall']"
-    places = {(step.actor, step.place.file) for step in list_steps(interleaving)}
+    places = {(line.actor, line.place.file) for line in list_lines(interleaving)}
     assert places >= {(actor, file) for actor in "AB" for file in ("chat/rooms.py", "test_race_variables.py")}
     assert interleaving.free_threaded is False
 
@@ -402,7 +402,7 @@ def opposite_locks():
 
 def test_a_deadlock_shows_who_took_each_lock():
     interleaving = explain_preempted(opposite_locks)
-    steps = [(step.actor, step.place.source.partition(":")[0]) for step in list_steps(interleaving) if step.actor != "MainThread"]
+    steps = [(line.actor, line.place.source.partition(":")[0]) for line in list_lines(interleaving) if line.actor != "MainThread"]
     assert steps == [("A", "with first"), ("B", "with second"), ("B", "with first"), ("A", "with second")]
     assert interleaving.variables == ()
     assert interleaving.free_threaded is False
@@ -424,8 +424,8 @@ def long_work():
 def test_a_long_window_is_abbreviated_and_keeps_its_check():
     interleaving = explain_preempted(long_work)
     assert len(interleaving.rows) <= 20
-    assert max(step.skipped for step in list_steps(interleaving)) > 200
-    assert any(step.actor == "A" and step.place.source == "if seats[0]:" for step in list_steps(interleaving))
+    assert max(line.skipped for line in list_lines(interleaving)) > 200
+    assert any(line.actor == "A" and line.place.source == "if seats[0]:" for line in list_lines(interleaving))
 
 
 def test_variables_are_dropped_if_watching_them_changes_the_run():

@@ -1,12 +1,14 @@
-"""Delay the steps of an app's processes, and inject faults there.  `library/steps.c` is the other side.
+"""Delay an app's processes at their scheduling points, and inject faults there.  `library/scheduling_points.c` is the other side.
 
-A **step** is a call through which processes can affect each other or their disk.  Calls take no virtual time, so without delays two
-processes would overlap only where one of them blocks.  Two kinds of noise add delays:
+A **scheduling point** is a call through which processes can affect each other or their disk.  Calls take no virtual time, so without
+delays two processes would overlap only where one of them blocks.  Two kinds of noise add delays:
 
-- `steps` delays a few steps for long, so that one process overtakes another.
+- `steps` adds a long delay at a few points, so that one process overtakes another.
 - `step_time` delays all actions briefly and equally, so that processes which begin together check a condition before either acts on it.
 
-Cost: one exchange with the process per step.
+Schedules and traces spell a scheduling point `step`, as in these two names and in `StepNoise`.  They are stored, so that spelling stays.
+
+Cost: one exchange with the process per point.
 """
 
 from __future__ import annotations
@@ -23,14 +25,14 @@ from ..recording.digest import Tag
 from ..recording.trace import TraceEvent
 from ..runtime.delays import Allowance
 from .errors import HostKilledError
-from .protocol import CHANGES, KILL_SELF, STEP_CALLS, Message
+from .protocol import CHANGES, KILL_SELF, POINT_KINDS, Message
 
 if TYPE_CHECKING:
     from ..machine import Machine
     from .engine import LockstepEngine
     from .lockstep import Process
 
-__all__ = ["LONGEST_DELAY", "Steps", "read_steps"]
+__all__ = ["LONGEST_DELAY", "SchedulingPoints", "read_scheduling_points"]
 
 _SHORTEST_DELAY, LONGEST_DELAY = 0.001, 0.05
 """The range of a drawn delay, in seconds."""
@@ -39,11 +41,11 @@ _ALLOWANCE = 0.1
 _ACTIONS = frozenset(("lock", "signal", *CHANGES))
 """The calls that take `step_time`.  A series of equal ones takes it once."""
 _UNSTABLE = re.compile(r"\d{12,}")
-"""An address or a time stamp in a file's name.  It would detach a delay from its step."""
+"""An address or a time stamp in a file's name.  It would detach a delay from its point."""
 
 
-class Steps:
-    """The steps of one incarnation.  `first_pid` is the id of its process 0."""
+class SchedulingPoints:
+    """The scheduling points of one incarnation.  `first_pid` is the id of its process 0."""
 
     def __init__(self, machine: Machine, engine: LockstepEngine, first_pid: int) -> None:
         self._machine = machine
@@ -52,19 +54,19 @@ class Steps:
         self._visits: Counter[tuple[int, str, str]] = Counter()
         self._latest: dict[int, tuple[str, str]] = {}
         self.locking: dict[int, str] = {}
-        """The file or semaphore of each process whose latest step asks for a lock."""
+        """The file or semaphore of each process whose latest point asks for a lock."""
         self._delayed_until = 0.0
         # The preparations of a single thread must not use up the delays that its workers need to overlap.
         self._alone, self._together = Allowance(_ALLOWANCE), Allowance(_ALLOWANCE)
 
-    def take(self, message: Message) -> int:
-        """Handle a step of the running process.  Return the nanoseconds for which its thread must wait, or `KILL_SELF`.
+    def handle(self, message: Message) -> int:
+        """Handle a scheduling point of the running process.  Return the nanoseconds for which its thread must wait, or `KILL_SELF`.
 
         Raises:
             HostKilledError: A fault has killed the host before the call.
         """
         process = self._engine.lockstep.running
-        call = STEP_CALLS[message.first]
+        call = POINT_KINDS[message.first]
         if call == "exit" and len(process.threads) > 1:  # the other threads would run on in libraries that have shut down
             return 0
         path = _UNSTABLE.sub("*", message.payload.decode(errors="replace"))
@@ -80,12 +82,12 @@ class Steps:
         return round(seconds * 1e9) or int(self._engine.halted)  # a paused host must not make the call yet
 
     def _inject(self, process: Process, call: str, *, is_change: bool) -> None:
-        """Count the step as a hit on its injection points, and inject the fault that waits for it."""
+        """Count the call as a hit on its injection points, and inject the fault that waits for it."""
         machine, engine = self._machine, self._engine
         events = [STEP] if process.number and STEP in machine.armed else []
         if not events and not is_change:
             return
-        engine.lockstep.poll()  # what the process has sent before the step is on its way
+        engine.lockstep.poll()  # what the process has sent before the call is on its way
         if engine.poisoned:
             raise HostKilledError
         if is_change:
@@ -98,12 +100,12 @@ class Steps:
             raise HostKilledError
 
     def _decide_delay(self, process: int, call: str, path: str, visit: int) -> float:
-        """Return the seconds of the step's override, or else of a drawn delay."""
+        """Return the seconds of the point's override, or else of a drawn delay."""
         machine, noise = self._machine, self._machine.world.noise
-        if not (noise.steps or noise.amount.steps or noise.amount.step_time):
+        if not (noise.process_delays or noise.amount.steps or noise.amount.step_time):
             return 0.0
         address = machine.name, machine.incarnation, process, call, path, visit
-        override = noise.steps.get(("step", *address))
+        override = noise.process_delays.get(("step", *address))
         if override is None:
             is_action = call in _ACTIONS and self._latest.get(process) != (call, path)
             seconds = self._afford(self._draw_delay(address, is_action=is_action))
@@ -137,10 +139,10 @@ class Steps:
         return seconds
 
     def _record(self, process: Process, call: str, path: str, visit: int, seconds: float, *, is_change: bool) -> None:
-        """Trace a change as a `disk` event, and any other step as a `step` event.  Only changes and delays enter the digest."""
+        """Trace a change as a `disk` event, and any other point as a `step` event.  Only changes and delays enter the digest."""
         machine, log = self._machine, self._machine.world.event_log
         if seconds:
-            log.note((Tag.STEP, machine.world.now, machine.index, process.number, call, seconds))
+            log.note((Tag.PROCESS_DELAY, machine.world.now, machine.index, process.number, call, seconds))
         if is_change:
             log.disk_operation(machine, call, path, 0, 0, 0, "")
         else:
@@ -155,8 +157,8 @@ class Steps:
             log.traced(log.index, "step", machine.name, None, {"operation": call, "path": path, **detail})
 
 
-def read_steps(trace: Iterable[TraceEvent]) -> Iterator[StepNoise]:
-    """Yield the address of each step of a trace, with its delay."""
+def read_scheduling_points(trace: Iterable[TraceEvent]) -> Iterator[StepNoise]:
+    """Yield the address of each scheduling point of a trace, with its delay."""
     for event in trace:
         match event.kind, event.detail:
             case "step" | "disk", {"step": (int(incarnation), int(process), int(visit)), "delay": float(seconds)}:
@@ -165,7 +167,7 @@ def read_steps(trace: Iterable[TraceEvent]) -> Iterator[StepNoise]:
 
 
 def _changes_disk(call: str, path: str) -> bool:
-    """Return True if a crash before the step and a crash after it can leave different files."""
+    """Return True if a crash before the call and a crash after it can leave different files."""
     if call == "fsync":
         return True
     return call in CHANGES and "/" in path and not path.startswith("/dev/shm/")  # noqa: S108

@@ -1,4 +1,4 @@
-"""Propose a row for each step of a host: what its code did in reaction to one message, timer or start."""
+"""Propose a row for each reaction of a host: the effects of its code after one message, timer or start."""
 
 from __future__ import annotations
 
@@ -20,15 +20,15 @@ from .details import Detail, describe_effect, weigh_effects
 from .events import describe_message
 from .selection import ESSENTIAL, FAULT, ITEM, Candidate, Context
 
-__all__ = ["propose_steps"]
+__all__ = ["propose_reactions"]
 
 _DETAILS, _DECISIONS = 4, 2
 """The most effects in a row, and the most decisions among them.  A full row still gets its first decision."""
 _INSTANT = 1e-6
 _DISK_WAIT = 0.02
-"""The longest wait for the disk within one step, in virtual seconds."""
+"""The longest wait for the disk within one reaction, in virtual seconds."""
 _BACKGROUND = 0.3
-"""The factor for steps of clients, and for steps before the first fault or call."""
+"""The factor for reactions of clients, and for reactions before the first fault or call."""
 _BYSTANDER = 0.7
 """The factor for the other hosts, if the evidence has events of some servers."""
 _TRIGGERS = {"start": "at its start", "restart": "at its restart", "resume": "on resuming"}
@@ -36,15 +36,15 @@ _KINDS = {"loss": "change", "time": "change", "result": "decision", "report": "c
 
 
 @dataclass
-class _Step:
+class _Reaction:
     trigger: TraceEvent | None
     details: list[Detail] = field(default_factory=list)
     is_alone: bool = True
     """False if another message arrived meanwhile, which the task may also have handled."""
 
 
-def propose_steps(context: Context) -> Iterator[Candidate]:
-    """Yield a row for each step that has an effect worth showing."""
+def propose_reactions(context: Context) -> Iterator[Candidate]:
+    """Yield a row for each reaction that has an effect worth showing."""
     if context.recording is None:
         return
     trace = context.trace
@@ -53,12 +53,12 @@ def propose_steps(context: Context) -> Iterator[Candidate]:
     answer = _find_answer(trace)
     suspects = {event.host for event in trace if event.index in context.named} - context.clients - {None}
     has_servers = any(effect.host not in context.clients for effect in context.recording.effects)
-    for step in _group_steps(context, weigh_effects(context, context.recording)):
-        step.details = _join_overwrites(step.details)
-        shown = _choose_details(step.details)
+    for reaction in _group_reactions(context, weigh_effects(context, context.recording)):
+        reaction.details = _join_overwrites(reaction.details)
+        shown = _choose_details(reaction.details)
         if not shown:
             continue
-        row = _make_row(step, shown, flights)
+        row = _make_row(reaction, shown, flights)
         factor = 0.8 + 0.2 * row.index / trace[-1].index
         if row.index < context.first_action or (has_servers and row.host in context.clients):
             factor *= _BACKGROUND
@@ -69,9 +69,9 @@ def propose_steps(context: Context) -> Iterator[Candidate]:
             topics["answer"] = 2 * ITEM
         if row.host in suspects and trace[-1].time - row.time <= _INSTANT:
             topics["ending"] = 2 * ITEM
-        if step.trigger is not None and step.trigger.kind == "restart":
+        if reaction.trigger is not None and reaction.trigger.kind == "restart":
             topics["recovery"] = ITEM
-        if step.trigger is not None and step.trigger.index in flights and flights[step.trigger.index].irregular:
+        if reaction.trigger is not None and reaction.trigger.index in flights and flights[reaction.trigger.index].irregular:
             topics["irregular"] = ITEM
         yield Candidate(row, topics)
 
@@ -88,12 +88,12 @@ def _is_trigger(event: TraceEvent) -> bool:
     return segment is None or not is_bare(segment)
 
 
-def _group_steps(context: Context, details: list[Detail]) -> list[_Step]:
+def _group_reactions(context: Context, details: list[Detail]) -> list[_Reaction]:
     triggers = defaultdict(list)
     for event in filter(_is_trigger, context.trace):
         triggers[event.host].append(event)
-    steps: list[_Step] = []
-    latest: dict[tuple[str, int], _Step] = {}
+    reactions: list[_Reaction] = []
+    latest: dict[tuple[str, int], _Reaction] = {}
     for detail in details:
         effect = detail.effect
         place = bisect_right(triggers[effect.host], effect.index, key=lambda event: event.index)
@@ -102,13 +102,13 @@ def _group_steps(context: Context, details: list[Detail]) -> list[_Step]:
             trigger = None
         if trigger is not None and trigger.kind == "start" and effect.host in context.clients:  # a client reacts to its call
             trigger = None
-        step = latest.get((effect.host, effect.task))
-        if step is None or not _continues(step.details[-1].effect, effect, trigger):
-            step = latest[effect.host, effect.task] = _Step(trigger)
-            steps.append(step)
-        step.details.append(detail)
-        step.is_alone = newest is step.trigger
-    return steps
+        reaction = latest.get((effect.host, effect.task))
+        if reaction is None or not _continues(reaction.details[-1].effect, effect, trigger):
+            reaction = latest[effect.host, effect.task] = _Reaction(trigger)
+            reactions.append(reaction)
+        reaction.details.append(detail)
+        reaction.is_alone = newest is reaction.trigger
+    return reactions
 
 
 def _is_output(effect: Effect, kind: str) -> bool:
@@ -171,55 +171,55 @@ def _choose_details(details: list[Detail]) -> list[Detail]:
 
 
 def _is_filler(detail: Detail, heaviest: float) -> bool:
-    """Return True for a detail that would only lengthen its row.  A reply is never one, because it is the result of the step."""
+    """Return True for a detail that would only lengthen its row.  A reply is never one, because it is the result of the reaction."""
     return detail.kind != "message" and detail.weight < heaviest / 4
 
 
 def _rate_headline(detail: Detail, shown: list[Detail]) -> float:
-    """Return how well a detail can stand for its whole step."""
+    """Return how well a detail can stand for its whole reaction."""
     effect = detail.effect
     if isinstance(effect, Decision) and effect.unchanged:
         return detail.weight + ITEM  # an assignment without effect is a surprise
     if isinstance(effect, Decision) and isinstance(effect.outcome, bool) and effect.operands and not effect.condition:
-        return 2 * detail.weight  # a named predicate gives the reason for the rest of the step
+        return 2 * detail.weight  # a named predicate gives the reason for the rest of the reaction
     if isinstance(effect, Change) and detail.weight < FAULT:
         changes = [other.effect for other in shown if isinstance(other.effect, Change)]
         if any(other.variable == effect.variable and (other.old, other.new) == (effect.new, effect.old) for other in changes):
-            return 0.0  # the step undoes it
+            return 0.0  # the reaction undoes it
     return detail.weight
 
 
-def _make_row(step: _Step, shown: list[Detail], flights: dict[int, Arrow]) -> StoryRow:
+def _make_row(reaction: _Reaction, shown: list[Detail], flights: dict[int, Arrow]) -> StoryRow:
     main = max(shown, key=lambda detail: _rate_headline(detail, shown))
     texts = []
     summary = ""
     for detail in shown:
-        text = describe_effect(detail.effect, _list_receivers(step, detail, flights))
-        if _is_synced(step, detail.effect):
+        text = describe_effect(detail.effect, _list_receivers(reaction, detail, flights))
+        if _is_synced(reaction, detail.effect):
             text += " and syncs it"
         if detail is main:
             summary = text
-        repeats = sum(other.topic == detail.topic for other in step.details)
+        repeats = sum(other.topic == detail.topic for other in reaction.details)
         if isinstance(detail.effect, Change) and repeats > 1:
             text += f", one of {repeats} such changes"
         line = detail.effect.stack[0]
         is_elsewhere = line.function != main.effect.stack[0].function and not isinstance(detail.effect, Output)
         texts.append(f"{text} ({line.function}:{line.line})" if is_elsewhere else text)
-    events = [detail.effect.index for detail in step.details if isinstance(detail.effect, Output)]
-    reaction = ""
-    if step.trigger is not None:
-        events.insert(0, step.trigger.index)
-        reaction = _describe_trigger(step.trigger, flights, is_alone=step.is_alone)
+    events = [detail.effect.index for detail in reaction.details if isinstance(detail.effect, Output)]
+    cause = ""
+    if reaction.trigger is not None:
+        events.insert(0, reaction.trigger.index)
+        cause = _describe_trigger(reaction.trigger, flights, is_alone=reaction.is_alone)
     effect = main.effect
     kind = _KINDS.get(main.kind, main.kind)
-    return StoryRow(effect.time, effect.index, effect.host, kind, reaction, "; ".join(texts), effect.stack, tuple(events), summary=summary)
+    return StoryRow(effect.time, effect.index, effect.host, kind, cause, "; ".join(texts), effect.stack, tuple(events), summary=summary)
 
 
-def _is_synced(step: _Step, write: Effect) -> bool:
-    """Return True if an effect writes to a file that the same step then syncs."""
+def _is_synced(reaction: _Reaction, write: Effect) -> bool:
+    """Return True if an effect writes to a file that the same reaction then syncs."""
     if not isinstance(write, Output) or not write.data:
         return False
-    later = [effect.event.detail for effect, _, _, _ in step.details if isinstance(effect, Output) and effect.index > write.index]
+    later = [effect.event.detail for effect, _, _, _ in reaction.details if isinstance(effect, Output) and effect.index > write.index]
     syncs = [each["path"] for each in later if each.get("operation") == "fsync" and "path" in each and "failed" not in each]
     return write.event.detail["path"] in syncs
 
@@ -232,12 +232,12 @@ def _describe_trigger(event: TraceEvent, flights: dict[int, Arrow], *, is_alone:
     return f"{text} ({flight.irregular})" if flight is not None and flight.irregular else text
 
 
-def _list_receivers(step: _Step, sent: Detail, flights: dict[int, Arrow]) -> str:
-    """Name the hosts to which a step sent the same message, and mark those that it did not reach."""
+def _list_receivers(reaction: _Reaction, sent: Detail, flights: dict[int, Arrow]) -> str:
+    """Name the hosts to which a reaction sent the same message, and mark those that it did not reach."""
     if not isinstance(sent.effect, Output) or sent.effect.event.kind != "send":
         return ""
     names = []
-    for effect, _, topic, _ in step.details:
+    for effect, _, topic, _ in reaction.details:
         if topic != sent.topic or not isinstance(effect, Output) or effect.index not in flights:
             continue
         if effect is sent.effect or _read_content(effect.event) == _read_content(sent.effect.event):

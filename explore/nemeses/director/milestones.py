@@ -1,8 +1,8 @@
-"""Count the steps of a protocol without knowing the protocol.
+"""Count the milestones of a protocol without knowing the protocol.
 
-A **step** is an instant in which a host changes its disk or its role, or receives a kind of message that is new on its link.  An **effect**
-is a change of a disk, a kill point, or the sending of such a message.  Heartbeats and retries are therefore neither.  Both are counted
-per **stage**, such as an election or a write, and only for the hosts that are not excluded.
+A **milestone** is an instant in which a host changes its disk or its role, or receives a kind of message that is new on its link.
+An **effect** is a change of a disk, a kill point, or the sending of such a message.  Heartbeats and retries are therefore neither.  Both
+are counted per **stage**, such as an election or a write, and only for the hosts that are not excluded.
 
 Cost: about three microseconds for each send, delivery and disk operation.
 """
@@ -18,7 +18,7 @@ from ....sim.machine import Machine
 from ....sim.schedule import Boundary
 from ....sim.world import World
 
-__all__ = ["Stage", "StepCounter"]
+__all__ = ["MilestoneCounter", "Stage"]
 
 _CHANGES = frozenset(f"disk:{name}" for name in ("write", "append", "truncate", "rename", "remove", "fsync", "fsync_directory"))
 
@@ -28,22 +28,20 @@ class Stage:
     """The counts of one stage.
 
     Attributes:
-        elected_at: The step at which a host became the leader, or None.
-        active: The host of the latest step.
+        elected_at: The milestone at which a host became the leader, or None.
         on_effect: Called just before each effect, after it has been counted.
     """
 
-    steps: int = 0
+    milestones: int = 0
     effects: int = 0
     syncs: int = 0
     elected_at: int | None = None
-    active: str | None = None
     on_effect: Callable[[Boundary], None] | None = None
     messages: set[Hashable] = field(default_factory=set)
 
 
-class StepCounter:
-    """Observes the system's hosts.  `role` is that of the leader, or None.  If `killpoints` are declared, no others count."""
+class MilestoneCounter:
+    """Observes the system's hosts.  `role` is the leader's role, or None.  If `killpoints` are declared, no others count."""
 
     def __init__(self, world: World, role: str | None, killpoints: Collection[str]) -> None:
         self._world = world
@@ -91,18 +89,18 @@ class StepCounter:
             return
         if event == "send":
             self._sent[name] += peer in self._world.system
-            is_step, is_effect = False, self._is_new(event, name, peer, body)
+            is_milestone, is_effect = False, self._is_new(event, name, peer, body)
         elif event == "deliver":
-            is_step, is_effect = peer in self._world.system and self._is_new(event, name, peer, body), False
+            is_milestone, is_effect = peer in self._world.system and self._is_new(event, name, peer, body), False
         elif event.startswith("disk:"):
-            is_step = is_effect = event in _CHANGES
+            is_milestone = is_effect = event in _CHANGES
         else:
-            is_step = is_effect = event in self._killpoints or not self._killpoints
-        if is_step or has_new_role:
-            stage.steps += now != self._step_time
-            stage.active, self._step_time = name, now
+            is_milestone = is_effect = event in self._killpoints or not self._killpoints
+        if is_milestone or has_new_role:
+            stage.milestones += now != self._step_time
+            self._step_time = now
         if has_new_role and role is not None and role == self._role and stage.elected_at is None:
-            stage.elected_at = stage.steps
+            stage.elected_at = stage.milestones
         if is_effect:
             stage.effects += 1
             stage.syncs += event == "disk:fsync"
