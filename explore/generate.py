@@ -1,13 +1,24 @@
 """Generate numbered schedules.  `killpoint explore`, pytest, Hypothesis machines and `killpoint.sample` all use `generate`.
 
-`draw_schedule` draws one schedule from a scenario's `Calibration`: first its swarm configuration (`nemeses/swarm.py`), and then the actions
-of a nemesis.  The nemeses aim at the measured injection points, and use the measured failover time.
+Faults at random times seldom meet the short windows in which bugs hide, such as the time between a write and its sync.  So a scenario is
+first measured (`calibration.py`).  The nemeses then aim at its injection points, and scale their faults to its failover time.
 
-The first `RUNS` schedules of a seed are its **opening**.  They need no measurement, because their faults come at fixed times, and they are
-numbered from the shortest to the longest.  The calibration runs are one such opening.
+`draw_schedule` draws one schedule in three parts:
 
-The director (`nemeses/director/`) takes its share of the numbers, also of the first ones.  It draws a schedule by running it, and so do
-long runs (`nemeses/long_runs/`) and the nemeses of `nemeses/rehearsed/`.
+1. The context draws a swarm configuration (`nemeses/swarm.py`).  It leaves some kinds of fault out, because one kind can mask another.
+2. A nemesis draws the actions.  `nemeses/default.py` gives each nemesis its share of the numbers.
+3. `apply_nemesis` fits the actions to the scenario's duration and to the limits of its fault mix, so that no nemesis has to.
+
+Each schedule has its own random streams, keyed by the seed and its number, so it can be drawn without its predecessors.  The strings in
+these keys must not change, or every seed would mean other schedules.
+
+Measuring needs schedules too.  The **opening**, the first `RUNS` schedules of a seed, breaks that cycle: its faults come at fixed times, so
+it needs no measurement.  The calibration runs are one such opening.  The shortest schedules come first, so that a shallow bug fails in a
+run that is quick to shrink.
+
+A **live** nemesis draws a schedule by running it, and so can react to the system.  The director (`nemeses/director/`), long runs
+(`nemeses/long_runs/`) and the nemeses of `nemeses/rehearsed/` are live.  They record ordinary actions, so replaying and shrinking need no
+nemesis.  The director also takes its share of the opening's numbers.
 """
 
 from __future__ import annotations
@@ -58,25 +69,42 @@ __all__ = [
 _CALIBRATION_SEED = 0
 """The seed whose opening is measured.  It is the default seed, so most campaigns run those schedules anyway."""
 
+_NEMESIS_TRIALS = 50
+"""The schedules that `check_nemesis` draws before it refuses a nemesis.
+
+One is too few, because a nemesis may decline a schedule whose swarm configuration does not suit it.  The value is a judgement: a nemesis
+that accepts one schedule in five is wrongly refused for about one scenario in 70,000.  Only a refusal costs all the trials.
+"""
+
+_SLOWDOWN = 2
+"""How long faults and noise may last, as a multiple of the time that the programs usually take to return.
+
+Faults slow the programs down, so with 1 the end of their work would often be undisturbed.  The value is a judgement, not a measurement.
+"""
+
+# The keys are weak, and so is each calibration's reference to its scenario, so that classes which tests create can be freed.
 _calibrations: WeakKeyDictionary[type[Scenario], Calibration] = WeakKeyDictionary()
 
 
 class Generated(NamedTuple):
-    """A schedule and the names of the nemeses that drew it, the main one first.  `record` is its run, if the director has made one."""
+    """A schedule and the names of the nemeses that drew it, the main one first.  `record` is its run, if a live nemesis has made one."""
 
     schedule: Schedule
     nemeses: tuple[str, ...]
     record: Record | None = None
 
     def find_run(self, schedule: Schedule) -> Record | None:
-        """Return the director's run if it is a run of `schedule`, which spares a second one."""
+        """Return the live nemesis's run if it is a run of `schedule`, which spares a second one."""
         if self.record is None or self.record.schedule.replace(scenario=schedule.scenario) != schedule:
             return None
         return msgspec.structs.replace(self.record, schedule=schedule)
 
 
 def calibrate(scenario: type[Scenario]) -> Calibration:
-    """Return the calibration of a scenario, of which a process has one.  Nothing runs until a measurement is read."""
+    """Return the cached calibration of a scenario.  Nothing runs until a measurement is read.
+
+    `Calibration` is given the functions that draw its schedules.  It cannot import them, because they depend on it.
+    """
     if scenario not in _calibrations:
         _calibrations[scenario] = Calibration(ref(scenario), _draw_calibration_runs, _survey_threads, _draw_usual)
     return _calibrations[scenario]
@@ -183,14 +211,14 @@ def check_nemesis(scenario: type[Scenario], nemesis: str | None, *, mutant: str 
     """Check that each named nemesis exists and applies to the scenario, so that a campaign does not silently explore something else.
 
     Raises:
-        ScenarioError: a name is unknown, or its nemesis drew none of 50 trial schedules.
+        ScenarioError: a name is unknown, or its nemesis drew none of the trial schedules.
     """
     if nemesis is None:
         return
     scenario._private_hooks().check_nemesis(nemesis)
     owner = scenario.mutant(mutant)
     for each in requested(owner, nemesis):
-        for number in range(50):
+        for number in range(_NEMESIS_TRIALS):
             ctx = _make_context(calibrate(scenario), 0, number, mutant, None, None)
             if each.draw is long_runs.draw and can_run_long(ctx):  # a trial could take minutes
                 break
@@ -212,19 +240,26 @@ def _make_context(
     *,
     live: str | None = None,
 ) -> Context:
+    """Return the context from which the nemeses draw schedule `number`."""
+
     def selects(key: str, count: int) -> bool:
+        """Return True if this schedule is among the one in `count` that the nemesis `key` gets."""
         if where is not None or not count:
             return False
+        # These two are evenly spaced, because a hash could leave a short search without any.
         if key == LASTING:
             return (number - RUNS) % count == 0
+        if key == THEFT:
+            return (number + 1) % count == 0
         if key in (DIRECTED, LONG, *REHEARSED):
             return key == live
-        return (number + 1 if key == THEFT else keyed_integer(seed, key, number)) % count == 0
+        # Unlike a draw, a hash uses up no randomness.  So changing one share leaves the other schedules alone.
+        return keyed_integer(seed, key, number) % count == 0
 
     return Context(
         calibration,
         Random(keyed_integer(seed, "schedule", calibration.scenario.label(), number)),
-        seed=keyed_integer(seed, "noise", number) >> 1,
+        seed=keyed_integer(seed, "noise", number) >> 1,  # a schedule file holds a signed 64-bit seed
         mutant=mutant,
         budget=budget,
         where=where,
@@ -235,9 +270,9 @@ def _make_context(
 
 def apply_nemesis(ctx: Context, nemesis: Nemesis) -> Schedule:
     """Return the schedule with the context's header and the actions that the nemesis draws, within the limits of the mix."""
-    drawn = tuple(islice(nemesis(ctx) or (), MAX_ACTIONS))
+    drawn = tuple(islice(nemesis(ctx) or (), MAX_ACTIONS))  # a nemesis may yield for ever
     if ctx.record is not None and drawn == ctx.record.schedule.actions:
-        return ctx.header.replace(actions=drawn)
+        return ctx.header.replace(actions=drawn)  # a live nemesis has run these actions, and any change would invalidate its record
     actions = ctx.contract.enforce(_fit(ctx, drawn))
     if ctx.has_calls and all(map(is_built_in, ctx.used)):  # a user's nemesis may choose a value, or use it in another call
         actions = limit_starts(ctx, actions)
@@ -264,9 +299,9 @@ def _fit(ctx: Context, drawn: tuple[Action, ...]) -> tuple[Action, ...]:
 
 
 def add_return_wait(header: Schedule, scenario: type[Scenario]) -> Schedule:
-    """Return the header of a run that lasts until its programs return.  Faults and noise may last twice as long as they usually run."""
+    """Return the header of a run that lasts until its programs return."""
     programs = calibrate(scenario).programs
-    calm_at = round(2 * programs.seconds, 4)
+    calm_at = round(_SLOWDOWN * programs.seconds, 4)
     return header.replace(until_return=True, servers=programs.servers, calm_at=calm_at if calm_at > LINGER else 0.0)
 
 

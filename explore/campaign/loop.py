@@ -1,6 +1,17 @@
 """The search loop of `explore`, of pytest and of marked tests: run the numbered schedules of a seed until one fails or all have passed.
 
-Schedule n depends only on the seed and on n.  So an interrupted campaign can resume, and a campaign can be split between machines.
+The loop has no feedback.  Unlike a coverage-guided fuzzer, it never lets one run influence the next schedule, so schedule n depends only on
+the scenario, the seed and n.  That gives up learning across runs.  In return, an interrupted campaign resumes from a number, and workers
+run any ranges of numbers without talking to each other (`batch.py`).
+
+A number usually costs one run.  Drawing or calibrating may need that same run, which is then shared.  The loop adds runs in three cases:
+
+- Before schedule 0, an app runs without faults (`first_run.py`).  Otherwise a mistake in its set-up would waste the whole search.
+- Some passing schedules are repeated without their faults (`fault_free.py`), because only such a run shows a hang that needs no fault.
+- A failure with triggered faults is repeated with ordinary ones (`pin_failure`).
+
+The loop neither prints, counts nor reads a clock.  The command line, pytest and the workers each do that differently, through `each` and
+`stop`.  It ends at the first failure, which `findings/finding.py` then turns into a report.
 """
 
 from __future__ import annotations
@@ -45,19 +56,22 @@ def search(
     """Run schedules `first` to `examples - 1`, and return the first failing record or None.
 
     `each` is called with the number and record of every run, including the failing one.  `stop` is called before every run, and ends the
-    search by returning True.  `execute` replaces `run`, for a caller that watches the runs.
+    search by returning True.  `execute` replaces `run`, for a caller that watches the runs.  `reference` is the name by which a saved
+    schedule finds the scenario.  `mutant`, `budget` and `nemesis` are passed to `generate`.
 
     Raises:
         ScenarioError: The first run shows that an app cannot serve clients.
     """
+    # Runs collect garbage at fixed points.  Freezing spares those collections a scan of everything that was imported.
     rebind_imported_names()  # before freezing hides the modules' objects from `gc`
-    gc.collect()
+    gc.collect()  # frozen garbage would stay for the whole search
     with gc_frozen():
         for number in range(first, examples):
             if stop():
                 return None
             generated = generate_named(scenario, seed, number, mutant=mutant, budget=budget, nemesis=nemesis)
             schedule, nemeses = generated.schedule, generated.nemeses
+            # Every subset of the actions is a valid schedule, so the nemeses need not know `max_actions`.
             schedule = schedule.replace(scenario=reference or schedule.scenario, actions=schedule.actions[:max_actions])
             if LONG in nemeses and schedule.actions != generated.schedule.actions:  # it may now end in the middle of an outage
                 schedule = schedule.replace(catch_up=True)
@@ -72,7 +86,7 @@ def search(
                 record = generated.find_run(schedule) or calibrate(scenario).run(schedule, number)
             else:  # a script or a marked test draws its own schedules, and needs no calibration
                 record = run(schedule, scenario)
-            if record.failure is None and not check_watcher.stopped:
+            if record.failure is None and not check_watcher.stopped:  # a request to stop should not wait for another run
                 record = find_fault_free_failure(scenario, number, record) or record
             record = msgspec.structs.replace(pin_failure(record, scenario), nemeses=nemeses, failover=calibrate(scenario).report_failover())
             each(number, record)
@@ -82,7 +96,11 @@ def search(
 
 
 def pin_failure(record: Record, scenario: type[Scenario]) -> Record:
-    """Return a failing run with ordinary actions in place of triggered faults, so that reports and files list what really struck."""
+    """Return a failing run with ordinary actions in place of triggered faults, so that reports and files list the injected faults.
+
+    A trigger also shrinks badly, because deleting an earlier action changes the event at which it fires.  If the pinned schedule does not
+    fail in the same way, return `record`: a fragile failure is better than a lost one.
+    """
     if record.failure is None or record.pinned is None:
         return record
     pinned = run(record.pinned, scenario)

@@ -1,10 +1,16 @@
-"""Turn a failing run into a counterexample: save it, shrink it, confirm it, and summarize it.
+"""Turn a failing run into a counterexample: save it, shrink it, explain it, and confirm it.
 
-The commands, the Hypothesis machines and marked tests find failures in different ways, and share these steps.
+The commands, the Hypothesis machines and marked tests find failures in different ways, and all continue with `shrink_and_save`.  A failure
+may have taken hours to find, and Ctrl-C or a CI timeout can end the process at any time.  That decides the order of the work:
 
-Shrinking takes up to a minute by default, and the process may be killed at any time.  So the failure is first saved in a file with
-`unshrunk` in its name.  Smaller schedules overwrite that file as they are found, and the final file replaces it.  Shrinking can
-end at another bug, so a copy of the failure as it was found stays in a subfolder.
+1. Save the failure at once, in a file with `unshrunk` in its name.  Shrinking can end at another bug, so a copy stays in a subfolder.
+2. Shrink it.  Smaller schedules overwrite the file as they are found, so a killed process loses little work.
+3. Write the final file, and only then delete the `unshrunk` one.  The failure is on disk at every moment.
+4. Explain the failure with further runs.  This is skipped after an interruption, because a later replay needs only the file.
+5. Meanwhile, replay the file in a fresh process.  A failure that depends on state from earlier runs would not replay for the user.
+
+The limits here are in real time, because they bound the user's wait, and one run can take a millisecond or many seconds.  So a slower
+machine may end with a larger schedule.  Whichever schedule is saved still replays exactly.
 """
 
 from __future__ import annotations
@@ -36,13 +42,26 @@ from ..storage.schedule_files import ORIGINALS, UNSHRUNK, file_name, save, write
 __all__ = ["Finding", "format_saved_notice", "read_shrink_limit", "shrink_and_save"]
 
 LIMIT = 60.0
-"""The default time limit for shrinking one failure, in seconds of real time."""
+"""The default time limit for shrinking one failure, in seconds of real time.
+
+The value is a judgement of how long a user will wait for a failed test.  Reaching it loses nothing: the file records where shrinking
+stopped, and `killpoint shrink` continues there.
+"""
 
 BRIEF_TRIALS = 2.0
-"""Seconds of real time for each search over disk states when shrinking is off.  Runs are then long, and the user wants no wait."""
+"""Seconds of real time for each search over disk states when shrinking is off.
+
+An unshrunk schedule makes each trial slow, and a user who turns shrinking off wants no wait.  The value is a judgement.
+"""
 
 SAVE_EVERY = 1.0
-"""Minimum seconds of real time between two saves during shrinking.  Each save waits for the disk."""
+"""Minimum seconds of real time between two saves during shrinking.
+
+Each save waits for the disk, which can take longer than a run.  The value is a judgement that keeps this cost small and the file recent.
+"""
+
+_NAME_WIDTH, _DOUBT_WIDTH, _REASON_WIDTH = 100, 200, 300
+"""The most characters of each part of a notice.  These texts come from the user's code, and can have any length."""
 
 
 class Finding(msgspec.Struct, frozen=True):
@@ -150,7 +169,7 @@ def format_saved_notice(path: Path, record: Record | None = None) -> str:
     notice = f"A failure was found and is saved in {path} while it is being {'shrunk' if read_shrink_limit() else 'confirmed'}."
     if record is None or record.failure is None:
         return notice
-    reason = f"    {clean(record.failure.signature[0], 100)}: {clean(record.failure.reason, 300)}"
+    reason = f"    {clean(record.failure.signature[0], _NAME_WIDTH)}: {clean(record.failure.reason, _REASON_WIDTH)}"
     return "\n".join([notice, *wrap_lines([reason, *list_crash_cause(record)])])
 
 
@@ -161,7 +180,7 @@ def shrink_and_save(
     folder: Path,
     name: str,
     saved: Callable[[Path], None] = lambda _path: None,
-    begin: Callable[[str], None] = lambda _step: None,
+    begin: Callable[[str], None] = lambda _activity: None,
     original: Path | None = None,
     notes: Mapping[str, str] = MappingProxyType({}),
 ) -> Finding:
@@ -169,7 +188,7 @@ def shrink_and_save(
 
     `saved` is called with the path of the temporary file, which exists until the final file is written.  `original` is a file
     that already has the failure, so that no copy is needed.  `notes` are stored in the final file.  `begin` is called with the name
-    of each step.
+    of each activity, for progress messages.
 
     Raises:
         OSError: The folder is not writable.
@@ -181,7 +200,7 @@ def shrink_and_save(
     copy = None if original else save(first, scenario, folder / ORIGINALS, name)
     saved(draft.path)
     started = time.monotonic()
-    limit = read_shrink_limit()
+    limit = read_shrink_limit()  # after the save, so that a mistyped variable cannot lose the failure
     shrinker.late = lambda: time.monotonic() >= started + limit
     shrinker.better = draft.improve
     if limit:
@@ -207,9 +226,10 @@ def shrink_and_save(
 
 
 def _describe_first(first: Record, path: Path, doubt: str) -> list[str]:
+    """Return the warning that shrinking may have ended at another bug, with the command that replays the first one."""
     assert first.failure is not None
     return [
-        f"This may be another bug than the one that was found, because {clean(doubt, 200)}.  The first failure is kept:",
-        f"    {clean(first.failure.name, 100)}: {clean(first.failure.reason, 300)}",
+        f"This may be another bug than the one that was found, because {clean(doubt, _DOUBT_WIDTH)}.  The first failure is kept:",
+        f"    {clean(first.failure.name, _NAME_WIDTH)}: {clean(first.failure.reason, _REASON_WIDTH)}",
         f"    killpoint replay {shlex.quote(str(path))}",
     ]
