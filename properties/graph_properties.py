@@ -34,7 +34,7 @@ class Violation:
     """One violation that a graph property found.
 
     Args:
-        reason: What is wrong, in one sentence.
+        reason: A description of the violation, in one sentence.
         *involved: The operations, events or graph nodes that show it, the decisive one last.  Reports list them and pictures mark them.
         kind: A short, stable name.  The shrinker keeps a smaller run only if its first violation has the same kind.
     """
@@ -68,7 +68,7 @@ GraphFunction: TypeAlias = "Callable[[HistoryGraph], Iterable[Violation] | Viola
 class GraphProperty:
     """A property that a function decides on the history graph.  `graph_property` makes one and describes the function.
 
-    Cost: building the graph, and one call of the function for each run.  The evidence's kind is that of the first
+    Cost: building the graph, and one call of the function for each run.  The evidence's kind comes from the first
     `Violation`, or `violation` for a failed assertion or a False result.
     """
 

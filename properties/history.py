@@ -221,7 +221,7 @@ LONGEST_NUMBER = 400
 
 
 def safe_repr(value: Value) -> str:
-    """Return `repr(value)`, but use hexadecimal for integers with so many digits that `repr` fails."""
+    """Return `repr(value)`, but use hexadecimal for integers that are too long for `repr`."""
     try:
         return repr(value)
     except ValueError:

@@ -69,8 +69,8 @@ class Judged(msgspec.Struct, frozen=True):
 
     Attributes:
         count: How many things it judged.
-        unit: What it counts, as a noun whose plural ends in s, such as `read`.
-        needs: What must happen in some run.
+        unit: The thing counted, as a noun whose plural ends in s, such as `read`.
+        needs: The events that must happen in some run.
         writes: For a property that compares reads with writes, how many calls may have written.  Otherwise None.
         is_preset: Whether the object may hold data from the start, so that reads check something even without writes.
 

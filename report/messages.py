@@ -130,7 +130,7 @@ class _Series:
     def add(self, start: int, time: float, payload: Payload, heard: int) -> bool:
         """Add a segment, and return True if its message is routine.
 
-        `start` is the position of the message's first segment, and `heard` that of the sender's last delivery from a client.
+        `start` is the position of the message's first segment, and `heard` is the position of the sender's last delivery from a client.
         """
         if start != self._start:
             interval = time - self._time

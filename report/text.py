@@ -521,7 +521,7 @@ def _describe_host_overrides(overrides: Iterable[Override], servers: Collection[
 
 
 def noise_text(noise: Noise, versions: Iterable[str] = ()) -> str:
-    """Return `noise 0`, or the levels with their units: `noise: loss 5 % of messages`.  `versions` are those of the real servers."""
+    """Return `noise 0`, or the levels with their units: `noise: loss 5 % of messages`.  `versions` describes the real servers."""
     units = dict(_NOISE_UNITS)
     if any(version.startswith("PostgreSQL") for version in versions):
         units["disk"] += " (suspends statements)"

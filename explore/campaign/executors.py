@@ -123,7 +123,7 @@ _OTHER_KILLPOINT = "its Killpoint differs from the one here; install the same ve
 def _require_same_killpoint(client: Any, job: _Job) -> None:
     """Raise `PoolError` unless every worker has the same Killpoint source files as this process.
 
-    The workers are asked before any batch is sent, because a task that cannot be unpickled fails without naming the cause.
+    The check runs before any batch is sent, because a task that cannot be unpickled fails without naming the cause.
     """
     for worker, digest in client.run(killpoint_digest, on_error="return").items():
         if digest != job.killpoint:

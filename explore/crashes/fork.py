@@ -35,7 +35,7 @@ def _has_simulated_threads() -> bool:
 def _fork_without_handlers() -> int:
     """Fork a process that has one OS thread, and skip the handlers of `os.register_at_fork`.
 
-    Those of threading, asyncio and concurrent.futures assume that all other threads are gone in the child.  Simulated threads live on.
+    The handlers of threading, asyncio and concurrent.futures assume that the child has no other threads.  Simulated threads live on.
     """
     sys.audit("os.fork")
     process: int = ctypes.PyDLL(None, use_errno=True).fork()

@@ -1,7 +1,7 @@
 """A crash sweep: plan the crashes of a workload, then run each of them to its verdict.
 
 The workload runs once to plan the crashes and once more to carry them out.  At each planned boundary the second run forks: the child
-crashes there and goes on to its verdict.  Any crash that this run does not deliver is replayed from the start.
+crashes there and continues to its verdict.  Any crash that this run does not deliver is replayed from the start.
 
 Each of these runs has a child process of its own, so all begin with the same state in imported modules.  Each is also compared with the
 plan at every boundary.  A run that departs from the plan makes its crash `unknown`.

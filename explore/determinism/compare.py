@@ -342,7 +342,7 @@ def _compare_traces(number: int, digests: tuple[str, str], cause: str, left: Sch
 
 
 def _suggest_remedies(cause: str, result: ScheduleResult, place: int) -> tuple[str, ...]:
-    """Return advice for a cause.  `place` is the position of the first differing event among those of `result`."""
+    """Return advice for a cause.  `place` is the position of the first differing event among the events of `result`."""
     if cause == _HASHES:
         return (_SORT_STRINGS,)
     if cause in (_EARLIER, _GARBAGE):

@@ -24,7 +24,7 @@ BUDGET = 100_000
 
 
 def verdicts_of(scenario: type[Scenario], record: Record) -> tuple[Verdict, ...]:
-    """Return the verdicts that the record already has, followed by those of the scenario's properties.
+    """Return the verdicts that the record already has, followed by the verdicts of the scenario's properties.
 
     Raises:
         PropertyError: A property raised an exception.

@@ -93,7 +93,7 @@ class _StackObserver(Observer):
 
 
 def _locate(stacks: list[TaskStack]) -> tuple[str, ...]:
-    """Return the innermost line of the user's own code in each stack.  If there is none at all, return those of installed packages."""
+    """Return the innermost line of the user's own code in each stack.  If no stack has one, return lines of installed packages."""
     own = [[entry for entry in stack.entries if not is_installed(entry.frame.f_code.co_filename)] for stack in stacks]
     innermost = [entries[-1] for entries in own if entries] or [stack.entries[-1] for stack in stacks]
     return tuple(dict.fromkeys(map(_format_entry, innermost)))

@@ -1,6 +1,6 @@
 """Find the lost items that a server still holds, and test whether a longer recovery phase brings them back.
 
-The servers themselves are asked, because their traffic does not show the effects of scripts, expiry, rollbacks or power losses.
+This module queries the servers, because their traffic does not show the effects of scripts, expiry, rollbacks or power losses.
 """
 
 from __future__ import annotations

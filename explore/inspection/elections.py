@@ -56,7 +56,7 @@ def _run_until(world: World, condition: Callable[[], bool], seconds: float, even
 def measure_outage(scenario: type[Scenario], calls: Sequence[Call]) -> float | None:
     """Return the virtual seconds for which no write succeeds after the busiest host is killed.  That needs no roles.
 
-    Return None if writes go on at once, as without a leader, or never succeed again.  Cost: one run, which repeats some of the `calls`.
+    Return None if writes resume at once, as without a leader, or never succeed again.  Cost: one run, which repeats some of the `calls`.
     """
     operations = scenario.operations()
     writes = [call for call in calls if not is_read(operations[call.operation])] or calls

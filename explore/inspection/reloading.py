@@ -22,7 +22,7 @@ _decisions: WeakKeyDictionary[type[Scenario], tuple[str, ...]] = WeakKeyDictiona
 
 
 def find_reloaded(scenario: type[Scenario], mutant: str | None = None) -> tuple[str, ...]:
-    """Return the value of `Schedule.reload`.  Cost: that of `find_apps`, and one short run if the scenario has apps."""
+    """Return the value of `Schedule.reload`.  Cost: a call of `find_apps`, and one short run if the scenario has apps."""
     kind = scenario.mutant(mutant)
     if kind not in _decisions:
         needs_probe = first_scenario_problem(kind) is None and bool(find_apps(kind, Session))

@@ -58,7 +58,7 @@ class Nemesis:
         draw: Takes the `Context`, and for a rewrite the actions too.
         name: The name for `--nemesis` and for summaries.  A combination has none.
         about: One line that describes it.
-        needs: What a scenario must have for it to apply.
+        needs: The features that a scenario must have for the nemesis to apply.
         part: `"main"`, `"background"` or `"rewrite"`.
         children: The nemeses that it combines.
     """

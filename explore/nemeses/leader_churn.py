@@ -7,7 +7,7 @@ leaders crash in a row, each at the right moment.  So each schedule picks one to
 - *Elections.*  The leader crashes, or all hosts are paused past their timeouts.  A host that reaches one of the points during the election
   crashes there and restarts at once.  In a variant the leader is only paused or cut off for about one failover time, so it returns during
   the election and still believes that it leads.
-- *Chains.*  Leader after leader crashes, at one of its own points or at any time, in quick succession.
+- *Chains.*  Leader after leader crashes, at one of its injection points or at any time, in quick succession.
 
 These schedules are short and have few calls, because startup and recovery make up most of the cost of a run.
 """

@@ -24,7 +24,7 @@ _FROZEN_KEYS = {
 
 @dataclass
 class Share:
-    """A nemesis and the schedules that it gets.  Without any condition, it gets all that reach its row.
+    """A nemesis and the schedules that it gets.  Without any condition, it gets every schedule that reaches its row.
 
     Attributes:
         one_in: Selects one schedule in N by a hash of its number, or none with 0.  Changing it leaves the other schedules alone.

@@ -1,6 +1,6 @@
 """Shrinking candidates in which one or two long faults replace all the faults and noise of a failing run.
 
-Many failures need a host to be away long enough for the others to go on without it.  A generated schedule often gets there by accident: a
+Many failures need a host to be away long enough for the others to proceed without it.  A generated schedule often gets there by accident: a
 dozen brief crashes, a slow disk and a lost message add up to the outage.  Deleting any one of them ends the outage early, so delta
 debugging is stuck, and every edit that keeps some of these faults keeps the wrong ones.
 

@@ -114,7 +114,7 @@ class SharingSurvey(Survey):
                 self._shared.add(number)
 
     def select_shared(self, host: str, place: Place, names: Iterable[str]) -> set[str]:
-        """Return those of the names at a place that probably refer to shared state."""
+        """Return the names at a place that probably refer to shared state."""
         function = self._by_line.get((host, place.file, place.line))
         if function is None:
             return set()

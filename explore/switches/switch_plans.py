@@ -2,7 +2,7 @@
 
 Most races need one to three switches between two threads.  As in PCT (Burckhardt et al. 2010), a plan draws the number of switches and
 then their places.  Unlike PCT, it draws among the places at which the two threads conflict, and no plan is drawn twice.  So the plans of
-a small test are soon exhausted, and those of a large test start with the most suspicious places.
+a small test are soon exhausted, and a large test starts with the most suspicious places.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Normalize register operations into reads and writes, which is all that the weak models define.
+"""Normalize register operations into reads and writes, because the weak models define no other operations.
 
 A single register (`read`, `write`), `Independent` registers and a key-value store (`get`, `put`) give the same accesses.  Compare-and-set
 and append both read and write, so histories with them are rejected.  These checks never call the specification's `step`, so a subclass that

@@ -8,7 +8,7 @@ visibility relation:
 Guarantee                Session edges                           Meaning
 =======================  ======================================  ===========================================================
 `read-your-writes`       write to read                           A read sees its session's earlier writes.
-`monotonic-reads`        read to read                            A read sees all that the session's earlier reads saw.
+`monotonic-reads`        read to read                            A read sees every write that the session's earlier reads saw.
 `monotonic-writes`       write to write, and read to read        Seeing a write implies seeing its session's earlier writes.
 `writes-follow-reads`    read to write, and read to read         Seeing a write implies seeing what its session had read.
 `causal`                 all four                                All of the above.

@@ -32,7 +32,7 @@ class Available(ServiceDemand):
     Attributes:
         within: The virtual seconds in which each operation must succeed.  The default is 90 or four times the scenario's `calm`, whichever
             is longer, and up to 600 for a system with few events.
-        functions: Check only the operations with these names.  None checks all that have a weight.
+        functions: Check only the operations with these names.  None checks every operation that has a weight.
 
     Raises:
         ValueError: `within` is not a positive number, or `functions` is not a collection of names.

@@ -333,7 +333,7 @@ class _ConvergenceMonitor:
         return Verdict(name, Status.INVALID, f"live hosts disagree on {key}: {sides}", evidence)
 
     def _describe_party(self, hosts: list[str], usual: Observe | None) -> str:
-        """Return one line for hosts that agree.  A long value is told as its difference from the `usual` one."""
+        """Return one line for hosts that agree.  A long value is shown as its difference from the `usual` one."""
         names = join_first(hosts, _NAMED)
         reports = [last for host in hosts if (last := self._last[host]) is not None]
         if not reports:

@@ -125,7 +125,7 @@ class Dependencies:
         """Return the sorted nodes that may lie on a cycle.  `processes` gives the process of each transaction.
 
         The result covers cycles of dependency and process edges, and paths from a transaction to one that completed before it was invoked.
-        Cost: linear, and a few times that of `is_acyclic` if there are many anomalies.
+        Cost: linear, and a few times the cost of `is_acyclic` if there are many anomalies.
         """
         following = _next_in_process(processes, len(self.successors))
         latest = self.invoked.copy()  # per node: the latest invocation among its ancestors

@@ -81,7 +81,7 @@ FORBIDDEN: Mapping[str, tuple[str, ...]] = {
     "strong-snapshot-isolation": ("G-nonadjacent-realtime",),
     "strict-serializable": ("G2-item-realtime",),
 }
-"""The anomalies that each level forbids in addition to those of weaker levels.  `implied_anomalies` gives the implications between
+"""The anomalies that each level forbids and weaker levels allow.  `implied_anomalies` gives the implications between
 anomalies."""
 
 CYCLES = ("G0", "G1c", "G-single", "G-nonadjacent", "G2-item")

@@ -93,7 +93,7 @@ def explain_candidates(specification: Specification, deepest: PartialLinearizati
 
 
 class _ResultFilter:
-    """A filter that decides which results are worth showing: those of reads, and of functions that return a value.
+    """A filter that shows only the results of reads, and of functions that return a value.
 
     For those operations even None is informative, as in a read of an unwritten register.  For a write it is not.
     """

@@ -8,7 +8,7 @@ nothing is concluded.  This needs a *closed* model, whose states can be enumerat
 that are called after it, so the order can be cut between the two groups.  The prefix leads to some state.  The suffix consists of the later
 operations and some of those that are open at `begin`.  So the suffix passes the segment from that state if the operations open at `begin`
 are *optional*: they may be placed before their return, or not at all.  Pure ones among them change nothing and are dropped.  Operations
-called after `high` are dropped too, because they follow all that returned by then.
+called after `high` are dropped too, because they follow every operation that returned by then.
 
 The state of a busy register soon stops depending on its past.  With twenty clients, five values and 10,000 operations, a wrong read costs
 the plain search ten million steps.  Segments of 16 or 64 returns refute it in hundreds to tens of thousands, whatever the history's length

@@ -73,7 +73,7 @@ class CasRegister(Specification):
 
     Attributes:
         initial_value: The value before the first write.
-        failed_cas_observes: What a failed cas means.  If False, it is dropped, as in Knossos.  This never rejects a correct history.  If
+        failed_cas_observes: If False, a failed cas is dropped, as in Knossos.  This never rejects a correct history.  If
             True, the register did not hold the expected value at that moment, as in Porcupine's etcd model.  This finds more violations,
             but is sound only if `fail` always means a failed comparison.  A failed cas with an error, such as "not leader", is dropped in
             both cases.

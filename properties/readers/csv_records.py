@@ -3,7 +3,7 @@
     process,type,f,value,time
     0,invoke,write,3,10
 
-The field names are those of the JSON formats, in any case.  The separator is a comma, semicolon, tab or `|`.
+The field names are the same as in the JSON formats, in any case.  The separator is a comma, semicolon, tab or `|`.
 Lines above the header are skipped.
 
 Cells have no types, so they are parsed by these rules:

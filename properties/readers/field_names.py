@@ -1,7 +1,7 @@
 """Detect fields with unrecognized names, which would otherwise be ignored silently and could change the verdict.
 
 `field_roles` translates unambiguous names.  A value in any other field would be read as nil, and a history of nils is valid.  Some
-operations, such as those of locks, really have no values.  So the first records are searched for likely value fields only if no invocation,
+operations, such as taking a lock, really have no values.  So the first records are searched for likely value fields only if no invocation,
 no `ok` record, or no call of a query function has a value.  A missing process or function is handled similarly.
 
 In JSON and CSV, every other unknown field is an error too, unless its name marks it as metadata or the user ignores it.  It could be a

@@ -52,7 +52,7 @@ def composed(verdicts: Sequence[Verdict]) -> Verdict:
 class Compose:
     """A combination of properties that holds if all of them hold: `Compose(Bank(), Stats())`.
 
-    The status is the worst of the parts: `invalid`, then `unknown`, then `valid`.  The evidence kind is that of the first invalid part,
+    The status is the worst of the parts: `invalid`, then `unknown`, then `valid`.  The evidence kind comes from the first invalid part,
     prefixed with its name.  Cost: the sum of the parts.
 
     Args:

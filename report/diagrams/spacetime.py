@@ -100,7 +100,7 @@ def spacetime_html(
 
 
 def spacetime_fragment(record: Record, *, height: int = 820, **options: Any) -> str:
-    """Return the diagram as an iframe of `height` pixels for a notebook cell.  `options` are those of `spacetime_html`.
+    """Return the diagram as an iframe of `height` pixels for a notebook cell.  `options` are passed to `spacetime_html`.
 
     Raises:
         MissingTraceError: The record has no trace.

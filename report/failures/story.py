@@ -46,7 +46,7 @@ class StoryRow(Struct, frozen=True):
     kind: str
     """The source of the row, such as `fault`, `call`, `role`, `item`, `change`, `message` or `folded`."""
     reaction: str = ""
-    """What the host reacted to."""
+    """The event to which the host reacted."""
     text: str = ""
     """What changed."""
     stack: tuple[SourceLine, ...] = ()
@@ -90,7 +90,7 @@ class Story(Struct, frozen=True):
     facts: tuple[str, ...] = ()
     """Findings about the cause, such as the state that a restarted host forgot."""
     notes: tuple[str, ...] = ()
-    """What the story could not see or left out."""
+    """Notes on the parts of the run that the story could not see or left out."""
     events: int = 0
     """The number of events in the whole trace."""
     values: tuple[str, ...] = ()

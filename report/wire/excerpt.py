@@ -62,7 +62,7 @@ class Entry:
 
 
 def choose_rows(entries: Sequence[Entry], limit: int | None, story: Story | None) -> list[StatementRow]:
-    """Return all rows if there are at most `limit`.  Otherwise return those of `story`, and a row that counts each stretch of others.
+    """Return all rows if there are at most `limit`.  Otherwise return the rows in `story`, and a row that counts each stretch of others.
 
     Without a story, the last faults and busy statements are shown.  `entries` must be in order.
     """

@@ -1,4 +1,4 @@
-"""Find the locks in Redis and PostgreSQL that are still held at the end of a trace, and that somebody has asked for in vain."""
+"""Find the locks in Redis and PostgreSQL that are still held at the end of a trace, and that a connection has failed to acquire."""
 
 from __future__ import annotations
 

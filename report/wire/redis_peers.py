@@ -22,7 +22,7 @@ _LIGHT_HEADER = 0x8000
 
 
 class Part(NamedTuple):
-    """The next `size` bytes of a replication stream.  `words` are those of a replicated command."""
+    """The next `size` bytes of a replication stream.  `words` holds a replicated command."""
 
     size: int
     name: str

@@ -38,7 +38,7 @@ _LONG_SUSPENSION = 0.05
 def build_statement_report(record: Record, limit: int | None = USUAL_ROWS, story: Story | None = None) -> StatementReport | None:
     """Return the statements in the trace of `record`, or None if no host sent one.
 
-    A table of more than `limit` rows is reduced to those of `story`.  None shows all.
+    A table of more than `limit` rows is reduced to the rows in `story`.  None shows all.
     """
     events = record.trace or ()
     connections = read_connections(events)

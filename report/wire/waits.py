@@ -57,7 +57,7 @@ def infer_waits(connections: Sequence[Connection], events: Sequence[TraceEvent])
 
 
 def _find_confirmed_sends(connections: Iterable[Connection], events: Iterable[TraceEvent]) -> set[int]:
-    """Return the indices of the sends that directly follow the delivery of a standby's message, as that of a synchronous commit does."""
+    """Return the indices of the sends that directly follow the delivery of a standby's message, such as replies to synchronous commits."""
     standbys = [each for each in connections if each.first.protocol == "postgres" and each.decoder.replicates]
     feedback = {event.index for connection in standbys for event in connection.deliveries}
     confirmed = set()

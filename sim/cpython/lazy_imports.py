@@ -28,7 +28,7 @@ class PendingSubmodules:
         self._names: set[str] = set()
 
     def switch(self) -> None:
-        """Remember the imports of the side that stops, and renew those of the side whose modules have just been installed."""
+        """Remember the imports of the side that stops, and renew the imports of the side whose modules have just been installed."""
         if sys.version_info >= (3, 15):
             earlier, self._names = self._names, set(sys.lazy_modules)
             for name in sorted(earlier):

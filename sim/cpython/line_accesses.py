@@ -42,7 +42,7 @@ class LinePart:
     Attributes:
         point: The point inside the line at which the part starts, or None for the start of the line.
         reads: The names that it reads.
-        writes: The names that it assigns, and those of the objects that it may change.
+        writes: The names that it assigns, and the names of the objects that it may change.
         locks: The names of the locks that it uses, and of other context managers.
     """
 

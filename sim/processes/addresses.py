@@ -1,4 +1,4 @@
-"""Convert between C's socket addresses and those of the simulated kernel."""
+"""Convert socket addresses between C's format and the simulated kernel's."""
 
 from __future__ import annotations
 

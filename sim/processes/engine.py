@@ -69,7 +69,7 @@ class LockstepEngine:
         self._group: HostGroup | None = None
         self._readers: list[PipeReader] = []
         self._requests: list[Callable[[], None]] = []
-        """What faults have asked for since the last slice."""
+        """The requests that faults have made since the last slice."""
         self._first_pid = self._starts = 0
         self._origin = 0.0
         """The seconds by which the monotonic clock is ahead of the clock for deadlines."""
@@ -312,7 +312,7 @@ class LockstepEngine:
             log.amend(log.index, {"process": self._first_pid + self.lockstep.running.number})
 
     def _keep_waiting(self) -> None:
-        """Let a long turn go on.  A process may block on its output in a call that the library does not replace."""
+        """Let a long turn continue.  A process may block on its output in a call that the library does not replace."""
         for reader in self._readers:
             reader.read_ahead()
 

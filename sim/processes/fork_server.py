@@ -193,7 +193,7 @@ class HostGroup:
         name: The host's name.
         seed: The seed of its entropy, below 2**63.
         real_start: The real Unix time at which the folder was restored.
-        flags: The options besides those of the fork server.
+        flags: The options to add to the fork server's.
 
     Attributes:
         pid: The real id of the first process and of the group.

@@ -30,7 +30,7 @@ _CHUNK = 1 << 16
 
 @dataclass(eq=False, slots=True)
 class Process:
-    """One process.  `number` is that of its first thread, and `pid` is its real id.  `threads` has the main thread first.
+    """One process.  `number` is its first thread's number, and `pid` is its real id.  `threads` has the main thread first.
 
     `stubs` are the real ids that it had before each takeover (see `library/takeover.c`), the latest first.  `is_killed` is set
     once a fault has chosen it, so that it makes no further call.  It gets `death_signal` when its parent ends.

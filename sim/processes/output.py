@@ -28,7 +28,7 @@ class PipeReader:
         lockstep.watch(descriptor, self.read)
 
     def read_ahead(self) -> None:
-        """Let a blocked writer go on.  Real time decides when this is called, so the records are handled when they would have been."""
+        """Unblock a writer.  Real time decides when this is called, so the records are handled when they would have been."""
         with suppress(BlockingIOError):
             while data := os.read(self._descriptor, _CHUNK):
                 self._buffer += data

@@ -46,7 +46,7 @@ class ProcessProgram(ABC):
 
     @abstractmethod
     def prepare_among(self, name: str, programs: Mapping[str, object], loop: str) -> None:
-        """Do all that the host `name` needs before a run.  `programs` has those of all hosts.  Only the first call in a process is slow.
+        """Prepare the host `name` for a run.  `programs` has the programs of all hosts.  Only the first call in a process is slow.
 
         Raises:
             AuthorError: Something is missing, or the declaration has an error.

@@ -4,7 +4,7 @@ An entry is one zip file, which is replaced atomically.  `manifest.json` has the
 **roots**.  Those are the folders that another checkout has elsewhere: the project, the environment and the folders of modules.  The other
 members are the result's files.  An entry that cannot be read counts as absent.
 
-Each checkout writes its own entry, and can use those of the others.
+Each checkout writes its own entry, and can use the entries of other checkouts.
 """
 
 from __future__ import annotations
@@ -124,7 +124,7 @@ def _replace_roots(value: object, replacements: Mapping[str, str]) -> Any:
 
 
 def _find_counterparts(inputs: Sequence[Input], moves: Mapping[str, str]) -> list[Input] | None:
-    """Return the inputs in this checkout for those of another, or None if one differs.  `moves` maps the roots, the project first.
+    """Map another checkout's inputs to this checkout, or return None if one differs.  `moves` maps the roots, the project first.
 
     A trace does not show whether a path is written in the program or computed from the program's location.  So the likelier place must
     have the same content, and no other possible place may have a different one.

@@ -89,7 +89,7 @@ def _uses_glibc(path: Path, header: bytes) -> bool:
 
 
 class RuntimeWatch:
-    """The executables of one start of a host.  Each method raises `UnsupportedProgramError` if the run cannot go on.
+    """The executables of one start of a host.  Each method raises `UnsupportedProgramError` if the run cannot continue.
 
     Args:
         root: The host's folder.

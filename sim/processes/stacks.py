@@ -86,7 +86,7 @@ def describe_wait(frames: Sequence[Frame], locked: str) -> tuple[str, ...]:
         goal = f"waits in {frames[0].function}"
         if is_installed(selected[0].file):  # a framework that runs none of the user's code is usually idle
             return (f"{goal}, at {selected[0].file}:{selected[0].line}",)
-    # The caller of a lock's method shows whose lock it is, such as that of a queue.
+    # The caller of a lock's method shows which object owns the lock, such as a queue.
     library = frames[: min(frames.index(selected[0]), 2)]
     return goal, *(f"    at {frame}" for frame in [*library, *selected[:_SHOWN_FRAMES]])
 
@@ -115,7 +115,7 @@ def _find_goal(frame: Frame, locked: str) -> str:
 
 
 def _select_frames(frames: Sequence[Frame]) -> Sequence[Frame]:
-    """Return the user's own frames, or else those of packages, or else the innermost frame."""
+    """Return the user's own frames, or else the frames of packages, or else the innermost frame."""
     program = [frame for frame in frames if is_program(frame.file)]
     own = [frame for frame in program if not is_installed(frame.file)]
     return own or program or frames[:1]

@@ -104,7 +104,7 @@ class Decision(Effect, frozen=True):
 
 
 class Output(Effect, frozen=True):
-    """A send, a disk operation or an observation.  `data` is the start of what was written to a file."""
+    """A send, a disk operation or an observation.  `data` is the start of the bytes written to a file."""
 
     event: TraceEvent
     data: bytes = b""

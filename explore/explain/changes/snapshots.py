@@ -261,7 +261,7 @@ def describe_change(name: str, old: object, new: object) -> str:
 
 
 def _has_distinct_keys(mapping: Node) -> bool:
-    """Return True if the copies of the keys identify the entries.  Those of two sockets, for example, are equal."""
+    """Return True if the copies of the keys identify the entries.  The copies of two sockets, for example, are equal."""
     keys = [key for key, _ in mapping.items]
     if any(isinstance(leaf, Node) and leaf.kind != "constant" for key in keys for leaf in list_leaves(key)):
         return False

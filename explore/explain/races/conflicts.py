@@ -167,7 +167,7 @@ def find_indivisible(timeline: Timeline, gap: Gap, conflicts: list[Conflict]) ->
     the interleaving if that stretch contains a call, the start of a function or a backward jump.
     """
     if any(conflict.surrounds for conflict in conflicts):
-        # The order of two writes that nobody reads in between, as of two appends to a log, is not part of such a race.
+        # The order of two writes without a read between them, such as two appends to a log, is not part of such a race.
         conflicts = [each for each in conflicts if each.surrounds or not all(placed.access.writes for placed in each.accesses)]
     locks = [each for each in _list_accesses(timeline, (*gap.before, *gap.after)) if each.access.variable.member == LOCK]
     bounds = [*locks, *(each for conflict in conflicts for each in (conflict.before, conflict.after) if each is not None)]

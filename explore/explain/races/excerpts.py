@@ -330,7 +330,7 @@ def _describe(timeline: Timeline, disturbance: Disturbance, labels: dict[Actor, 
         actor, last = disturbance.submission
     elif disturbance.kind == "cancellation":  # the last visit may be the body of an `async with`, and not an await
         last = next(iter(_list_cancelled_awaits(timeline, gap)), last)
-    elif disturbance.kind == "mock":  # the last visits may be those of the mock's side effect
+    elif disturbance.kind == "mock":  # the last visits may belong to the mock's side effect
         lines = {format_location(timeline.visits[each].code.co_filename, timeline.visits[each].line): each for each in gap.before}
         last = lines.get(disturbance.origin, last)
     if disturbance.place is not None:

@@ -10,6 +10,6 @@ that is drawn beforehand meets each of these relations only by chance.  The dire
 | `calls` | operations, keys and outcomes |
 | `milestones`, `interruptions` | the milestones of an unknown protocol, and faults between them |
 | `tuning`, `style` | all probabilities and times with their reasons, and those that one run draws |
-| `live_run` | recording all that as ordinary actions |
+| `live_run` | recording the director's moves as ordinary actions |
 | `nemesis` | the entry points |
 """

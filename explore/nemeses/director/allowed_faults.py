@@ -25,7 +25,7 @@ _SAMPLES = 30
 
 
 class _Limits(NamedTuple):
-    """What one entry of a mix draws.  `hosts` are the system hosts that it can hit alone."""
+    """The faults that one entry of a mix draws.  `hosts` are the system hosts that it can hit alone."""
 
     tags: frozenset[str]
     hosts: tuple[str, ...]

@@ -61,7 +61,7 @@ class Callers:
         self.acknowledged: Attempt | None = None
 
     def list_idle(self, among: Collection[str]) -> list[str]:
-        """Return those of some clients that can call now, in random order."""
+        """Return the given clients that can call now, in random order."""
         names = [name for name in among if self._run.session.is_idle(name)]
         self._ctx.random.shuffle(names)
         return names

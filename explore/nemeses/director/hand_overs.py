@@ -32,7 +32,7 @@ class Sides(NamedTuple):
     """The division of the hosts after a hand-over.
 
     Attributes:
-        majority: The system hosts that should go on working.
+        majority: The system hosts that should keep working.
         excluded: The other system hosts.
         stranded: The clients that reach only the excluded hosts.
         shielded: The clients that reach only the majority.

@@ -71,7 +71,7 @@ DEPOSE_NEW_CHANCE = 0.85
 DEPOSE_CHANCE = 0.58
 # The hosts that return have missed the most, so the next majority should depend on them.  Otherwise one may fall further behind.
 ROTATE_CHANCE = 0.9
-# Excluding exactly half stalls a majority protocol, but a controller can let one half go on.
+# Excluding exactly half stalls a majority protocol, but a controller can let one half continue.
 EXCLUDE_HALF_CHANCE = 0.25
 # Each stall makes a host less likely to be excluded again, since a phase without a controller or a single store tests little.
 STALL_PENALTY = 2

@@ -106,7 +106,7 @@ class _Recoveries:
         self._written: Attempt | None = None
 
     def learn_service(self) -> None:
-        """Record the sites of the first start, and then those of normal service."""
+        """Record the sites of the first start and then of normal service."""
         rehearsal = self._rehearsal
         rehearsal.watch(self._window)
         rehearsal.await_service()
@@ -209,7 +209,7 @@ class _Recoveries:
     # -- the second fault -------------------------------------------------------------------------
 
     def _select_sites(self, crashed: str, sites: Sequence[Site]) -> list[Site]:
-        """Return the sites of the crashed host, or those of the hosts that reconnect to it or take over its work."""
+        """Return the sites of the crashed host, or else of the hosts that reconnect to it or take over its work."""
         servers = self._rehearsal.servers
         sites = [site for site in sites if CLIENT not in (site.host, site.peer)]
         own = [site for site in sites if site.host == crashed]

@@ -133,7 +133,7 @@ def absorb_calls(runner: CandidateRunner) -> None:
 
 
 def _resize(schedule: Schedule, place: int, load: Load) -> Schedule:
-    """Return the schedule with another load at `place`.  Whatever followed the end of the old load follows that of the new one."""
+    """Return the schedule with another load at `place`.  Actions that followed the old load's end follow the new load's end."""
     end = find_last_time([schedule.actions[place]])
     moved = cut_wait(schedule, end, round(end - load.end, 6))
     return _sort(replace_action(moved, place, load))

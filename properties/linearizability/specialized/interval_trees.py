@@ -44,7 +44,7 @@ class CoverageTree:
 
 
 class Spans:
-    """A set of intervals that supports removing all that contain a given moment.
+    """A set of intervals that supports removing every interval that contains a given moment.
 
     The intervals are sorted by start, under a tree of maximum ends.  Those that start by a given moment form a prefix, and one of them
     contains the moment if their maximum end reaches it.

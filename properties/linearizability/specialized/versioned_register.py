@@ -82,7 +82,7 @@ class _VersionTable:
         return None
 
     def check_expected_values(self) -> Conflict | None:
-        """Return a conflict if a cas expected a value other than that of the previous version."""
+        """Return a conflict if a cas expected a value that the previous version did not have."""
         for version, one in self.made.items():
             if one.function == "cas":
                 expected = one.argument[0]  # type: ignore[index]  # checked to be a pair

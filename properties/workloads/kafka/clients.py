@@ -21,7 +21,7 @@ offset_of = itemgetter(0)
 
 
 def follow_producers(logs: Logs, findings: Findings) -> None:
-    """Record each send whose offset is not above that of its process's previous send to the same key."""
+    """Record each send whose offset is not above the offset of its process's previous send to the same key."""
     latest: dict[str, dict[Value, int]] = {}
     offsets: list[int | None] = []
     for number, (one, key, describe, value) in enumerate(logs.sends()):

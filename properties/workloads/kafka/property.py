@@ -30,7 +30,7 @@ Only certain violations are reported:
 - Partial results of failed and unknown polls reveal the log's contents, but do not advance the consumer.
 - A send of unknown outcome that received offsets counts as acknowledged once one of its messages is polled.
 
-The anomaly names are those of Jepsen's `tests/kafka.clj`.  Unlike Jepsen, this checker ignores gaps between a transaction's sends, which
+The anomaly names come from Jepsen's `tests/kafka.clj`.  Unlike Jepsen, this checker ignores gaps between a transaction's sends, which
 Kafka allows.  It also compares a process's sends across changes of subscription, which do not affect a producer.
 """
 
