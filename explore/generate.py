@@ -7,7 +7,7 @@ first measured (`calibration.py`).  The nemeses then aim at its injection points
 
 1. The context draws a swarm configuration (`nemeses/swarm.py`).  It leaves some kinds of fault out, because one kind can mask another.
 2. A nemesis draws the actions.  `nemeses/default.py` gives each nemesis its share of the numbers.
-3. `apply_nemesis` fits the actions to the scenario's duration and to the limits of its fault mix, so that no nemesis has to.
+3. `apply_nemesis` fits the actions to the scenario's duration and to the limits of its fault mix, also for a user's nemesis.
 
 Each schedule has its own random streams, keyed by the seed and its number, so it can be drawn without its predecessors.  The strings in
 these keys must not change, or every seed would mean other schedules.

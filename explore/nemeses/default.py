@@ -1,4 +1,4 @@
-"""The mix of nemeses that a scenario gets unless it sets `nemesis`.  `benchmarks/ablation.py` measures what each row earns."""
+"""The mix of nemeses that a scenario gets unless it sets `nemesis`.  `benchmarks/search/ablation.py` measures what each row earns."""
 
 from __future__ import annotations
 

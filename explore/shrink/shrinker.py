@@ -122,7 +122,7 @@ class Shrinker(CandidateRunner):
         super().keep(record)
 
     def run_pass(self, function: Pass) -> None:
-        """Run one pass of the table.  `benchmarks/shrinker.py` overrides this method to measure a pass or to switch it off."""
+        """Run one pass of the table.  `benchmarks/search/shrinker.py` overrides this method to measure a pass or to switch it off."""
         function(self)
 
     def _list_groups(self) -> list[PassGroup]:

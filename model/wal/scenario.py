@@ -24,7 +24,7 @@ class MissingFile(Scar, frozen=True):
         """Return the number of files."""
         return len(files)
 
-    def scar(self, disk: DiskImage, files: Mapping[str, int]) -> str:
+    def damage_file(self, disk: DiskImage, files: Mapping[str, int]) -> str:
         """Delete the file."""
         path = list(files)[self.place % len(files)]
         disk.remove(path)

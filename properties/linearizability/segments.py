@@ -12,7 +12,7 @@ called after `high` are dropped too, because they follow every operation that re
 
 The state of a busy register soon stops depending on its past.  With twenty clients, five values and 10,000 operations, a wrong read costs
 the plain search ten million steps.  Segments of 16 or 64 returns refute it in hundreds to tens of thousands, whatever the history's length
-(`benchmarks/hard.py`).
+(`benchmarks/histories/cases/hard.py`).
 
 **Locating the violation.**  A refuted segment extends a few returns past the point where the search is stuck.  Bisecting on its end finds
 the first return that cannot be passed.

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, ClassVar, Self
 
 import msgspec
 
+from ...properties._support.renamed import keep_old_names
 from ..base.limits import Hosts, Limits
 from ..budget import affords, strike_hosts
 from ..disk import SECTOR, DiskImage
@@ -56,6 +57,7 @@ class _Disk(Fault, frozen=True):
         return strike_hosts(world, world.resolve_several(self.target, world.strike_action), begin)
 
 
+@keep_old_names(scar="damage_file")
 class Scar(Fault, frozen=True):
     """The base class of faults that damage a file permanently.
 
@@ -78,7 +80,7 @@ class Scar(Fault, frozen=True):
         """Return the number of positions that can be damaged.  `files` maps paths to sizes."""
         raise NotImplementedError
 
-    def scar(self, disk: DiskImage, files: Mapping[str, int]) -> str:
+    def damage_file(self, disk: DiskImage, files: Mapping[str, int]) -> str:
         """Damage one of `files`, none of which is empty, and return a description of the damage."""
         raise NotImplementedError
 
@@ -99,7 +101,7 @@ class Scar(Fault, frozen=True):
         files = {} if machine is None else self.choice(machine.disk)
         if machine is None or not files:
             return FaultOutcome("nothing")
-        damaged = self.scar(machine.disk, files)
+        damaged = self.damage_file(machine.disk, files)
         machine.lost_durable_data = True
         return FaultOutcome("struck", (machine.name,), damaged)
 
@@ -213,7 +215,7 @@ class BitRot(Scar, frozen=True):
         """Return the number of bits in the files."""
         return 8 * sum(files.values())
 
-    def scar(self, disk: DiskImage, files: Mapping[str, int]) -> str:
+    def damage_file(self, disk: DiskImage, files: Mapping[str, int]) -> str:
         """Flip the bit."""
         bit, paths = self.place % self.places(files), list(files)
         while bit >= 8 * files[paths[0]]:
@@ -246,7 +248,7 @@ class TruncatedFile(Scar, frozen=True):
         """Return the number of files."""
         return len(files)
 
-    def scar(self, disk: DiskImage, files: Mapping[str, int]) -> str:
+    def damage_file(self, disk: DiskImage, files: Mapping[str, int]) -> str:
         """Cut the file."""
         path = list(files)[self.place % len(files)]
         disk.cut(path, files[path] // 2)

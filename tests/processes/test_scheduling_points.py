@@ -1,4 +1,4 @@
-"""The processes of a host overlap at their steps, and faults strike there."""
+"""The processes of a host overlap at their scheduling points, and faults strike there."""
 
 import re
 import socket
@@ -118,7 +118,7 @@ def test_saved_delays_repeat_a_noisy_run(script, noise):
     assert run(saved, declare({"a": program}), trace=True).digest == noisy.digest
 
 
-def test_only_calls_that_other_processes_can_notice_are_steps(script):
+def test_only_calls_that_other_processes_can_notice_are_scheduling_points(script):
     source = """
         import ctypes, os, socket, threading
         print(len(open(__file__).read()), os.listdir(), flush=True)
@@ -214,7 +214,7 @@ def test_a_kill_during_a_delay_shrinks_to_a_kill_at_the_change(script):
     assert schedule.actions[0].boundary.event == "disk:write"
 
 
-def test_the_child_at_a_step_dies_before_it(script):
+def test_the_child_at_a_scheduling_point_dies_before_it(script):
     source = """
         import os, time
         reader, writer = os.pipe()

@@ -99,7 +99,7 @@ def test_properties_import_nothing_of_ours_and_little_else() -> None:
 def test_the_world_sees_the_vocabulary_of_properties_and_no_checkers() -> None:
     # The simulator imports one checker, because an unexpected crash fails every scenario.
     vocabulary = {"properties.history", "properties.verdict", "properties._support.atomic_write", "properties._support.interruption"}
-    vocabulary |= {"properties._secrets.masking", "properties._support.plugins", "properties.judged"}
+    vocabulary |= {"properties._secrets.masking", "properties._support.plugins", "properties._support.renamed", "properties.judged"}
     for name, target in arrows("sim"):
         if ours(target) and not is_in(target, "sim"):
             crash = name == "sim/session.py" and target == "properties.invariants.safety"

@@ -1,6 +1,6 @@
 """The order of the passes: by expected gain per run, which depends on the shape of the schedule.
 
-To add a pass, write a function and give it a row in `ROUND`.  `benchmarks/shrinker.py` then measures what it gains.
+To add a pass, write a function and give it a row in `ROUND`.  `benchmarks/search/shrinker.py` then measures what it gains.
 
 Most runs of `ROUND` go into random searches.  `SHORT_ROUND` limits those, for scenarios that cannot afford them or gain nothing from them.
 While a schedule has loads or long outages, the passes of `long_runs.py` come first.

@@ -6,6 +6,7 @@ from contextlib import suppress
 from pathlib import Path
 from random import Random
 from typing import ClassVar
+from unittest.mock import Mock
 
 import pytest
 import trio
@@ -237,7 +238,7 @@ def test_a_flipped_bit_is_one_bit_of_one_file_and_stays():
 def test_damage_counted_from_the_end_is_unaffected_by_earlier_writes(kind, place):
     def damage(fault, beginning):
         disk = stored(beginning)
-        return fault.scar(disk, fault.choice(disk))
+        return fault.damage_file(disk, fault.choice(disk))
 
     def stored(beginning):
         disk = DiskImage()
@@ -420,3 +421,13 @@ def test_each_disk_fault_breaks_a_system_that_ignores_it(kind):
     assert kind in struck
     assert len(small.schedule.actions) <= 5
     assert run(small.schedule, scenario).digest == small.record.digest
+
+
+def test_an_override_under_the_released_name_scar_still_does_the_damage() -> None:
+    class _Loud(faults.BitRot, frozen=True):
+        def scar(self, disk, files):
+            return super().scar(disk, files).upper()
+
+    disk = Mock()
+    assert _Loud(target="n1", place=9).damage_file(disk, {"log": 2}) == "BIT 1 OF BYTE 1 OF LOG"
+    disk.flip_bit.assert_called_once_with("log", 9)
