@@ -31,13 +31,13 @@ from .base.decisions import (
 from .devices.clock import UPTIME
 from .fault import Fault
 from .fs.models import EXT4, MODELS, POSIX
-from .injecting.targeting import STEP, UNSYNCED
+from .injecting.targeting import CHILD_POINT, UNSYNCED
 
 __all__ = ["BUDGETS", "EXT4", "MODELS", "QUORUM_SAFE", "READ_BACK", "UNLIMITED", "UNSYNCED", "UPTIME", "Action", "Boundary", "Call"]
 __all__ += ["CollectionNoise", "DelayNoise", "DiskNoise", "Inject", "MessageNoise", "Noise", "Override", "Place", "PreemptNoise"]
 __all__ += [
+    "CHILD_POINT",
     "MAX_COUNT",
-    "STEP",
     "Load",
     "Schedule",
     "StepNoise",

@@ -8,7 +8,7 @@ import msgspec
 
 from ...sim.fault import ANY, Cast, Fault
 from ...sim.faults import KillChild, Pause, PowerLoss
-from ...sim.schedule import STEP, UNSYNCED, Boundary, Inject
+from ...sim.schedule import CHILD_POINT, UNSYNCED, Boundary, Inject
 from ..calibration import choose, log_uniform
 from .swarm import Swarm
 
@@ -66,7 +66,7 @@ class Placement:
     def _at_scheduling_point(self, at: float, fault: KillChild, random: Random) -> Inject:
         """Make the kill of a child wait until a child is at work.  At a fixed time, most of them are idle."""
         events = {point.event for point in self._swarm.points if point.event != "deliver"}
-        event, most = STEP, 30
+        event, most = CHILD_POINT, 30
         if events and random.random() < 0.7:
             event, most = random.choice(sorted(events)), 5
         boundary = Boundary(self.host_of(fault), event, int(log_uniform(random, 1, most)))

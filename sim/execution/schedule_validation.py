@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from ..fault import ANY
 from ..faults.partition import Partition
 from ..faults.scripted import Split
-from ..schedule import READ_BACK, STEP, Action, Call, CollectionNoise, Load, MessageNoise, Override, Schedule, TcpNoise, Trigger
+from ..schedule import CHILD_POINT, READ_BACK, Action, Call, CollectionNoise, Load, MessageNoise, Override, Schedule, TcpNoise, Trigger
 
 if TYPE_CHECKING:
     from ..scenario import OperationSpec, Scenario
@@ -91,7 +91,7 @@ def _check_action(action: Action, scenario: type[Scenario], hosts: Mapping[str, 
             yield from (f"a partition cannot place {name!r}{_list_choices(dict.fromkeys(known))}" for name in names if name not in known)
     if action.boundary is not None and not isinstance(action.boundary, Trigger) and scenario.killpoints:
         events = dict.fromkeys(("send", "deliver", "disk", *scenario.killpoints))
-        if action.boundary.event not in (*events, READ_BACK, STEP) and not action.boundary.event.startswith("disk:"):
+        if action.boundary.event not in (*events, READ_BACK, CHILD_POINT) and not action.boundary.event.startswith("disk:"):
             yield f"there is no boundary {action.boundary.event!r}{_list_choices(events)}, and disk:fsync, disk:write, ..."
     if action.boundary is not None and action.boundary.phase and scenario.phases and action.boundary.phase not in scenario.phases:
         yield f"there is no phase {action.boundary.phase!r}{_list_choices(dict.fromkeys(scenario.phases))}"

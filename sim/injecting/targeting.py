@@ -8,12 +8,12 @@ from typing import Generic, Protocol, TypeVar
 from ...properties.history import Value
 from ..noise import keyed_integer
 
-__all__ = ["ANY", "STEP", "UNSYNCED", "Aim", "ArmedFault", "Target", "Targeting"]
+__all__ = ["ANY", "CHILD_POINT", "UNSYNCED", "Aim", "ArmedFault", "Target", "Targeting"]
 
 ANY = "any"
 """A wildcard.  As a boundary's host it matches every system host.  As a fault's target it means the host that hit the boundary."""
 
-STEP = "child:step"
+CHILD_POINT = "child:step"
 """A boundary event that matches any scheduling point of a child process.  Schedules store this string, so it cannot change."""
 
 UNSYNCED = "disk:unsynced"

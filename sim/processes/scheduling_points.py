@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING
 
 from ...properties.history import Value
 from ..base.decisions import StepNoise
-from ..injecting.targeting import STEP
+from ..injecting.targeting import CHILD_POINT
 from ..recording.digest import Tag
 from ..recording.trace import TraceEvent
 from ..runtime.delays import Allowance
@@ -84,7 +84,7 @@ class SchedulingPoints:
     def _inject(self, process: Process, call: str, *, is_change: bool) -> None:
         """Count the call as a hit on its injection points, and inject the fault that waits for it."""
         machine, engine = self._machine, self._engine
-        events = [STEP] if process.number and STEP in machine.armed else []
+        events = [CHILD_POINT] if process.number and CHILD_POINT in machine.armed else []
         if not events and not is_change:
             return
         engine.lockstep.poll()  # what the process has sent before the call is on its way
