@@ -30,7 +30,7 @@ from ...sim.scenario import Scenario
 from ...sim.schedule import UPTIME, Noise, Override, Schedule
 from ...sim.session import run
 from ..calibration import log_uniform
-from ..nemeses.timing import add_step_noise, add_timing_noise
+from ..nemeses.timing import add_process_delays, add_timing_noise
 from ..switches.preemptions import add_preemptions
 from ..switches.switch_plans import Plan, Planner, plan_deadlocks, plan_reversed_start
 from ..switches.thread_survey import Survey, SurveyedThread
@@ -110,7 +110,7 @@ class MarkedSchedules:
         index, is_odd = divmod(number, 2)
         if is_odd and index < len(self._late_messages):
             return schedule.replace(overrides=(self._late_messages[index],))
-        return add_step_noise(schedule.replace(noise=draw_server_noise(random)), self._scenario, random)
+        return add_process_delays(schedule.replace(noise=draw_server_noise(random)), self._scenario, random)
 
     @cached_property
     def _late_messages(self) -> list[Override]:

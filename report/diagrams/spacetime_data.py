@@ -179,7 +179,7 @@ class _Rows:
         self._counters: dict[tuple[str, str | None], int] = {}
 
     def add(self, place: int, event: TraceEvent, gap: int, strike: Strike | None) -> None:
-        """Append one event.  `step` is its distance below the previous event, in tenths of a pixel."""
+        """Append one event.  `gap` is its distance below the previous event, in tenths of a pixel."""
         cause = self._places.get(event.cause) if event.cause is not None else None
         self._places[event.index] = place
         values, numbers = [], []

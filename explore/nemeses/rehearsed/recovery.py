@@ -52,7 +52,7 @@ _ARRIVAL = 1.5 * LATENCY
 
 
 class _Crash(NamedTuple):
-    """A repeatable crash: before or after a site of the last of some writes, or at once if `step` is None."""
+    """A repeatable crash: before or after a site of the last of some writes, or at once if `site` is None."""
 
     fault: Fault
     site: Site | None
