@@ -2,6 +2,19 @@
 
 Specifications are checked for linearizability or `--consistency NAME`, transactions for `--isolation LEVEL`, and workloads for their own
 guarantees.  Several models can be given at once.  `--html OUT` draws the history.  A FILE of `-` means standard input.
+
+`killpoint/checking/runner.py` reads the history and runs the checkers, as it does for `killpoint.check`.  This module makes sure that the
+command ends with an answer.  Deciding linearizability is NP-complete, so a small file can need more time and memory than any machine
+has.  A user's specification can also loop for ever.  Three layers stop a check, and each covers a gap in the one before:
+
+1. A search polls its deadline between steps.  That does not help while the file is read, or within one slow step.
+2. `Limits` raises `Interrupted` from a timer signal.  Python handles signals only between bytecodes, so that does not end a long C call.
+3. A user's specification therefore runs in a child process, which can be killed.  The built-in checkers do not need one.
+
+Each layer expires a little later than the one inside it, because the inner layer can say more about what was left undecided.
+
+An exceeded limit says nothing about the history, so its verdict is `unknown`.  An unreadable file or a faulty specification is bad
+input, and gets no verdict.  A script can thus rely on exit code 1 to mean a violation.
 """
 
 from __future__ import annotations
@@ -34,6 +47,16 @@ if TYPE_CHECKING:
 
 __all__ = ["run"]
 
+_MEMORY_SHARE = 0.5
+"""The share of the available memory that a check may use without `--memory`.
+
+Memory is only sampled, and a growing table can double between two samples.  The margin lets the check end as `unknown` before the
+machine swaps or the kernel kills the process.
+"""
+
+_OUTER_GRACE = 1.0
+"""Seconds by which the limit on the whole check follows the models' own limits, so that a model can still return its verdict."""
+
 
 def run(options: Namespace) -> int:
     """Check one file, or list the models."""
@@ -51,7 +74,7 @@ def run(options: Namespace) -> int:
     try:
         with report_slow_checks(), spool_stdin(options.file, options.timeout) as options.file:
             verdict = _validate_and_check(name, model, options)
-    except Interrupted as stop:  # reading standard input timed out; later steps handle their own limits
+    except Interrupted as stop:  # reading standard input timed out; later stages handle their own limits
         verdict = Verdict(model or name, Status.UNKNOWN, str(stop))
     if options.json:
         print_json({"file": name, "model": model, **verdict_to_dict(verdict)})
@@ -73,7 +96,10 @@ def _validate_and_check(name: str, model: str, options: Namespace) -> Verdict:
 
 
 def _suggest_models(name: str, options: Namespace) -> str:
-    """Suggest the models that know every function in the file, or all models if the file cannot be read."""
+    """Suggest the models that know every function in the file, or all models if the file cannot be read.
+
+    The command never picks a model itself.  Several models know the same functions, and a pass under the wrong one would mislead.
+    """
     fit = [*models()]
     try:
         with Limits(options.timeout), ReadProgress(quiet=options.json) as told:
@@ -99,7 +125,8 @@ def _check_file(model: str, options: Namespace) -> Verdict:
 def run_in_child(work: Callable[[], Verdict], seconds: float) -> Verdict | None:
     """Return the verdict of `work` from a forked process.  Kill the process and return None after `seconds`.
 
-    No signal interrupts a C call such as `sum(range(10**12))`.  Without `fork`, or beside other threads, `work` runs in this process.
+    No signal interrupts a C call such as `sum(range(10**12))`.  Without `fork`, `work` runs in this process.  It also does so beside other
+    threads, because the child would inherit their locks with no thread to release them.
 
     Raises:
         ReadError: `work` cannot read the history.
@@ -136,10 +163,10 @@ def _within_limits(model: str, options: Namespace) -> Verdict:
     memory = options.memory
     if memory is None:
         available = available_megabytes()
-        memory = None if available is None else available / 2
+        memory = None if available is None else available * _MEMORY_SHARE
     try:
         # Each model has its own timeout.  This outer limit covers the rest, such as reading the file.
-        with Limits(options.timeout, memory, grace=(len(options.model) - 1) * options.timeout + 1):
+        with Limits(options.timeout, memory, grace=(len(options.model) - 1) * options.timeout + _OUTER_GRACE):
             question = Question.of(model, options.isolation, options.consistency, _parse_options(options.option))
             with ReadProgress(quiet=options.json) as told:
                 examined = examine(options.file, question, options.timeout, gaps=options.gaps, ignored=options.ignore, told=told)

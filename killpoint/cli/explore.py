@@ -1,7 +1,25 @@
 """`killpoint explore SCENARIO`: run schedules until one fails, the limit is reached, or the user presses Ctrl-C.
 
-The limit is `--examples` schedules, or one minute by default.  Without `--examples` and `--start`, saved failures are rerun first.  With
-either option, only the requested schedules run.  Without `--jobs`, a search starts in this process and moves to workers if it lasts.
+This module decides which schedules run, in which process, and for how long.  `explore/campaign/loop.py` draws and runs them, as it does
+for pytest.  `run` goes through four stages:
+
+1. Validate the options, the scenario and the output folder, so that a mistake does not cost a whole search.
+2. Rerun the saved failures.  After an edit, the user first wants to know whether the last bug is gone, and the same seed may no longer
+   lead to it.  `--examples` and `--start` ask for particular schedules, so they skip this stage.
+3. Search, for `--examples` schedules or else for a minute.
+4. Shrink the first failure, save it, and confirm it in a fresh process.  (`--results` continues after failures instead, and
+   `explore_results.py` then replaces stages 2 to 4.)
+
+The design rests on one invariant: schedule n depends only on the scenario, the seed and n.  The position of a search is therefore a
+single number, `_Campaign.next`.  To resume a search, we print a command with that number as `--start`.  To move it to workers, we hand
+them the numbers from there on.  When a worker sees a failure, this process reruns that number to get its record, so a failure takes the
+same path with any number of workers.  The wall clock decides how far a search gets, but never what a schedule contains.
+
+Without `--jobs`, a search starts in this process, because each worker must import and calibrate the scenario again, and most failures
+appear sooner than that pays off.  `cores.py` decides when to move.
+
+Ctrl-C only sets a flag (see `interrupt.py`), which every stage polls.  An interrupted command thus still prints its counts, or the
+smallest failure so far.
 """
 
 from __future__ import annotations
@@ -55,16 +73,30 @@ from .shrink import shrinker_with_progress
 __all__ = ["refuse_unwritable_folder", "run"]
 
 _FUTILE_RUNS = 5
-"""A timed search ends after this many runs if a process host could be simulated in none of them."""
+"""A timed search ends after this many runs if a process host could be simulated in none of them.
+
+A program that never yields to the simulator makes every run `unknown`, and the rest of the minute would only repeat that.  One such run
+is not enough to stop, because its faults may have been the cause.
+"""
 
 MINUTE = 60.0
-"""The default length of a campaign, in wall-clock seconds."""
+"""The default length of a campaign, in wall-clock seconds.
+
+The default is a time and not a count, because a schedule takes milliseconds in one scenario and seconds in another.  A minute is short
+enough to wait for, and finds most of the bugs in docs/benchmarks/track-record.md.
+"""
 
 SPAWNING = 5.0
-"""Extra seconds that worker processes get to start and to run one schedule after the minute is over."""
+"""Extra seconds that worker processes get to start and to run one schedule after the minute is over.
+
+A search that ran no schedule has checked nothing, so it is worth a short wait.  The wait is bounded because a worker may never answer.
+"""
 
 ENDLESS = 2**62
-"""The schedule limit of a campaign that is limited only by time."""
+"""The schedule limit of a campaign that is limited only by time.  No search reaches it, and as an integer it works in `range`."""
+
+_CONTINUE_EXAMPLES = 300
+"""The `--examples` of the command that we suggest while a saved failure still fails.  Any count would skip the saved failures."""
 
 
 class _Campaign:
@@ -77,8 +109,10 @@ class _Campaign:
         self.tally.scenario = options.scenario
         self.tally.is_strict = options.strict
         self.next: int = options.start
+        """The first schedule that has not been counted.  Results are counted in order, so resuming here leaves no gap."""
         self.novelty = Novelty()
         self.fixed = 0
+        """The number of saved failures that now pass."""
         self.stale: list[str] = []
         """A message for each saved schedule that passes but no longer tests its failure."""
         self.examples: int = ENDLESS if options.examples is None else options.examples
@@ -107,10 +141,12 @@ class _Campaign:
         owed = self.next  # always run this schedule, however long calibration took
 
         def stop() -> bool:
+            """Return True if no further schedule should start."""
             is_over = time.monotonic() - self._started >= MINUTE or self._is_futile()
             return interrupt() or (self._timed and self.next != owed and is_over)
 
         def is_out_of_time() -> bool:
+            """Return True if a running check should give up.  It can take exponential time, so even the owed schedule gets no more."""
             return interrupt() or (self._timed and time.monotonic() - self._started >= MINUTE)
 
         def is_overdue() -> bool:
@@ -125,6 +161,7 @@ class _Campaign:
                 record = self._search_here(lambda: stop() or (jobs > 1 and self._is_worth_workers()))
                 if record is not None or stop() or self.next >= self.examples:
                     return record
+                # Workers import the files again.  After an edit, one verdict would cover two versions of the code.
                 if (edited := edited_since(self._loaded_at)) is not None:
                     tell(f"The search stays in one process, because {clean(edited, 300)} has changed since it was loaded.")
                     jobs = 1
@@ -190,7 +227,7 @@ class _Campaign:
                 self._extra_seconds = (pool.size - 1) * (time.monotonic() - began)
 
     def _count(self, number: int, record: Record) -> None:
-        # its check was cut short, so a resumed campaign starts with it
+        # A run whose check we cut short would make the whole search `unknown`.  Leave it for a resumed search, unless it is the only run.
         if check_watcher.stopped and self.tally.schedules and record.failure is None:
             return
         alone = Tally()
@@ -242,6 +279,7 @@ class _Campaign:
             for saved in saved_failures(self.scenario, options.out, mutant=options.mutant, budget=options.budget, stop=interrupt):
                 if saved.record.failure is not None:
                     return saved
+                # A pass shows a fix only if the schedule still tests the failure, and every property was decided.
                 problem = saved.stale or _describe_undecided(saved.record)
                 if problem is None:
                     self.fixed += 1
@@ -315,7 +353,7 @@ def run(options: Namespace) -> int:
         campaign = _Campaign(options, scenario, progress)
         known = campaign.known(interrupt) if options.examples is None and not options.start else None
         finding: Finding | SavedFailure | None = known
-        if known is None or not known.shrunk:
+        if known is None or not known.shrunk:  # an earlier command may have ended before it had shrunk its failure
             record = campaign.search(interrupt) if known is None else known.record
             finding = None if record is None else campaign.shrink(record, interrupt)
         if known is not None:
@@ -324,7 +362,7 @@ def run(options: Namespace) -> int:
     if finding is None and campaign.tally.schedules and scenario._private_hooks().is_unfinished():
         campaign.tally.given_doubts.append(UNFINISHED)
     (_print_json if options.json else _print)(campaign, finding, stopped=stopped and finding is None)
-    if finding is not None:
+    if finding is not None:  # even after Ctrl-C, because a script must not miss the failure
         return FAILED
     return INTERRUPTED if stopped else exit_code_for(campaign.tally.status)
 
@@ -359,7 +397,10 @@ def _print(campaign: _Campaign, finding: Finding | SavedFailure | None, *, stopp
         show(campaign.stale, console)
     if isinstance(finding, SavedFailure):
         show(
-            [*finding.lines(verbose=options.verbose), f"Continue: {campaign.command(300)}, or delete {shlex.quote(str(finding.path))}"],
+            [
+                *finding.lines(verbose=options.verbose),
+                f"Continue: {campaign.command(_CONTINUE_EXAMPLES)}, or delete {shlex.quote(str(finding.path))}",
+            ],
             console,
         )
         return
