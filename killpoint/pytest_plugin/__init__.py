@@ -45,20 +45,24 @@ class _WorkerController(Protocol):
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """Add Killpoint's options."""
+    """Add Killpoint's options, in two groups so that `pytest --help` shows the essential ones first."""
     add = parser.getgroup("killpoint", "exploring scenarios with Killpoint").addoption
     add("--killpoint-seed", type=int, metavar="N", help="explore from this seed (default: --hypothesis-seed, or a new one)")
-    add("--killpoint-profile", choices=tuple(PROFILES), help="schedules per test: 25, 150 to 1,000 within a minute, or 5,000")
     add("--killpoint-examples", type=int, metavar="N", help="run N schedules per test, whatever else is set")
-    add("--killpoint-nemesis", metavar="NAMES", help="draw schedules with these nemeses only, separated by commas")
+    add("--killpoint-profile", choices=tuple(PROFILES), help="schedules per test: 25, 150 to 1,000 within a minute, or 5,000")
+    add("--killpoint-replay", type=Path, metavar="FILE", help="run only this schedule in the selected test")
     add("--killpoint-strict", action="store_true", help="fail a test on any doubt that is not waived")
     parser.addini("killpoint_strict", "always apply --killpoint-strict", type="bool", default=False)
+
+    add = parser.getgroup("killpoint-advanced", "advanced options of Killpoint", after="killpoint").addoption
     add("--killpoint-require-sometimes", action="store_true", help="fail a test if one of its host.sometimes conditions never holds")
     add("--killpoint-fail-on-unknown", action="store_true", help="fail a test if a property could not be decided in some run")
-    add("--killpoint-replay", type=Path, metavar="FILE", help="run only this schedule in the selected test")
     add("--killpoint-determinism", type=int, default=0, metavar="N", help="also check that N schedules run alike in two processes")
-    add("--killpoint-escapes", choices=("error", "warn"), help="what to do if a simulated host reaches the real world (default: error)")
+    add("--killpoint-nemesis", metavar="NAMES", help="draw schedules with these nemeses only, separated by commas")
     add("--killpoint-corpus", type=Path, metavar="DIR", help=f"folder of schedules to replay first (default: {_CORPUS})")
+    add("--killpoint-escapes", choices=("error", "warn"), help="what to do if a simulated host reaches the real world (default: error)")
+    add("--killpoint-all", action="store_true", help="treat every test as marked with `killpoint`")
+    add("--killpoint-show-secrets", action="store_true", help="do not mask passwords, keys and tokens")
 
 
 @pytest.hookimpl(trylast=True)  # after Hypothesis has loaded its profile

@@ -27,11 +27,6 @@ _HELP = (
 )
 
 
-def pytest_addoption(parser: pytest.Parser) -> None:
-    """Add `--killpoint-all`."""
-    parser.getgroup("killpoint").addoption("--killpoint-all", action="store_true", help="treat every test as marked with `killpoint`")
-
-
 def pytest_configure(config: pytest.Config) -> None:
     """Declare the marker."""
     config.addinivalue_line("markers", _HELP)

@@ -18,11 +18,6 @@ _TEXT_FIELDS = ("lines", "message", "args", "extraline", "errorstring")
 """The attributes in which pytest's tracebacks keep source lines, messages, arguments and local variables."""
 
 
-def pytest_addoption(parser: pytest.Parser) -> None:
-    """Add the option that turns masking off."""
-    parser.getgroup("killpoint").addoption("--killpoint-show-secrets", action="store_true", help="do not mask passwords, keys and tokens")
-
-
 def pytest_configure(config: pytest.Config) -> None:
     """Apply the option."""
     if config.getoption("killpoint_show_secrets"):

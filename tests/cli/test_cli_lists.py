@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 import sys
 from functools import cache
@@ -339,6 +340,20 @@ def test_help_and_version_are_exit_code_0(killpoint: Killpoint) -> None:
     assert "explore" in killpoint("--help").out
     assert "--until" in killpoint("replay", "--help").out
     assert killpoint("--version").out == f"killpoint {__version__}\n"
+
+
+def test_help_lists_every_command_once_and_the_main_ones_first(killpoint: Killpoint) -> None:
+    listed = re.findall(r"^  ([a-z]+)  ", killpoint("--help").out, re.MULTILINE)
+    assert listed[:4] == ["explore", "replay", "crashes", "check"]
+    assert sorted(listed) == sorted(re.search(r"missing: (.*);", killpoint().err)[1].split(", "))
+    for name in listed:
+        assert killpoint(name, "--help").out.startswith(f"usage: killpoint {name} ")
+
+
+def test_the_help_of_a_command_sets_its_advanced_options_apart(killpoint: Killpoint) -> None:
+    essential, advanced = killpoint("explore", "--help").out.split("long searches:")
+    assert re.findall(r"^  --(\w+)", essential, re.MULTILINE) == ["seed", "examples", "verbose", "strict"]
+    assert "--dask" in advanced
 
 
 def test_help_imports_nothing_that_is_slow() -> None:

@@ -49,6 +49,21 @@ def test_only_the_listed_members_are_shown(generate):
     assert "seed" not in page
 
 
+def test_a_member_that_is_set_apart_appears_once_under_advanced(generate):
+    page = generate.fill_outline("::: killpoint.Scenario\n\n## Advanced\n\n## The rest\n\n::: killpoint.Scenario+ calm notice\n")
+    basic, advanced = page.split("## Advanced")
+    assert "`hosts` (" in basic
+    assert "`calm` (" not in basic
+    assert "`hosts` (" not in advanced
+    assert re.findall(r'id="killpoint\.(.*?)"', advanced) == ["Scenario.calm", "Scenario.notice"]
+    assert "[The rest](#the-rest)" in advanced
+
+
+def test_the_outline_places_every_setting_of_a_scenario(generate):
+    listed = [name for mark in (None, "+") for name in generate.list_members(generate.OUTLINE["scenarios"], "killpoint.Scenario", mark)]
+    assert set(generate.read_attributes("killpoint.Scenario", generate.Scenario, [])) <= set(listed)
+
+
 def test_a_signature_has_inherited_fields_and_the_values_of_constants(generate):
     page = generate.fill_outline("::: killpoint.faults.PowerLoss\n::: killpoint.explore.states.visit\n")
     assert 'PowerLoss(target: str, keep: str = "none", *, duration: float = 0.0)' in page

@@ -13,10 +13,9 @@ import killpoint
 
 FILES = project_files()
 PAGES = [path for path in FILES if path.suffix == ".md" and named(path).startswith(("docs/", "README"))]
-API = "\n".join(path.read_text(encoding="utf-8") for path in PAGES if path.parent.name == "api")
-DOCUMENTED = set(re.findall(r'^<a id="([\w.]+)"></a>\n\n### ', API, re.MULTILINE))
+DOCUMENTED = set(re.findall(r"^::: ([\w.]+)", (ROOT / "docs/api.toml").read_text(encoding="utf-8"), re.MULTILINE))
 PUBLIC = DOCUMENTED | {name.rpartition(".")[0] for name in DOCUMENTED}
-"""The documented names and their modules."""
+"""The names that docs/api.toml lists, and their modules."""
 
 WIDTH = 88
 
@@ -41,18 +40,25 @@ def read_samples(path):
                 yield doctest.script_from_examples(block)
 
 
-def find_internal_names(code):
-    """Return the names that this code takes from Killpoint and that the API pages lack."""
-    if code.startswith(" "):
-        code = f"if True:\n{code}"
+def find_internal_names(*samples):
+    """Return the names that these samples take from Killpoint and that docs/api.toml lacks.  The samples share their imports."""
+    nodes = [node for code in samples for node in ast.walk(ast.parse(f"if True:\n{code}" if code.startswith(" ") else code))]
+    # Fragments use these modules without importing them.
+    paths = {"killpoint": "killpoint", "faults": "killpoint.faults", "nemeses": "killpoint.nemeses"}
     used = set()
-    for node in ast.walk(ast.parse(code)):
-        if isinstance(node, ast.ImportFrom):
-            used.update(f"{node.module}.{alias.name}" for alias in node.names)
-        elif isinstance(node, ast.Import):
-            used.update(alias.name for alias in node.names)
-        elif isinstance(node, ast.Attribute) and isinstance(node.value, ast.Name):
-            used.add(f"{node.value.id}.{node.attr}")
+    for node in nodes:
+        if isinstance(node, ast.Import | ast.ImportFrom):
+            for alias in node.names:
+                path = f"{node.module}.{alias.name}" if isinstance(node, ast.ImportFrom) else alias.name
+                paths[alias.asname or alias.name] = path
+                used.add(path)
+    modules = PUBLIC - DOCUMENTED
+    for node in nodes:
+        if isinstance(node, ast.Attribute):
+            first, *rest = ast.unparse(node.value).split(".")
+            owner = ".".join([paths.get(first, first), *rest])
+            if owner in modules:
+                used.add(f"{owner}.{node.attr}")
     return sorted(name for name in used - PUBLIC if name.startswith("killpoint."))
 
 
@@ -77,12 +83,17 @@ def search_source(pattern):
 def test_samples_examples_and_notebooks_use_only_public_names():
     programs = [path for path in FILES if named(path).startswith(("examples/", "notebooks/", "docs/protocols/"))]
     paths = [*PAGES, *(path for path in programs if path.suffix in (".py", ".ipynb"))]
-    assert [(named(path), name) for path in paths for code in read_samples(path) for name in find_internal_names(code)] == []
+    assert [(named(path), name) for path in paths for name in find_internal_names(*read_samples(path))] == []
 
 
 def test_an_internal_name_is_noticed():
     code = "from killpoint import Run, faults\nfrom killpoint.explore.shrink import shrink\nkillpoint.sim.world"
     assert find_internal_names(code) == ["killpoint.explore.shrink.shrink", "killpoint.sim"]
+
+
+def test_an_internal_name_is_noticed_behind_a_public_module():
+    samples = ["from killpoint import plots as p", "p.latency, p.hidden, faults.hidden, killpoint.properties.hidden"]
+    assert find_internal_names(*samples) == ["killpoint.faults.hidden", "killpoint.plots.hidden", "killpoint.properties.hidden"]
 
 
 @pytest.mark.parametrize("name", ["killpoint", "killpoint.properties", "killpoint.nemeses", "killpoint.faults"])
