@@ -10,9 +10,12 @@ from itertools import takewhile
 from pathlib import Path
 
 import pytest
+from hypothesis import Phase, settings
 from project_files import ROOT, named, project_files
 
+from killpoint import PropertyFailedError
 from killpoint.cli.arguments import parse
+from killpoint.explore.support.options import ExploreOptions, use
 
 pytestmark = pytest.mark.usefixtures("short_reports")
 
@@ -122,10 +125,26 @@ def test_the_example_fails_shrinks_replays_and_is_drawn(installed: Path, tmp_pat
 
 
 @pytest.mark.slow
-def test_the_planted_bug_is_reported_as_the_readme_shows(installed: Path, tmp_path: Path) -> None:
-    (transcript,) = [block for block in blocks("console", README) if "RevocationHolds fails: " in block]
-    found = Paste(tmp_path, installed).run(transcript.partition("\n")[0].removeprefix("$ "), hash_seed=1)
-    assert missing(transcript, found.stdout) == []
+def test_the_rules_catch_the_planted_bug_and_pass_without_it(tmp_path: Path) -> None:
+    (source,) = [block for block in blocks("python", README) if "ClusterMachine" in block]
+
+    def run_rules(code: str, examples: int) -> None:
+        names = {"__name__": "test_theft"}
+        exec(code, names)
+        test = names["TestTheft"]
+        test.settings = settings(max_examples=examples, phases=[Phase.generate], database=None)
+        with use(ExploreOptions(seed=1, folder=tmp_path / str(examples))):
+            test("runTest").runTest()
+
+    with pytest.raises(PropertyFailedError, match=r"^RevocationHolds fails"):
+        run_rules(source, 150)
+    run_rules(re.sub(r" +mutant = .*\n", "", source), 25)
+
+
+def test_each_figure_is_on_the_page_that_it_links_to() -> None:
+    figures = re.findall(r"\[(\d.*?)\]\((docs/benchmarks/[\w-]+\.md)", README)
+    assert len(figures) == 3
+    assert [figure for figure, page in figures if figure not in (ROOT / page).read_text(encoding="utf-8")] == []
 
 
 @pytest.mark.parametrize("page", PAGES, ids=named)
