@@ -1,0 +1,314 @@
+"""The class `Scenario`, with its settings and their defaults.
+
+The annotated attributes are the one table of settings.  `execution/settings.py` derives the arguments of the pytest marker from it.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import sys
+from collections.abc import Callable, Collection, Mapping, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from ...properties.history import Value
+from ...properties.verdict import Property
+from ..fault import Cast, FaultMix
+from ..fs.models import POSIX
+from ..runtime.host_errors import NETWORK_ERRORS
+from .errors import ScenarioError
+from .hooks import ScenarioHooks
+from .operations import OperationSpec, collect_operations
+from .set_ups import SetUp, collect_set_ups
+from .variants import CLIENTS, HOSTS, MOST, load_mutant, resize
+
+if TYPE_CHECKING:
+    from ..world import World
+
+__all__ = ["REPLICATION_ROLES", "Scenario"]
+
+REPLICATION_ROLES = ("primary", "replica")
+"""The roles of a scenario that names none and has replicated servers."""
+
+
+class Scenario:
+    """The base class of scenarios.  A subclass sets class attributes and marks its client operations with `operation`.
+
+    Most tests set only `hosts`, `faults` and `properties`, and few need more than the common settings.  Only `hosts` is required.
+
+    With `class Pool(Scenario, shared_memory=True)`, all clients run on the host c1 and share one `client.memory`.
+
+    Attributes: Common settings
+        hosts: The program of each system host, by host name.
+        faults: The mix from which faults are drawn.  See `killpoint.faults`.
+        properties: The properties that must hold in every run.
+        tolerates: How many system hosts may be impaired at once.  The default is a minority.
+        clients: The number of client hosts, which are named c1, c2, ...
+        loop: The event loop of `async def` programs and operations, `"trio"` (the default) or `"asyncio"`.
+        run_for: The virtual seconds within which faults and calls are drawn.  The recovery phase does not begin earlier.  With None, the
+            default, a scenario without operations runs until the programs of its system hosts return.
+
+    Attributes: More hosts and their environment
+        outsiders: The programs of external hosts, which are neither system hosts nor clients.
+        spares: The programs of hosts that run only after a fault adds them.
+        versions: Alternative programs for rolling restarts, by version name and then by host name.
+        settings: The values to draw each parameter of a run from, simplest first.
+        shared_localhost: Whether `localhost:PORT` reaches the host that listens on that port.  With None, the default, it does not, and
+            a search in which hosts tried that in vain is `unknown`.  False accepts such attempts.
+        persistence: The disk model for power losses, `"posix"` (the default) or `"ext4"`.  See docs/reference/file-system.md.
+
+    Attributes: Aiming and limiting faults
+        roles: The roles that hosts observe and faults can target.
+        phases: The phases that hosts observe and faults can wait for.
+        keys: The names of the keys that a fault can steal.
+        killpoints: The kill points that faults can wait for.  By default, those seen in runs are used.
+        message_noise: What may happen to a message without a fault of the mix: any of `"loss"`, `"duplicate"` and `"reorder"`.  The
+            default is all three.  Random delays count as reordering.
+        nemesis: The nemesis that draws schedules, or None for the default.  See `killpoint.nemeses`.
+
+    Attributes: Recovery and verdicts
+        calm: The virtual seconds between the end of the faults and the final operations.
+        liveness: Additional properties that must hold in quorum-safe runs.
+        survives_outages: Whether the system recovers even after all hosts were impaired.  If so, `liveness` is also checked in unlimited
+            runs, unless more than `tolerates` hosts have permanent damage.
+        check_hangs: Whether a run fails if the system stops working for good, with or without faults.  The default is True.
+        tolerated_errors: The exception types, or their names, that may end an asyncio task or callback without failing the run.  The
+            default has connection errors, timeouts and cancellations.  Add `AssertionError` to let hosts log failed assertions.
+        tolerated_refusals: The calls, such as `subprocess.Popen`, that the program works without.  A failure after any other call that
+            Killpoint has refused is `unknown`.
+        waive: The codes of the doubts to accept.  See docs/reference/verdicts.md.
+
+    Attributes: Threads and determinism
+        preemption: Whether threads are preempted, in your own files and in installed packages.  The default is True.
+        preempt_packages: The installed packages in which threads are preempted.  The default, None, means all.
+        preempt_exclude: The installed packages in which threads are never preempted.
+        assume_gil: Whether installed packages are preempted only where the GIL can switch threads.
+        hash_seed: The `PYTHONHASHSEED` that runs need, for code that iterates over sets of strings.  The default, None, allows any.
+        repeatable_ids: The modules, classes or functions, by their dotted names, in which `id` returns a repeatable number instead of
+            the address.  Name only code whose results never meet those of other code.
+
+    Attributes: Reports, drills and planted bugs
+        name: The scenario's name in reports.  The default is the name of the class.
+        drills: A list of `killpoint.Drill` objects, or `module:NAME` of one.  They are added to the default drills of a scenario with
+            roles.
+        mutants: Planted bugs by name.  Each is a subclass, given as `module:ClassName`.  See `planted`.
+        minimal: For a mutant, the number of actions in its shortest known trigger.
+    """
+
+    name: ClassVar[str] = ""
+    hosts: Mapping[str, Callable[[Any], object]] = {}
+    clients: ClassVar[int] = 3
+    outsiders: Mapping[str, Callable[[Any], object]] = {}
+    spares: Mapping[str, Callable[[Any], object]] = {}
+    versions: Mapping[str, Mapping[str, Callable[[Any], object]]] = {}
+    faults: ClassVar[FaultMix] = FaultMix()
+    message_noise: ClassVar[Collection[str]] = ("loss", "duplicate", "reorder")
+    shared_localhost: ClassVar[bool | None] = None
+    nemesis: ClassVar[Callable[..., Any] | None] = None
+    properties: Sequence[Property] = ()
+    liveness: Sequence[Property] = ()
+    roles: ClassVar[Sequence[str]] = ()
+    phases: ClassVar[Sequence[str]] = ()
+    keys: ClassVar[Sequence[str]] = ()
+    killpoints: ClassVar[Sequence[str]] = ()
+    tolerates: ClassVar[int | None] = None
+    survives_outages: ClassVar[bool] = False
+    settings: ClassVar[Mapping[str, Sequence[Value]]] = {}
+    run_for: ClassVar[float | None] = None
+    calm: ClassVar[float] = 3.0
+    persistence: ClassVar[str] = POSIX
+    loop: ClassVar[str] = "trio"
+    preemption: ClassVar[bool] = True
+    preempt_packages: ClassVar[Sequence[str] | None] = None
+    preempt_exclude: ClassVar[Sequence[str]] = ()
+    assume_gil: ClassVar[bool] = True
+    hash_seed: ClassVar[int | None] = None
+    tolerated_errors: ClassVar[tuple[type[BaseException] | str, ...]] = NETWORK_ERRORS
+    tolerated_refusals: ClassVar[Sequence[str]] = ()
+    repeatable_ids: ClassVar[Sequence[str]] = ()
+    check_hangs: ClassVar[bool] = True
+    waive: ClassVar[Collection[str]] = ()
+    mutants: ClassVar[Mapping[str, str]] = {}
+    drills: ClassVar[Sequence[object] | str] = ()
+    minimal: ClassVar[int] = 0
+    _clients_share_host: ClassVar[bool] = False
+    _set_ups: ClassVar[Mapping[str, SetUp]] = {}
+
+    def __init_subclass__(cls, *, shared_memory: bool | None = None, **misplaced: object) -> None:
+        """Reject a subclass that uses a name of `Scenario` for something else."""
+        super().__init_subclass__()
+        if misplaced:
+            keyword = next(iter(misplaced))
+            advice = f"write `{keyword} = ...` in the class body" if keyword in vars(Scenario) else "the only one is `shared_memory`"
+            raise ScenarioError(f"{cls.__name__}: `{keyword}` is not a class keyword: {advice}")
+        if shared_memory is not None:
+            if type(shared_memory) is not bool:
+                raise ScenarioError(f"{cls.__name__}: `shared_memory` is True or False, and not {shared_memory!r}")
+            cls._clients_share_host = shared_memory
+        if isinstance(cls.mutant, Mapping):
+            raise ScenarioError(f"{cls.__name__}: `mutant` is a method of Scenario: did you mean `mutants`?")
+        for base in cls.__mro__:
+            for name, member in vars(base).items():
+                _check_name(cls, name, member)
+        cls._set_ups = collect_set_ups(cls)
+        if isinstance(cls.hosts, Mapping) and (not cls.roles or cls.roles is REPLICATION_ROLES):
+            is_replicated = any(getattr(program, "is_replicated", False) is True for program in cls.hosts.values())
+            if is_replicated or cls.roles:
+                cls.roles = REPLICATION_ROLES if is_replicated else ()
+
+    @classmethod
+    def operations(cls) -> dict[str, OperationSpec]:
+        """Return the operations by name, in order of definition, base classes first."""
+        return collect_operations(cls, Scenario)
+
+    @classmethod
+    def cast(cls) -> Cast:
+        """Return the names that faults can target."""
+        return Cast(tuple(cls.hosts), tuple(cls.roles), tuple(cls.keys), tuple(cls.versions), tuple(cls.spares), tuple(cls.outsiders))
+
+    @classmethod
+    def client_names(cls) -> tuple[str, ...]:
+        """Return the names of the clients: c1, c2, ..."""
+        return tuple(f"c{number}" for number in range(1, cls.clients + 1))
+
+    @classmethod
+    def survives(cls) -> int:
+        """Return how many system hosts may be impaired at once in a quorum-safe run."""
+        return cls.tolerates if cls.tolerates is not None else (len(cls.hosts) - 1) // 2
+
+    @classmethod
+    def label(cls) -> str:
+        """Return the scenario's name in reports."""
+        return cls.name or cls.__name__
+
+    @classmethod
+    def mutant(cls, name: str | None) -> type[Scenario]:
+        """Return the scenario with a planted bug.
+
+        Args:
+            name: A key of `mutants`, or None for the scenario itself.
+
+        Raises:
+            ScenarioError: The mutant does not exist or cannot be imported.
+        """
+        if name is None:
+            return cls
+        return load_mutant(cls, name)
+
+    @classmethod
+    def sized(cls, hosts: int | None = None, clients: int | None = None) -> type[Scenario]:
+        """Return a subclass with another number of system hosts or clients.  The result is cached.
+
+        Hosts are added and removed at the end.  A new host continues the numbering (n4 after n3) and runs the last host's program.  Spares
+        take the names after those.  Override this method if the hosts do not follow that pattern.
+
+        Args:
+            hosts: The number of system hosts, or None to keep it.
+            clients: The number of clients, or None to keep it.
+
+        Raises:
+            ScenarioError: A number is out of range, or the host names do not end in numbers.
+        """
+        if hosts in (None, len(cls.hosts)) and clients in (None, cls.clients):
+            return cls
+        for name, number in ((HOSTS, hosts), (CLIENTS, clients)):
+            if number is not None and (type(number) is not int or not 1 <= number <= MOST):
+                raise ScenarioError(f"{cls.label()}: {name} is a whole number from 1 to {MOST:,}, and not {number!r}")
+        made: dict[tuple[int | None, int | None], type[Scenario]] | None = vars(cls).get("_sizes")
+        if made is None:
+            made = {}
+            cls._sizes = made  # type: ignore[attr-defined]  # cached on the class, so that it is freed with the class
+        if (hosts, clients) not in made:
+            made[hosts, clients] = cls._resized(hosts, clients)
+        return made[hosts, clients]
+
+    @classmethod
+    def fitted(cls, settings: Mapping[str, Value]) -> type[Scenario]:
+        """Return the scenario resized to the numbers of hosts and clients in a schedule's settings.
+
+        Raises:
+            ScenarioError: See `sized`.
+        """
+        return cls.sized(settings.get(HOSTS), settings.get(CLIENTS))  # type: ignore[arg-type]  # `sized` validates them
+
+    @classmethod
+    def _resized(cls, hosts: int | None, clients: int | None) -> type[Scenario]:
+        """Create the class that `sized` caches.  A bundled scenario extends this method."""
+        return resize(cls, hosts, clients)
+
+    @classmethod
+    def code_digest(cls) -> str:
+        """Return a digest of the scenario's source: the modules of the class and its bases, or their whole packages, and its apps."""
+        files: set[Path] = set()
+        for base in cls.__mro__:
+            module = sys.modules.get(base.__module__)
+            source = getattr(module, "__file__", None)
+            if base in (Scenario, object) or source is None:
+                continue
+            path = Path(source)
+            in_package = bool(getattr(module, "__package__", ""))
+            files.update(path.parent.glob("**/*.py") if in_package else [path])
+        for _, program in cls._list_programs():
+            files.update(getattr(program, "source_files", tuple)())
+        digest = hashlib.sha256()
+        for path in sorted(files):
+            digest.update(path.name.encode() + b"\0" + path.read_bytes())
+        return digest.hexdigest()[:16]
+
+    @classmethod
+    def _list_programs(cls) -> list[tuple[str, Callable[..., object]]]:
+        """Return each host's name with its program, for all versions and set-ups.  A malformed group is left to validation."""
+        versions = cls.versions.values() if isinstance(cls.versions, Mapping) else ()
+        groups = (cls.hosts, cls.spares, cls.outsiders, cls._list_set_ups(), *versions)
+        return [entry for group in groups if isinstance(group, Mapping) for entry in group.items()]
+
+    @classmethod
+    def _list_set_ups(cls) -> dict[str, Callable[..., object]]:
+        """Return the app or the unbound method of each set-up, by the name of its host."""
+        return {name: each.program for name, each in cls._set_ups.items()}
+
+    @classmethod
+    def _duration(cls) -> float | None:
+        """Return `run_for`, or None if a subclass has a method of its own with that name."""
+        value: object = cls.run_for
+        return None if callable(value) or isinstance(value, property) else cls.run_for
+
+    @classmethod
+    def _draws_calls(cls) -> bool:
+        """Return True if schedules have client calls.  Otherwise the hosts' programs do all the work."""
+        return any(spec.weight > 0 for spec in cls.operations().values())
+
+    @classmethod
+    def _private_hooks(cls) -> ScenarioHooks[Any]:
+        """Return the hooks that differ for a plain script and a marked test."""
+        return ScenarioHooks(cls)
+
+    def compromise(self, world: World, key: str) -> tuple[str, ...]:  # noqa: ARG002  # for subclasses
+        """Handle the theft of `key`, for example by giving it to an attacker host.  `CompromiseKey` calls this hook.
+
+        Returns:
+            The affected hosts.  If there are none, the fault has no effect.
+        """
+        return ()
+
+    def notice(self, world: World, key: str) -> None:
+        """Handle the detection of the theft of `key`, for example by revoking it."""
+
+    def added(self, world: World, host: str) -> None:
+        """Handle the start of a spare host, for example by announcing it to the system."""
+
+    def removed(self, world: World, host: str) -> None:
+        """Handle the permanent removal of a host, for example by announcing it to the system."""
+
+
+def _check_name(scenario: type[Scenario], name: str, member: object) -> None:
+    """Raise `ScenarioError` if an operation or a plain method would replace a member of `Scenario` that a run needs."""
+    if isinstance(member, SetUp) and name in vars(Scenario):
+        raise ScenarioError(f"{scenario.__name__}: a set-up cannot be called `{name}`, which Scenario uses: rename it")
+    if name not in vars(Scenario) or name.startswith("__") or name in ("run_for", "shared_localhost", "minimal", "drills", "waive"):
+        return
+    unused_hooks = [*(() if scenario.keys else ("compromise", "notice")), *(() if scenario.spares else ("added", "removed"))]
+    if hasattr(member, "__killpoint_operation__") and name not in unused_hooks:
+        raise ScenarioError(f"{scenario.__name__}: an operation cannot be called `{name}`, which Scenario uses: rename it")
+    if isinstance(vars(Scenario)[name], classmethod) and not isinstance(member, classmethod | staticmethod):
+        raise ScenarioError(f"{scenario.__name__}: `{name}` is a class method of Scenario: rename yours, or override it with @classmethod")

@@ -1,0 +1,73 @@
+"""The points at which a plain script or a marked test runs differently from a user's scenario.
+
+They are not methods of `Scenario`, where every new name could collide with an operation or an attribute of a user's subclass.
+"""
+
+from __future__ import annotations
+
+import sys
+from typing import TYPE_CHECKING, Generic, TypeVar
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from ...properties.verdict import Verdict
+    from ..schedule import Schedule
+    from ..world import World
+    from .declaration import Scenario
+
+__all__ = ["ScenarioHooks"]
+
+_Scenario = TypeVar("_Scenario", bound="Scenario")
+
+
+class ScenarioHooks(Generic[_Scenario]):
+    """The behaviour that differs between a user's scenario class, a plain script and a marked test.  This class serves the first.
+
+    Attributes:
+        serves_clients: Whether hosts are meant to keep running and answer calls.
+        brief_preemptions: Whether all preemptions of a run take only milliseconds.  A marked test sleeps to wait for threads.
+        exact_timers: Whether asyncio's timers are free of rounding errors.  The saved schedules of other scenarios depend on those errors.
+        sweep_states: A crash sweep's default limit of disk states at one injection point.
+    """
+
+    serves_clients = True
+    brief_preemptions = False
+    exact_timers = False
+    sweep_states = 8
+
+    def __init__(self, scenario: type[_Scenario]) -> None:
+        self.scenario = scenario
+
+    def script_source(self) -> str:
+        """Return the source whose f-strings show which words of a failure's reason are values."""
+        return ""
+
+    def definition(self) -> tuple[str | None, str]:
+        """Return the file that defines the scenario, and its name there."""
+        return getattr(sys.modules.get(self.scenario.__module__), "__file__", None), self.scenario.__qualname__
+
+    def own_reference(self) -> str | None:
+        """Return the reference by which commands find the scenario, or None if it follows from the class."""
+        return None
+
+    def check_nemesis(self, nemesis: object) -> None:
+        """Raise `ScenarioError` if the user may not choose a nemesis, and has chosen one."""
+
+    def own_schedule(self, seed: int, number: int, budget: str | None) -> Schedule | None:  # noqa: ARG002  # for subclasses
+        """Return schedule `number` of a seed, or None to let the nemeses draw it."""
+        return None
+
+    def is_unfinished(self, reached: Iterable[str] | None = None) -> bool:  # noqa: ARG002  # for subclasses
+        """Return True if a program that should return does not.  `reached` are the events of a run without faults, if they are known."""
+        return False
+
+    def reason_key(self, verdict: Verdict) -> str:  # noqa: ARG002  # for subclasses
+        """Return the text that distinguishes failures with the same property and kind of evidence."""
+        return ""
+
+    def prolong_phase(self, world: World) -> None:
+        """Advance the world at the end of the fault phase and of the recovery phase.  A plain script uses this to finish its waits."""
+
+    def clean_up(self, world: World) -> None:
+        """Run the world on after a violation has stopped it.  The record is complete already."""

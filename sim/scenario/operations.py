@@ -1,0 +1,118 @@
+"""Declare the client operations of a scenario, and collect them from its class."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Mapping
+from enum import StrEnum
+from typing import Any, TypeVar
+
+import msgspec
+
+from ..base.frames import defined_at
+from ..base.user_errors import format_location
+from .errors import ScenarioError
+
+__all__ = ["Effect", "OperationSpec", "collect_operations", "operation"]
+
+
+class Effect(StrEnum):
+    """The declared effect of an operation on the system's data."""
+
+    READ = "read"
+    WRITE = "write"
+    REMOVE = "remove"
+
+
+class OperationSpec(msgspec.Struct, frozen=True):
+    """The declaration of one client operation.  See `operation` for the meaning of the fields.
+
+    Each `final` operation is called once, on the first client, after the recovery phase.  With `any_key`, it is called for each written key.
+    """
+
+    name: str
+    function: Callable[..., Any]
+    arguments: Mapping[str, object]
+    timeout: float
+    weight: float
+    final: bool
+    types: Mapping[str, object]
+    effect: Effect | None = None
+
+
+_Method = TypeVar("_Method", bound=Callable[..., Any])
+
+
+def operation(
+    *_misused: object, timeout: float = 2.0, weight: float | None = None, final: bool = False, **arguments: object
+) -> Callable[[_Method], _Method]:
+    """Mark a method of a scenario as a client operation.
+
+    The keyword `effect` declares what a call does to the data: `"read"` changes nothing, `"write"` leaves its key readable, and `"remove"`
+    may leave it missing.  By default, the effect is guessed from the method's name.  If the method itself has an argument named `effect`,
+    the keyword is the source of that argument.
+
+    Args:
+        timeout: The time limit in virtual seconds.  An operation that exceeds it has the outcome `info`.
+        weight: How often the operation is drawn, relative to the others.  The default is 1, or 0 for a `final` operation.
+        final: Call the operation once after all faults have ended, for example to read the final state.  An operation that takes
+            `any_key` is called for each written key.
+        **arguments: How to draw each argument: a Hypothesis strategy, `unique`, `unique.text()`, `any_key`, or a sequence of values.
+            `unique` and `any_key` may also stand inside the values of a strategy or a sequence, at any depth.
+
+    Returns:
+        A decorator that marks the method and returns it.
+
+    Raises:
+        ScenarioError: The decorator was used without parentheses, or the effect is unknown.
+    """
+    if _misused:
+        where = format_location(defined_at(_misused[0]))
+        raise ScenarioError(f"write @operation() and not @operation{where}: the parentheses are required")
+
+    def mark(method: _Method) -> _Method:
+        share = weight if weight is not None else 0.0 if final else 1.0
+        sources = dict(arguments)
+        effect = _pop_effect(method, sources)
+        method.__killpoint_operation__ = (timeout, share, final, sources, effect)  # type: ignore[attr-defined]
+        return method
+
+    return mark
+
+
+def _pop_effect(method: Callable[..., Any], keywords: dict[str, object]) -> Effect | None:
+    """Remove the declared effect from the keywords of `operation`, and return it.
+
+    `effect` is not a parameter of `operation`, because an argument of that name must keep its place in the history's tuple.
+    """
+    if "effect" not in keywords:
+        return None
+    parameter = inspect.signature(method).parameters.get("effect")
+    if parameter is not None and (parameter.default is parameter.empty or not isinstance(keywords["effect"], str)):
+        return None
+    declared = keywords.pop("effect")
+    if declared is None:
+        return None
+    if declared not in list(Effect):
+        where = format_location(defined_at(method))
+        raise ScenarioError(f'the effect of operation {method.__name__}{where} is "read", "write" or "remove", and not {declared!r}')
+    return Effect(str(declared))
+
+
+def collect_operations(scenario: type, root: type) -> dict[str, OperationSpec]:
+    """Return the operations in order of definition, base classes first.  The base class `root` is not searched."""
+    found: dict[str, OperationSpec] = {}
+    for base in reversed(scenario.__mro__):
+        if base is root or base is object:
+            continue  # they have none
+        for name, member in vars(base).items():
+            mark = getattr(member, "__killpoint_operation__", None)
+            if mark is not None and getattr(scenario, name) is not None:  # a subclass removes an operation with None
+                timeout, weight, final, arguments, effect = mark
+                types = getattr(member, "__killpoint_types__", None)
+                if types is None:  # cached, because every run calls this method
+                    types = {n: t for n, t in inspect.get_annotations(member, eval_str=True).items() if n in arguments}
+                    member.__killpoint_types__ = types
+                # A subclass may override the method and inherit its `@operation` arguments.
+                found[name] = OperationSpec(name, getattr(scenario, name), arguments, timeout, weight, final, types, effect)
+    return found
