@@ -36,7 +36,7 @@ from .stateful import StepsFailure, explore_stateful
 from .step_reports import FirstFailure, report_steps
 
 if TYPE_CHECKING:
-    from .machine import BaseMachine
+    from .base_machine import BaseMachine
 
 __all__ = ["MachineTestCase"]
 

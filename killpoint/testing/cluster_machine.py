@@ -32,9 +32,9 @@ from ..sim.execution import find_layout, is_pool, list_promises, restrict_noise
 from ..sim.fault import ANY, Fault, FaultMix, draw_from_mix
 from ..sim.scenario import Failed, OperationSpec, ScenarioError, Unique, Unknown, any_key
 from ..sim.schedule import BUDGETS, QUORUM_SAFE, Action, Boundary, Inject, Load, Noise
+from .base_machine import BaseMachine
 from .cluster import Cluster
 from .cluster_strategies import SEEDS, FaultDrawer, Step, draw_noisy_header, keys, measure, nested_keys
-from .machine import BaseMachine
 from .schedule_strategy import uniform_integers
 
 __all__ = ["ClusterMachine"]

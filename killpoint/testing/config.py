@@ -16,7 +16,7 @@ from .errors import KillpointWarning, warn_without_failing
 from .hypothesis_adapter import get_seed, has_own_profile, has_reproduce_failure
 
 if TYPE_CHECKING:
-    from .machine import BaseMachine
+    from .base_machine import BaseMachine
 
 __all__ = ["NO_SETTINGS", "Config", "configure"]
 

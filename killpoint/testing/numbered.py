@@ -17,7 +17,7 @@ from ..sim.record import Record
 from .progress import Progress, events_of
 
 if TYPE_CHECKING:
-    from .machine import BaseMachine
+    from .base_machine import BaseMachine
 
 __all__ = ["explore_numbered"]
 

@@ -24,7 +24,7 @@ from .stateful import STEPS, StepsFailure, replay_steps
 from .step_reports import report_replayed_steps
 
 if TYPE_CHECKING:
-    from .machine import BaseMachine
+    from .base_machine import BaseMachine
 
 __all__ = ["Regressions"]
 

@@ -26,7 +26,7 @@ from .hypothesis_adapter import StaleStepsError, limit_shrinking, list_rule_sign
 from .progress import Progress
 
 if TYPE_CHECKING:
-    from .machine import BaseMachine
+    from .base_machine import BaseMachine
 
 __all__ = ["STEPS", "MachineRun", "StepsFailure", "UnshrunkFailure", "explore_stateful", "replay_steps"]
 

@@ -1,0 +1,214 @@
+"""The base of Killpoint's Hypothesis state machines, which ties each example to one run of a `Cluster`."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable
+from functools import cache, wraps
+from typing import Any, ClassVar
+
+import msgspec
+from hypothesis import currently_in_test_context, event, reject
+from hypothesis.stateful import RuleBasedStateMachine
+
+from ..explore.campaign.coverage import make_empty_tally
+from ..explore.catalog import reference_to
+from ..explore.generate import calibrate
+from ..explore.nemeses.base import NemesisLike
+from ..explore.nemeses.default import LONG
+from ..report.campaigns.stats import Tally
+from ..sim.execution import first_scenario_problem
+from ..sim.record import Record
+from ..sim.scenario import Scenario, ScenarioError
+from ..sim.schedule import QUORUM_SAFE, UNLIMITED, Schedule
+from .case import MachineTestCase
+from .cluster import Cluster
+from .errors import PropertyFailedError, is_failure
+from .hypothesis_adapter import postpone_initializers, wrap_steps
+from .misplaced import refuse_misplaced_checks
+from .progress import events_of
+from .stateful import MachineRun, UnshrunkFailure
+
+__all__ = ["BaseMachine"]
+
+__tracebackhide__ = True  # pytest shows the user's frames only
+
+
+class BaseMachine(RuleBasedStateMachine):
+    """A state machine in which each example is one run of a `Cluster`.
+
+    Attributes:
+        scenario: The scenario class.
+        mutant: The name of a planted bug.
+        budget: `"quorum-safe"` or `"unlimited"`.  Each run draws one if this is None.
+        examples: The number of schedules, instead of the profile's.
+        require_sometimes: Fail the test if a `host.sometimes` condition holds in no run.
+        fail_on_unknown: Fail the test if a property's verdict is `unknown` in any run.
+        tally: The counts of the latest test.
+        failing: The unshrunk failing run of the latest test, if Killpoint's shrinker took it.
+    """
+
+    scenario: ClassVar[type[Scenario]]
+    mutant: ClassVar[str | None] = None
+    budget: ClassVar[str | None] = None
+    examples: ClassVar[int | None] = None
+    require_sometimes: ClassVar[bool] = False
+    fail_on_unknown: ClassVar[bool] = False
+    reference: ClassVar[str]
+    tally: ClassVar[Tally]
+    failing: ClassVar[Record | None] = None
+    shrinks_schedules: ClassVar[bool] = False
+    """True if Killpoint's shrinker, and not Hypothesis's, shrinks a violated property."""
+    _opening_rule: ClassVar[str]
+    _background_switch: ClassVar[str] = "the scenario's `nemesis` or --killpoint-nemesis NAMES"
+    """The summary's advice on how to turn the background nemeses off."""
+    _machine_run: ClassVar[MachineRun | None] = None
+
+    def __init_subclass__(cls) -> None:
+        """Check the class's attributes, and give it a `TestCase` of its own.
+
+        Raises:
+            ScenarioError: the scenario is malformed, or has no such mutant or budget.
+        """
+        super().__init_subclass__()
+        if cls.__module__.startswith(f"{__package__}."):
+            return
+        if cls.teardown is not BaseMachine.teardown and not hasattr(cls.teardown, "finishes_run"):
+            cls.teardown = _then_finish(cls.teardown)  # type: ignore[method-assign, assignment]
+        case = type(f"Test{cls.__name__}", (MachineTestCase,), {"killpoint_machine": cls, "__module__": cls.__module__})
+        cls.TestCase = case  # type: ignore[assignment]  # replaces Hypothesis's descriptor
+        if not hasattr(cls, "scenario"):  # a base for other machines
+            return
+        if not (isinstance(cls.scenario, type) and issubclass(cls.scenario, Scenario)):
+            raise ScenarioError(f"{cls.__name__}.scenario must be a Scenario class, not {cls.scenario!r}")
+        refuse_misplaced_checks(cls, cls.__name__, cls.scenario)
+        if cls.budget not in (None, QUORUM_SAFE, UNLIMITED):
+            raise ScenarioError(f"budget {cls.budget!r} is neither quorum-safe nor unlimited")
+        problem = first_scenario_problem(cls.scenario.mutant(cls.mutant))
+        if problem is not None:
+            raise ScenarioError(problem)
+        cls.reference = reference_to(cls.scenario)
+        cls.tally = Tally()
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._cluster: Cluster | None = None
+        self._finished = False
+        self._nemeses: tuple[str, ...] = ()
+        self._outer_error = sys.exception()
+        # Hypothesis runs @initialize rules in any order, but the user's need a running cluster.
+        self._release_initializers = postpone_initializers(self, self._opening_rule)
+        steps = wrap_steps(self, _count_calls)
+        if self._machine_run is not None and self._machine_run.progress is not None:
+            for function in steps:
+                if not function.__module__.startswith(f"{__package__}."):
+                    self._machine_run.progress.steps.setdefault(function.__name__, 0)
+
+    @property
+    def cluster(self) -> Cluster:
+        """The cluster of this run.  It exists from the first `@initialize` rule on."""
+        if self._cluster is None:
+            raise ScenarioError(f"the cluster starts in {self._opening_rule}(): use it in rules or in an @initialize rule, not in __init__")
+        return self._cluster
+
+    @classmethod
+    def is_stateful(cls) -> bool:
+        """Return True if the test needs Hypothesis's engine."""
+        return True
+
+    @classmethod
+    def chosen_nemesis(cls) -> str | NemesisLike | None:
+        """Return the nemesis that replaces the scenario's, if any."""
+        return None
+
+    @classmethod
+    def expected(cls) -> Tally:
+        """Return an empty tally of everything that the test should exercise."""
+        return make_empty_tally(cls.scenario, cls.mutant, cls.chosen_nemesis())
+
+    def teardown(self) -> None:
+        """End all faults, let the system recover and check every property.  This happens even if an override does not call it."""
+        self._finish_run()
+
+    def _open(self, cluster: Cluster, *, simplest: bool) -> None:
+        cluster._hand_over()
+        self._cluster = cluster
+        self._release_initializers()
+        # Hypothesis starts every batch with its simplest example.
+        if simplest and self._machine_run is not None and self._machine_run.batch:
+            reject()
+
+    def _complete_steps(self) -> None:
+        """Run the steps that are left when Hypothesis ends the example."""
+
+    def _finish_run(self) -> None:
+        cluster = self._cluster
+        if cluster is None or self._finished:
+            return
+        self._finished = True
+        error = None if sys.exception() is self._outer_error else sys.exception()
+        try:
+            if error is None:
+                self._complete_steps()
+                cluster._conclude()
+        except BaseException as raised:
+            error = raised
+            raise
+        finally:
+            run = cluster._record or cluster._session.pin(cluster.schedule) or cluster.schedule
+            cluster.close()
+            self._note_run(run, error)
+
+    def _note_run(self, run: Record | Schedule, error: BaseException | None) -> None:
+        """Count the run and remember it if it failed."""
+        state = self._machine_run
+        if isinstance(run, Record):
+            run = msgspec.structs.replace(run, nemeses=self._nemeses, failover=calibrate(self.scenario).report_failover())
+            if currently_in_test_context():
+                for name in events_of(run):
+                    event(name)
+        if state is None or (error is not None and not is_failure(error)):
+            return
+        if state.progress is not None and state.failing is None and isinstance(run, Record):
+            state.progress.add(run)
+        if error is None:
+            return
+        is_first, state.failing = state.failing is None, run
+        if not is_first:
+            return
+        shrinks_itself = state.shrinks_itself or LONG in self._nemeses  # Hypothesis would repeat a whole long run for every attempt
+        if shrinks_itself and isinstance(error, PropertyFailedError) and isinstance(run, Record):
+            raise UnshrunkFailure(run)
+        if state.before_shrinking is not None:
+            state.before_shrinking(run, error)
+
+
+@cache
+def _count_calls(function: Callable[..., Any]) -> Callable[..., Any]:
+    """Wrap a rule or an invariant, so that the summary can name those that never ran."""
+    if hasattr(function, "is_counted"):
+        return function
+
+    @wraps(function)
+    def wrapped(self: Any, /, **arguments: object) -> Any:
+        state = getattr(self, "_machine_run", None)  # a mixin's rules may also serve a machine without Killpoint
+        if state is not None and state.progress is not None:
+            state.progress.steps[function.__name__] += 1
+        return function(self, **arguments)
+
+    wrapped.is_counted = True  # type: ignore[attr-defined]
+    return wrapped
+
+
+def _then_finish(teardown: Callable[[Any], None]) -> Callable[[BaseMachine], None]:
+    """Wrap a `teardown` method.  One that forgot to call its base would otherwise skip the final checks and pass."""
+
+    @wraps(teardown)
+    def wrapped(self: BaseMachine) -> None:
+        try:
+            teardown(self)
+        finally:
+            self._finish_run()
+
+    wrapped.finishes_run = True  # type: ignore[attr-defined]
+    return wrapped
