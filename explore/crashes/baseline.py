@@ -96,7 +96,7 @@ class BaselineRun(Session):
     def strike(self) -> None:
         """Inject the most recently chosen crash, exactly as a schedule's action would."""
         number = len(self.crashes) - 1
-        self._strike(number, crash_action(self.crashes[number]))
+        self._injector.strike(number, crash_action(self.crashes[number]))
         if not self.again:
             for name in self.hosts:
                 self.world.machines[name].disarm_all()
@@ -132,8 +132,7 @@ class BaselineRun(Session):
             super()._calm_down()
             return
         world = self.world
-        world.incident("calm")
-        self._recovery_began = world.now
+        self._recovery.mark_start()
         world.noise.calm()
         world.end_faults()
         for machine in world.machines.values():
@@ -157,7 +156,7 @@ class BaselineRun(Session):
 
     def _call_final_operations(self) -> None:
         """Read the written keys back, and call the scenario's final operations."""
-        self._read_back()
+        self._recovery.read_back()
         for spec in self.operations.values():
             if spec.final and self.world.clients and not self.stopped:
                 self._clients.call_final(spec)

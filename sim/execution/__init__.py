@@ -1,4 +1,4 @@
-"""The parts of a session: validation, operations, injected faults, and the check for hangs."""
+"""The rules by which a scenario runs: validation, operations, injected faults, and the check for hangs."""
 
 from .app_hosts import find_apps
 from .argument_pools import POOL, argument_pool

@@ -42,6 +42,7 @@ class Clients:
     """Starts calls on the client hosts of one world, and records their outcomes.  Error messages name the scenario as `label`.
 
     Attributes:
+        operations: The scenario's operations, by name.
         started: The number of calls that have started, which is also the id of the latest.
         skipped: The number of calls whose client was busy, paused or down.
         last_unanswered: The virtual time at which a call last ended without success, or -1.
@@ -50,7 +51,7 @@ class Clients:
 
     def __init__(self, scenario: Scenario, operations: Mapping[str, OperationSpec], label: str) -> None:
         self._scenario = scenario
-        self._specs = operations
+        self.operations = operations
         self._label = label
         self._blocking = {name for name, spec in operations.items() if not inspect.iscoroutinefunction(spec.function)}
         self.states: dict[str, _ClientState] = {}
@@ -72,6 +73,11 @@ class Clients:
             for client in self.states.values():
                 self._world.run_now(client.machine)
 
+    def close(self) -> None:
+        """Take no more calls."""
+        for client in self.states.values():
+            client.waiter = None  # the task would keep its whole host alive
+
     def dissolve(self) -> None:
         """Break the reference cycles through the clients' program.  See `World.dissolve`."""
         self.states.clear()
@@ -92,11 +98,11 @@ class Clients:
 
     def resolve(self, action: Call) -> tuple[OperationSpec, _ClientState]:
         """Return the operation and the client of a call.  Raise ScenarioError if the call does not fit the scenario."""
-        spec = self._specs.get(action.operation)
+        spec = self.operations.get(action.operation)
         client = self.states.get(action.client)
         if spec is None or client is None:
             what = f"operation {action.operation!r}" if spec is None else f"client {action.client!r}"
-            have = ", ".join(self._specs if spec is None else self.states)
+            have = ", ".join(self.operations if spec is None else self.states)
             raise ScenarioError(f"{self._label} has no {what}; it has {have or 'none'}")
         arguments = action.arguments
         if (arguments or spec.arguments) and arguments.keys() != spec.arguments.keys():

@@ -1,0 +1,170 @@
+"""The recovery phase, which ends every run that no violation has stopped.  Settings and stored files call it **calm**.
+
+While faults are active, a lost write looks like one that is only out of reach, and a stuck system like one that waits for a peer.  So all
+faults end, dead hosts restart and noise stops.  The system then gets `Scenario.calm` virtual seconds before the keys are read back and the
+final operations run.  That time is fixed, because a system with heartbeats never becomes idle.
+
+The phase is not made of actions.  If it were, the shrinker could delete a restart, and turn a real failure into that of a system whose
+hosts are simply down.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from ...properties.verdict import Verdict
+from ..budget import impaired
+from ..execution import hangs
+from ..execution.catch_up import let_catch_up
+from ..execution.clients import Clients
+from ..execution.duration import check_returns, find_finished, is_standalone
+from ..execution.injection import has_active_faults
+from ..execution.keys import list_read_back
+from ..execution.read_back import Unread, read_keys_back
+from ..execution.stuck import describe_waits
+from ..recording.monitoring import (
+    excuse_progress,
+)
+from ..scenario import Scenario, ScenarioHooks
+from ..schedule import Schedule, follows_read_back
+from ..world import World
+from .injector import Injector
+
+__all__ = ["LINGER", "RecoveryPhase"]
+
+LINGER = 1.0
+"""The virtual seconds between the last action and the recovery phase.
+
+Without them, the last fault would end as it begins, and an armed fault would never reach its boundary.  Schedules do not store this
+number, so changing it would change the run of every saved schedule.
+"""
+
+
+class RecoveryPhase:
+    """Runs the recovery phase of one world, and keeps the facts that the verdicts need.
+
+    Attributes:
+        began: The virtual time at which the phase began.
+        calmed: See `Record.calmed`.
+        promise: Whether the scenario owes recovery from the faults of this run.
+        survived: Whether no more hosts than the system tolerates have lasting damage.  False until all faults have ended.
+        unfinished: The verdict of a run that ended before its programs returned.
+        unread: The keys that the latest read-back could not read.
+        read_back_ids: The history ids of the calls of all read-backs.
+        waits: The stacks of all hosts, if a call did not succeed after faults had ended.
+    """
+
+    def __init__(self, world: World, scenario: Scenario, hooks: ScenarioHooks[Any], clients: Clients, injector: Injector) -> None:
+        self._world = world
+        self._scenario = scenario
+        self._hooks = hooks
+        self._clients = clients
+        self._injector = injector
+        self.began = 0.0
+        self.calmed: float | None = None
+        self.promise = hangs.Recovery.OWED
+        self.survived = False
+        self.unfinished: Verdict | None = None
+        self.unread = Unread()
+        self.read_back_ids: list[int] = []
+        self.waits: list[str] = []
+
+    def run(self, header: Schedule) -> None:
+        """End the faults, let the system recover, and read its final state.  The caller holds `world.drive`."""
+        world = self._world
+        failovers = self._list_failovers()
+        self._injector.disarm(keep=failovers)
+        if header.calm_at or (self._injector.has_struck() and has_active_faults(world)):
+            self.calmed = world.now
+        for number in failovers:
+            self._strike_after_read_back(number, header)
+            if world.stopped:
+                return
+        self.mark_start()
+        self._let_recover(header)
+        self._check_deadlocks()
+        self.read_back()
+        self._call_final_operations()
+        world.supervisor.check_loops()
+        world.unretrieved.check(world.machines)
+        if self._clients.last_unanswered >= self.began or self._clients.has_open_call():
+            self.waits = describe_waits(world.machines.values(), fold_idle=True)
+
+    def mark_start(self) -> None:
+        """Record in the history that the phase begins now."""
+        self._world.incident("calm")
+        self.began = self._world.now
+
+    def read_back(self, *, is_last: bool = True) -> None:
+        """Read the written keys, unless the run has stopped.  Only the last read-back of a run has to reach them all."""
+        if not self._world.stopped:
+            first = self._clients.started + 1
+            calm = self._scenario.calm if is_last else 0.0
+            expects_all = is_last and self.promise is hangs.Recovery.OWED
+            self.unread = read_keys_back(
+                self._world, self._clients.operations, self._clients.list_idle, self._clients.call, calm, expects_all=expects_all
+            )
+            self.read_back_ids += range(first, self._clients.started + 1)
+
+    def _list_failovers(self) -> list[int]:
+        """Return the positions of the faults that wait for a read-back, if the scenario has one."""
+        numbers = [number for number, action in self._injector.waiting.items() if follows_read_back(action)]
+        if numbers and list_read_back(self._clients.operations):
+            return numbers
+        return []
+
+    def _strike_after_read_back(self, number: int, header: Schedule) -> None:
+        """Let the system recover and read the keys back.  Then inject a waiting fault and let it last."""
+        self._end_faults(header)
+        self._world.advance(self._scenario.calm)
+        self.read_back(is_last=False)
+        if not self._world.stopped:
+            action = self._injector.waiting.pop(number)
+            self._injector.strike(number, action)
+            self._world.advance(action.fault.duration or LINGER)
+
+    def _end_faults(self, header: Schedule) -> None:
+        """Stop the noise, end all faults and restart the dead hosts."""
+        world = self._world
+        world.noise.calm()
+        world.end_faults()
+        world.network.heal_all()
+        finished = find_finished(world, standalone=is_standalone(type(self._scenario), header))
+        for machine in world.machines.values():
+            world.resume(machine)
+            if machine.name not in finished:
+                world.restart(machine)
+        self.promise = hangs.classify_recovery(world, type(self._scenario), header.budget)
+
+    def _let_recover(self, header: Schedule) -> None:
+        """End the faults for good, and give the system its time."""
+        world = self._world
+        world.unretrieved.begin_recovery()
+        self._end_faults(header)
+        self.survived = len(impaired(world)) <= self._scenario.survives()
+        if not self.survived:
+            excuse_progress(world.event_log.monitors)
+        world.advance(self._scenario.calm)
+        if header.catch_up:
+            let_catch_up(world, self._injector.strikes, self._clients.started, self._scenario.calm)
+        self._hooks.prolong_phase(world)
+        if header.until_return and self._scenario._duration() is None:
+            self.unfinished = check_returns(world, header.servers, check_hangs=self._scenario.check_hangs)
+
+    def _call_final_operations(self) -> None:
+        client = next(iter(self._clients.states.values()), None)
+        if client is None:
+            return
+        operations = self._clients.operations.values()
+        if client.open is not None:
+            # The final operations run on this client, so wait until it is idle.
+            self._world.run_until(lambda: client.open is None, within=max(spec.timeout for spec in operations))
+        for spec in operations:
+            if spec.final and not self._world.stopped:
+                self._clients.call_final(spec)
+                self._check_deadlocks()
+
+    def _check_deadlocks(self) -> None:
+        for machine in self._world.machines.values():
+            if machine.engine is not None and not self._world.stopped:
+                machine.engine.check_deadlocks()
