@@ -12,8 +12,8 @@ __all__ = ["TransactionPool", "transactions"]
 
 _WRITES = {"list-append": "append", "rw-register": "w"}
 
-_MOST_STEPS = 10
-"""The pool lists every order of reads and writes, so each further step doubles it."""
+_LONGEST = 10
+"""The pool lists every order of reads and writes, so each further micro-operation doubles it."""
 
 
 class TransactionPool(tuple[Value, ...]):
@@ -25,13 +25,13 @@ class TransactionPool(tuple[Value, ...]):
 def transactions(workload: str = "list-append", *, keys: Sequence[Value] = any_key, max_steps: int = 4) -> Sequence[Value]:
     """Return an argument source for an operation named `txn`, whose history `Isolation` checks.
 
-    A transaction is a tuple of steps, such as `(("r", "k1", None), ("append", "k2", 7))`.  The operation returns the same steps, with the
-    value that each read saw in place of None.  Written values are `unique`, and shrinking deletes steps.
+    A transaction is a tuple of micro-operations, such as `(("r", "k1", None), ("append", "k2", 7))`.  The operation returns them, with the
+    value that each read saw in place of None.  Written values are `unique`, and shrinking deletes micro-operations.
 
     Args:
         workload: `"list-append"`, or `"rw-register"` for writes such as `("w", "k2", 7)`.  Give `Isolation` the same one.
         keys: A sequence of strings or integers.  By default, Killpoint chooses the keys and reads them back.
-        max_steps: The most steps of a transaction, from 1 to 10.
+        max_steps: The most micro-operations of a transaction, from 1 to 10.
 
     Raises:
         ScenarioError: An argument has the wrong type or is out of range.
@@ -42,13 +42,13 @@ def transactions(workload: str = "list-append", *, keys: Sequence[Value] = any_k
     """
     if workload not in list(_WRITES):
         raise ScenarioError(f"the workload of transactions is {' or '.join(map(repr, _WRITES))}, and not {workload!r}")
-    if type(max_steps) is not int or not 1 <= max_steps <= _MOST_STEPS:
-        raise ScenarioError(f"max_steps of transactions is a whole number from 1 to {_MOST_STEPS}, and not {max_steps!r}")
+    if type(max_steps) is not int or not 1 <= max_steps <= _LONGEST:
+        raise ScenarioError(f"max_steps of transactions is a whole number from 1 to {_LONGEST}, and not {max_steps!r}")
     if not _is_key_list(keys):
         raise ScenarioError(f'the keys of transactions are a list of strings or integers, such as ["x", "y"], and not {keys!r}')
     key = any_key if keys is any_key else KeyChoice(keys)
-    steps = ("r", key, None), (_WRITES[workload], key, unique)
-    return TransactionPool(each for length in range(1, max_steps + 1) for each in product(steps, repeat=length))
+    choices = ("r", key, None), (_WRITES[workload], key, unique)
+    return TransactionPool(each for length in range(1, max_steps + 1) for each in product(choices, repeat=length))
 
 
 def _is_key_list(keys: object) -> bool:

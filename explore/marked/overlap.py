@@ -30,7 +30,7 @@ from ...sim.threaded import SimThread, classify
 if TYPE_CHECKING:
     from ...sim.threaded import ThreadEngine
 
-__all__ = ["OverlapWatch", "TrioSteps", "runs_loop", "select_program_frames"]
+__all__ = ["OverlapWatch", "TrioTurns", "runs_loop", "select_program_frames"]
 
 _STARTS_AND_JOINS = frozenset(("start", "join", "submit", "result", "map", "shutdown", "to_thread", "run_in_executor"))
 """The methods of threads, executors and futures."""
@@ -106,8 +106,8 @@ class OverlapWatch(ThreadObserver):
         return actors[parent] is _State.JOINING and self._appeared[child] >= self._started.get(parent, inf)
 
 
-class TrioSteps(trio.abc.Instrument):
-    """Shows the calling trio task and its descendants to a watch, before each step."""
+class TrioTurns(trio.abc.Instrument):
+    """Shows the calling trio task and its descendants to a watch, before each turn."""
 
     def __init__(self, watch: OverlapWatch) -> None:
         self._watch, self._main = watch, trio.lowlevel.current_task()

@@ -22,7 +22,7 @@ from ...sim.threaded import calling_thread
 from ..support.errors import NemesisRefusedError
 from .body import Body, BodyRun, is_async
 from .mocks import suspending_mocks
-from .overlap import OverlapWatch, TrioSteps
+from .overlap import OverlapWatch, TrioTurns
 from .schedules import MarkedSchedules
 from .server_plans import HEAD_START
 from .unfinished import describe_unfinished, noting_abandoned_tasks
@@ -140,7 +140,7 @@ def make_scenario(body: Body, reference: str, file: Path, settings: Mapping[str,
         host.sometimes(CONCURRENT)
         observer = host.world.noise.observer
         if isinstance(observer, OverlapWatch):
-            trio.lowlevel.add_instrument(TrioSteps(observer))
+            trio.lowlevel.add_instrument(TrioTurns(observer))
         with _own_environment(), _mocks_of(host):
             await _begin(body, host, folder).run(trio.CancelScope())
         _end(host)

@@ -24,7 +24,7 @@ from ..sim.schedule import QUORUM_SAFE, UNLIMITED, Schedule
 from .case import MachineTestCase
 from .cluster import Cluster
 from .errors import PropertyFailedError, is_failure
-from .hypothesis_adapter import postpone_initializers, wrap_steps
+from .hypothesis_adapter import postpone_initializers, wrap_rules
 from .misplaced import refuse_misplaced_checks
 from .progress import events_of
 from .stateful import MachineRun, UnshrunkFailure
@@ -98,11 +98,11 @@ class BaseMachine(RuleBasedStateMachine):
         self._outer_error = sys.exception()
         # Hypothesis runs @initialize rules in any order, but the user's need a running cluster.
         self._release_initializers = postpone_initializers(self, self._opening_rule)
-        steps = wrap_steps(self, _count_calls)
+        rules = wrap_rules(self, _count_calls)
         if self._machine_run is not None and self._machine_run.progress is not None:
-            for function in steps:
+            for function in rules:
                 if not function.__module__.startswith(f"{__package__}."):
-                    self._machine_run.progress.steps.setdefault(function.__name__, 0)
+                    self._machine_run.progress.rule_calls.setdefault(function.__name__, 0)
 
     @property
     def cluster(self) -> Cluster:
@@ -138,8 +138,8 @@ class BaseMachine(RuleBasedStateMachine):
         if simplest and self._machine_run is not None and self._machine_run.batch:
             reject()
 
-    def _complete_steps(self) -> None:
-        """Run the steps that are left when Hypothesis ends the example."""
+    def _complete_example(self) -> None:
+        """Do the work that is left when Hypothesis ends the example."""
 
     def _finish_run(self) -> None:
         cluster = self._cluster
@@ -149,7 +149,7 @@ class BaseMachine(RuleBasedStateMachine):
         error = None if sys.exception() is self._outer_error else sys.exception()
         try:
             if error is None:
-                self._complete_steps()
+                self._complete_example()
                 cluster._conclude()
         except BaseException as raised:
             error = raised
@@ -193,7 +193,7 @@ def _count_calls(function: Callable[..., Any]) -> Callable[..., Any]:
     def wrapped(self: Any, /, **arguments: object) -> Any:
         state = getattr(self, "_machine_run", None)  # a mixin's rules may also serve a machine without Killpoint
         if state is not None and state.progress is not None:
-            state.progress.steps[function.__name__] += 1
+            state.progress.rule_calls[function.__name__] += 1
         return function(self, **arguments)
 
     wrapped.is_counted = True  # type: ignore[attr-defined]

@@ -1,6 +1,6 @@
-"""`Cluster`: drive a simulated system step by step from a test, a Hypothesis rule or a notebook.
+"""`Cluster`: drive a simulated system incrementally from a test, a Hypothesis rule or a notebook.
 
-Every step is recorded as an action of a schedule, and the schedule replays as the identical run.  An action comes before all events of its
+Each call and fault is recorded as an action of a schedule, which replays as the identical run.  An action comes before all events of its
 instant.  So after a wait that ends between two events, the clock moves on to the next microsecond, where the next action can be recorded.
 """
 
@@ -102,7 +102,7 @@ class PendingCall:
 class Cluster:
     """A running simulation of a scenario.  Virtual time passes only while a method waits, such as `call`, `advance` or `run_until`.
 
-    The scenario's properties are checked at every event, and the step that violates one raises `PropertyFailedError`.  Leaving the `with`
+    The scenario's properties are checked at every event, and the method that violates one raises `PropertyFailedError`.  Leaving the `with`
     block calls `finish`, and raises a violation again if the block has caught it.  If the block fails, the schedule is
     saved in `.killpoint/scripts/`::
 
@@ -120,7 +120,7 @@ class Cluster:
         noise: Random delays, losses and duplicates.  There are none by default.
         budget: With `"quorum-safe"`, a fault that would impair too many hosts is refused.  With `"unlimited"`, liveness is checked only if
             the scenario `survives_outages`.  By default every fault is injected, and liveness is checked if the run stayed quorum-safe.
-        check: If False, a violation ends the run without raising, and later steps do nothing.
+        check: If False, a violation ends the run without raising, and later actions do nothing.
         persistence: What a power loss can do to a disk, `"posix"` or `"ext4"`.  The default is the scenario's `persistence`.
 
     Raises:
@@ -199,7 +199,7 @@ class Cluster:
         self._record: Record | None = None
         self._closed = False
         self._unreported = False
-        """True if a step has raised a violation, which the script may have caught and ignored."""
+        """True if a method has raised a violation, which the script may have caught and ignored."""
         self._options = current()
         weakref.finalize(self, session.close)  # a notebook drops a cluster whenever its cell runs again
         problems = [message for _, _, message in find_unknown_names(session.schedule, scenario.fitted(session.schedule.settings))]
@@ -546,7 +546,7 @@ class Cluster:
 
     @property
     def schedule(self) -> Schedule:
-        """The steps so far, as a schedule that replays them."""
+        """The actions so far, as a schedule that replays them."""
         return self._record.schedule if self._record is not None else self._session.schedule.replace(calm_at=self._calm_at())
 
     def __repr__(self) -> str:
@@ -642,7 +642,7 @@ class Cluster:
         last = schedule.actions[-1].at if schedule.actions else 0.0
         return max(schedule.calm_at, round(self.now + TICK, 6) if self.now + TICK > last + LINGER else 0.0)
 
-    # -- shared by all steps ----------------------------------------------------------------------
+    # -- shared by all actions --------------------------------------------------------------------
 
     def _validate(self, action: Action) -> None:
         problem = next(find_unknown_names_in(action, self._kind), None)
@@ -658,7 +658,7 @@ class Cluster:
         self._raise_if_violated()
 
     def _play(self, play: Callable[[Session], None]) -> None:
-        """Let a function apply actions to the session, as one step."""
+        """Let a function apply actions to the session, as one advance."""
         self._ensure_open()
         play(self._session)
         self._reserve_unique(*self._session.schedule.actions)

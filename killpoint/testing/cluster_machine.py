@@ -1,4 +1,4 @@
-"""`ClusterMachine`: a Hypothesis state machine whose rules are the steps of a `Cluster`."""
+"""`ClusterMachine`: a Hypothesis state machine whose rules are the methods of a `Cluster`."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ from ..sim.scenario import Failed, OperationSpec, ScenarioError, Unique, Unknown
 from ..sim.schedule import BUDGETS, QUORUM_SAFE, Action, Boundary, Inject, Load, Noise
 from .base_machine import BaseMachine
 from .cluster import Cluster
-from .cluster_strategies import SEEDS, FaultDrawer, Step, draw_noisy_header, keys, measure, nested_keys
+from .cluster_strategies import SEEDS, FaultDrawer, Injection, draw_noisy_header, keys, measure, nested_keys
 from .schedule_strategy import uniform_integers
 
 __all__ = ["ClusterMachine"]
@@ -48,7 +48,7 @@ DURATIONS = (1.0, 0.1, 0.01, 0.001, 0.3, 3.0)
 """The seconds that `advance` draws.  Hypothesis shrinks towards the first."""
 
 PHASES = st.integers(1, 16)
-"""The phases of one step of the rule `hand_over`."""
+"""The phases of one call of the rule `hand_over`."""
 
 _LASTING_PERIOD = 3
 """One in this many variants of a quorum-safe run ends with a lasting fault.  The simplest variant, 0, does not."""
@@ -87,7 +87,7 @@ class ClusterMachine(BaseMachine):
 
     The subclass gets a rule `call_NAME` for each operation, `advance`, and those of the methods below whose faults are in the scenario's
     mix.  Override a method to replace its rule, or set it to None to remove the rule.  Unlike the methods of `Cluster`, a fault that does
-    not apply does nothing here, so that Hypothesis can delete any step while it shrinks.  These methods obey the limits of the mix: a
+    not apply does nothing here, so that Hypothesis can delete any rule while it shrinks.  These methods obey the limits of the mix: a
     fault ends after `longest` at the latest, and does nothing to a host that the mix spares.
 
     `inject_at`, `hand_over` and `run_long` leave out the faults and calls of a rule that is overridden or removed.  Without the standard
@@ -267,7 +267,7 @@ class ClusterMachine(BaseMachine):
         """
         self._inject_within_limits(fault)
 
-    def inject_at(self, step: Step) -> None:
+    def inject_at(self, step: Injection) -> None:
         """Inject a fault at an injection point.  It ends after its duration.
 
         Args:
@@ -320,7 +320,7 @@ class ClusterMachine(BaseMachine):
     def inject_chain(self, chain: Sequence[Action]) -> None:
         """Queue faults that follow the events of the run, and make the calls that cause such events.
 
-        Faults that are still waiting after the last call strike during the next steps, or else before the recovery phase.  This
+        Faults that are still waiting after the last call strike during the next rules, or else before the recovery phase.  This
         method is for your own rules.  Overriding or removing it also removes the rule `hand_over`.
 
         Args:
@@ -337,7 +337,7 @@ class ClusterMachine(BaseMachine):
                 cluster._start(action.operation, action.client, dict(action.arguments))
 
     def inject_background(self, background: Mapping[str, Fault]) -> None:
-        """Inject faults that last through the next steps, such as late messages and a slow disk.  Each ends after its duration.
+        """Inject faults that last through the next rules, such as late messages and a slow disk.  Each ends after its duration.
 
         Args:
             background: The faults, by the name of the background nemesis that has drawn each.
@@ -355,7 +355,7 @@ class ClusterMachine(BaseMachine):
         if self.cluster.cuts and _is_generated(self.heal):
             self.heal()
 
-    def _complete_steps(self) -> None:
+    def _complete_example(self) -> None:
         """End some runs with a lasting fault, if the scenario declares `Available`."""
         cluster, scenario = self.cluster, self.scenario.mutant(self.mutant)
         if cluster._closed or not list_promises(scenario):
@@ -384,14 +384,14 @@ class ClusterMachine(BaseMachine):
                 self._inject_within_limits(action.fault)
             else:
                 cluster._apply(replace(action, at=cluster.now))
-        # Earlier steps may have used up the budget.  Only a mix without any fault that can last is an unmet need.
+        # Earlier rules may have used up the budget.  Only a mix without any fault that can last is an unmet need.
         if cluster._session._owes_service() or not any(isinstance(action, Inject) for action in actions):
             cluster.keep_faults()
 
     def _inject_within_limits(self, fault: Fault, boundary: Boundary | None = None) -> None:
         contract = find_contract(self.scenario, self.mutant)
         action = Inject(self.cluster.now, fault, boundary)
-        if not contract.allows_target(action):  # moving the fault would make the printed step name the wrong host
+        if not contract.allows_target(action):  # moving the fault would make the printed rule name the wrong host
             self.cluster._validate(action)  # a misspelt name is still an error
             return
         fitted = contract.fit(action, self.cluster._session.schedule.actions)
@@ -533,7 +533,7 @@ def _nemesis_rules(cls: type[ClusterMachine]) -> list[Callable[..., Any]]:
     if not drawer.kinds:
         return []
     backgrounds = [each for name, each in _list_adding_nemeses(cls).items() if each.part == BACKGROUND and is_built_in(name)]
-    rules = [rule(step=drawer.steps())(ClusterMachine.inject_at)]
+    rules = [rule(step=drawer.injections())(ClusterMachine.inject_at)]
     if backgrounds:
         # Overlapping duplicates would multiply, and flood a protocol that answers every message.
         after_the_last = precondition(lambda state: state.cluster.now >= state._background_end)
@@ -558,7 +558,7 @@ def _undo_rule(method: Callable[..., None], argument: str, affected: Callable[[C
 
 
 def _call_rule(spec: OperationSpec) -> Callable[..., Any]:
-    """Return the rule `call_NAME`.  Without `wait` the operation overlaps the following steps."""
+    """Return the rule `call_NAME`.  Without `wait` the operation overlaps the following rules."""
     names = {
         f"{name}_" if name in _RESERVED else name: name
         for name, description in spec.arguments.items()

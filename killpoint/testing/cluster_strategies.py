@@ -25,16 +25,16 @@ from ..sim.scenario import OperationSpec, Scenario
 from ..sim.schedule import Boundary, Inject, Schedule
 from .hypothesis_adapter import WeightedStrategy
 
-__all__ = ["FaultDrawer", "Step", "draw_noisy_header", "keys", "measure", "nested_keys"]
+__all__ = ["FaultDrawer", "Injection", "draw_noisy_header", "keys", "measure", "nested_keys"]
 
-Step: TypeAlias = tuple[Fault, Boundary | None]
+Injection: TypeAlias = tuple[Fault, Boundary | None]
 """A fault and the event that it waits for."""
 
 SEEDS = st.integers(0, 2**16)
 AFTER_READ_BACK = 0.1
 """The share of single faults that wait for the read-back, if the scenario has one."""
 BACKGROUND_SHARE = 0.5
-"""The probability that a background nemesis takes part in one step of the rule `inject_background`."""
+"""The probability that a background nemesis takes part in one call of the rule `inject_background`."""
 
 
 def measure(scenario: type[Scenario]) -> None:
@@ -55,7 +55,7 @@ def keys(drawer: KeyDrawer, spec: OperationSpec, name: str) -> st.SearchStrategy
 
 
 def nested_keys(templates: st.SearchStrategy[Value], find_drawer: Callable[[Any], KeyDrawer]) -> st.SearchStrategy[Value]:
-    """Return a strategy that fills in the keys of templates.  The cluster fills in `unique`, so a printed step can be repeated."""
+    """Return a strategy that fills in the keys of templates.  The cluster fills in `unique`, so a printed rule can be repeated."""
 
     def build(draw: Callable[..., Any], _draw_boolean: Callable[[float], bool]) -> Value:
         def choose(choices: Sequence[Value]) -> Value:
@@ -86,9 +86,9 @@ class FaultDrawer:
         self._mutant = mutant
         self.kinds = list(kinds)
 
-    def steps(self) -> st.SearchStrategy[Step]:
+    def injections(self) -> st.SearchStrategy[Injection]:
         """Return a strategy for one fault, which usually waits for an injection point."""
-        return _Built(self._draw_step)
+        return _Built(self._draw_injection)
 
     def backgrounds(self, nemeses: Sequence[Nemesis]) -> st.SearchStrategy[dict[str, Fault]]:
         """Return a strategy for the faults of some of these built-in background nemeses, by the name of each."""
@@ -106,7 +106,7 @@ class FaultDrawer:
                     background[nemesis.name] = (ctx.contract.fit(action) or action).fault
         return background
 
-    def _draw_step(self, draw: Callable[..., Any], draw_boolean: Callable[[float], bool]) -> Step:
+    def _draw_injection(self, draw: Callable[..., Any], draw_boolean: Callable[[float], bool]) -> Injection:
         ctx = self.make_context(draw(SEEDS))
         ctx.swarm.faults = self.kinds
         ctx.swarm.span = inf  # so that a fault is sure to come

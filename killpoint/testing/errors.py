@@ -76,7 +76,7 @@ class UntestedError(AssertionError):
 
 
 class ClusterError(AssertionError):
-    """A step of a script did not happen: a fault had no effect, no client was free, or a wait timed out."""
+    """An action of a script did not happen: a fault had no effect, no client was free, or a wait timed out."""
 
     def __str__(self) -> str:
         return mask(super().__str__())

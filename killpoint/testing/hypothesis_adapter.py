@@ -75,7 +75,7 @@ def _check_state_machines() -> None:
             getattr(owner, name)
         machine = kind()
         list_rule_signatures(kind)
-        wrap_steps(machine, lambda function: function)
+        wrap_rules(machine, lambda function: function)
         postpone_initializers(machine, "")
         run_invariants(machine)
     except (AttributeError, TypeError) as error:
@@ -101,7 +101,7 @@ _describe_statistics = _find("statistics:describe_statistics")
 # -- state machines ---------------------------------------------------------------------------------
 
 
-def is_step(member: object) -> bool:
+def is_rule_or_invariant(member: object) -> bool:
     """Return True if a member of a class has a decorator of `hypothesis.stateful`, such as `@rule` or `@invariant`."""
     return any(hasattr(member, mark) for mark in _MARKS)
 
@@ -112,7 +112,7 @@ def list_rule_signatures(kind: type[RuleBasedStateMachine]) -> list[tuple[str, l
     return sorted((each.function.__name__, sorted(each.arguments)) for each in (*setup.rules, *setup.initializers))
 
 
-def wrap_steps(machine: RuleBasedStateMachine, wrap: Callable[[Function], Function]) -> list[Function]:
+def wrap_rules(machine: RuleBasedStateMachine, wrap: Callable[[Function], Function]) -> list[Function]:
     """Pass each rule and invariant through `wrap`, and return the results.  Machines share their rules, so `wrap` must be idempotent."""
     for each in machine.rules:
         each.function = wrap(each.function)

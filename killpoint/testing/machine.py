@@ -20,7 +20,7 @@ from ..sim.schedule import Action
 from .base_machine import BaseMachine
 from .cluster import Cluster
 from .errors import NotDeterministicError, NothingSucceededError, PropertyFailedError
-from .hypothesis_adapter import is_step, run_invariants
+from .hypothesis_adapter import is_rule_or_invariant, run_invariants
 from .schedule_strategy import GeneratedSchedules
 
 __all__ = ["BaseMachine", "NotDeterministicError", "NothingSucceededError", "PropertyFailedError", "ScenarioMachine", "machine"]
@@ -29,7 +29,7 @@ __tracebackhide__ = True  # pytest shows the user's frames only
 
 
 class _Drawn:
-    """A generated schedule that prints in one line among the steps.  The failure report lists its actions."""
+    """A generated schedule that prints in one line among the rules.  The failure report lists its actions."""
 
     def __init__(self, generated: Generated, *, simplest: bool) -> None:
         self.generated = generated
@@ -93,7 +93,7 @@ class ScenarioMachine(BaseMachine):
             self._delay = max(self._delay, self.cluster.now - action.at)
             self.cluster._apply(msgspec.structs.replace(action, at=max(round(action.at + self._delay, 6), self.cluster.now)))
 
-    def _complete_steps(self) -> None:
+    def _complete_example(self) -> None:
         while self._actions:
             self.act()
             run_invariants(self)
@@ -101,7 +101,7 @@ class ScenarioMachine(BaseMachine):
 
 def _needs_engine(kind: type[ScenarioMachine], name: str) -> bool:
     """Return True if a member of a subclass takes effect only when Hypothesis's engine creates and runs the machine."""
-    if is_step(getattr(kind, name, None)):
+    if is_rule_or_invariant(getattr(kind, name, None)):
         return True
     overridden = inspect.getattr_static(ScenarioMachine, name, None)
     return inspect.isfunction(overridden) and name != "__repr__"

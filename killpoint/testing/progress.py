@@ -40,7 +40,7 @@ class Progress:
         self.statistics = Statistics()
         self.batch_end = 0
         """The number of schedules at the end of the current batch.  Repeating a batch needs its full size."""
-        self.steps: Counter[str] = Counter()
+        self.rule_calls: Counter[str] = Counter()
         """How often each rule and invariant has run."""
         self._novelty = Novelty()
         self._digests: set[str] = set()
@@ -97,10 +97,10 @@ class Progress:
     def _add_own_doubts(self) -> None:
         """Give the tally what only the test knows: its rules and invariants, and its time limit."""
         tally, config = self.tally, self.config
-        if self.steps:  # the user's rules and invariants check things too, and may inject faults
+        if self.rule_calls:  # the user's rules and invariants check things too, and may inject faults
             answered = ("no-properties", "no-faults") if any(tally.struck.values()) else ("no-properties",)
             tally.given_doubts = [doubt for doubt in tally.given_doubts if doubt.code not in answered]
-        for name, runs in self.steps.items():
+        for name, runs in self.rule_calls.items():
             if not runs:
                 remedy = "Check its precondition and its bundles."
                 tally.given_doubts.append(Doubt("rule-never-ran", Severity.WARNING, f"{name}() never ran.", remedy))

@@ -34,7 +34,7 @@ _IDLE_SECONDS, _IDLE_WORK = 600.0, 20_000
 _MOST_ENTRIES = 2_500_000
 """The length of a run's digest at which waiting ends, so that it never causes a flood."""
 
-_STEP = 2.0
+_QUIET = 2.0
 """The least seconds without a change after which hosts count as settled."""
 
 _OUTAGE_TAGS = ("crash", "halt", "cut", "restart")
@@ -67,7 +67,7 @@ def let_catch_up(world: World, strikes: Iterable[Strike], calls: int, calm: floa
         is_cheap = waited < _IDLE_SECONDS and log.work - work_before < _IDLE_WORK
         if waited >= owed and not is_copying and not is_cheap:
             return
-        has_changed = _watch_changes(world, max(calm, _STEP), observed)
+        has_changed = _watch_changes(world, max(calm, _QUIET), observed)
         waited = world.now - began
     if not world.stopped and waited < owed:
         reason = f"the system was owed {owed:,.0f} s to catch up, but the run neared its event limit; limit the faults with `longest`"

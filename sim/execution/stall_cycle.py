@@ -15,14 +15,14 @@ if TYPE_CHECKING:
 __all__ = ["StallCycle"]
 
 _REPEATS = 3
-"""The occurrences from which a step counts as part of the cycle."""
+"""The occurrences from which a kind of message counts as part of the cycle."""
 
-_MOST_STEPS, _MOST_PEERS, _WIDTH = 8, 4, 70
-"""The steps that a report shows, the receivers of each, and the characters of its message.  That fits on one screen."""
+_MOST_KINDS, _MOST_PEERS, _WIDTH = 8, 4, 70
+"""The kinds of message that a report shows, the receivers of each, and the characters of its message.  That fits on one screen."""
 
 
 @dataclass
-class _Step:
+class _MessageKind:
     """One kind of message from one host: an example, the times of the sends, and whether the link to each receiver is cut."""
 
     sender: str
@@ -43,23 +43,23 @@ class StallCycle:
 
     def __init__(self, world: World) -> None:
         self._world = world
-        self._steps: dict[Hashable, _Step] = {}
+        self._kinds: dict[Hashable, _MessageKind] = {}
 
     def add_send(self, sender: str, peer: str, body: object) -> None:
         """Count a message that is sent now.  A broadcast counts once."""
         key = sender, classify_message(body)
-        if key not in self._steps:
-            self._steps[key] = _Step(sender, _quote(body))
-        step = self._steps[key]
-        step.peers[peer] = self._world.network.is_cut(sender, peer)
-        if step.times[-1:] != [self._world.now]:
-            step.times.append(self._world.now)
+        if key not in self._kinds:
+            self._kinds[key] = _MessageKind(sender, _quote(body))
+        kind = self._kinds[key]
+        kind.peers[peer] = self._world.network.is_cut(sender, peer)
+        if kind.times[-1:] != [self._world.now]:
+            kind.times.append(self._world.now)
 
     def describe(self, events: Iterable[Event]) -> list[str]:
         """Return lines for the repeated changes of role among `events`, and for the most frequent messages in their order."""
-        repeated = [step for step in self._steps.values() if len(step.times) >= _REPEATS]
-        frequent = sorted(repeated, key=lambda step: -len(step.times))[:_MOST_STEPS]
-        lines = _describe_roles(events)[:_MOST_STEPS] + [step.describe() for step in repeated if step in frequent]
+        repeated = [kind for kind in self._kinds.values() if len(kind.times) >= _REPEATS]
+        frequent = sorted(repeated, key=lambda kind: -len(kind.times))[:_MOST_KINDS]
+        lines = _describe_roles(events)[:_MOST_KINDS] + [kind.describe() for kind in repeated if kind in frequent]
         if not lines:
             return ["no cycle: the hosts repeat no message"]
         if len(repeated) > len(frequent):

@@ -63,7 +63,7 @@ def _list_writes(operations: Mapping[str, OperationSpec], history: Iterable[Even
     creators = _list_creators(writers)
     # An operation such as `archive` may hide its key.  One that stores a new value does not.
     storing = {spec.name for spec in writers if spec.name in creators or has_unique(spec)}
-    # Nothing shows what a call does to a key inside an argument.  One step of a batch may delete it.
+    # Nothing shows what a call does to a key inside an argument.  One micro-operation of a batch may delete it.
     storing -= {spec.name for spec in writers if _has_nested_keys(spec)}
     removes = {spec.name: may_remove(spec) or spec.name not in storing for spec in writers}
     for spec in operations.values():
