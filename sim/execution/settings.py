@@ -1,4 +1,8 @@
-"""The place of each setting, and the search for settings in a place where they have no effect."""
+"""The place of each setting, and the search for settings in a place where they have no effect.
+
+There is one table of settings: the annotated attributes of `Scenario`.  A marked test runs as a scenario, and the marker's arguments become
+its attributes.  This module lists only the settings that the marker does *not* take, so that it cannot forget a new one.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,9 @@
 
 import pytest
 
+from killpoint import Scenario
+from killpoint.sim.execution.settings import MARKER_SETTINGS
+
 pytest_plugins = ["pytester"]
 
 SOURCE = """
@@ -56,3 +59,43 @@ def test_a_setting_is_honoured_or_refused_with_its_place(pytester, monkeypatch):
             "PASSED *test_other_settings",
         ]
     )
+
+
+VALUES = {
+    "shared_localhost": True,
+    "loop": "asyncio",
+    "preemption": False,
+    "preempt_packages": ["trio"],
+    "preempt_exclude": ["pytest"],
+    "assume_gil": False,
+    "hash_seed": 7,
+    "tolerated_errors": ("KeyError",),
+    "tolerated_refusals": ["subprocess.Popen"],
+    "repeatable_ids": ["test_it"],
+    "waive": ["no-faults"],
+}
+
+EVERY_SETTING = f"""
+import pytest
+from killpoint.sim.threaded import calling_thread
+
+VALUES = {VALUES!r}
+
+@pytest.mark.killpoint(examples=1, **VALUES)
+def test_settings():
+    scenario = calling_thread().engine.world.scenario
+    assert {{name: getattr(scenario, name) for name in VALUES}} == VALUES
+"""
+
+
+def test_every_setting_of_the_marker_has_a_value_to_try():
+    assert set(VALUES) == set(MARKER_SETTINGS)
+    assert all(value != getattr(Scenario, name) for name, value in VALUES.items())
+
+
+@pytest.mark.slow
+def test_every_setting_of_the_marker_reaches_the_run(pytester, monkeypatch):
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    monkeypatch.setenv("PYTHONHASHSEED", str(VALUES["hash_seed"]))
+    pytester.makepyfile(test_it=EVERY_SETTING)
+    pytester.runpytest_subprocess("-p", "killpoint.pytest_entry", "--killpoint-seed=1").assert_outcomes(passed=1)

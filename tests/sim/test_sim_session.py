@@ -263,3 +263,23 @@ def test_under_passes_the_schedule_to_the_constructor_of_a_subclass():
     shifted = Shifted.under(MIXED, Register).finish()
     plain = Session.under(MIXED.replace(seed=MIXED.seed + 1), Register).finish()
     assert (shifted.schedule, shifted.digest) == (plain.schedule, plain.digest)
+
+
+def test_under_keeps_every_parameter_of_the_schedule():
+    header = run(MIXED, Register).schedule.replace(actions=(), calm_at=2.0, uptime=5, catch_up=True, keeps_fault=True)
+    assert Session.under(header, Register).finish().schedule == header
+
+
+def test_finish_calls_the_overrides_of_a_subclass():
+    called = []
+
+    def override(name):
+        def method(self, *arguments):
+            called.append(name)
+            return getattr(Session, name)(self, *arguments)
+
+        return method
+
+    names = ["calm", "linger", "pin", "close"]
+    type("Logged", (Session,), {name: override(name) for name in names})(Register).finish()
+    assert called == names
