@@ -42,7 +42,8 @@ from .recording.payload import PLAIN, REPLY, REQUEST, SEGMENT
 from .runtime.delays import DelaySource, create_delay_source
 from .runtime.engine import TIMED_OUT, AppState, Engine, InProcessEngine, Waiter
 from .runtime.process_state import state_of
-from .runtime.trio_driver import TrioAppEngine, TrioEngine
+from .trio_engine.batches import TaskTrap
+from .trio_engine.engine import TrioAppEngine, TrioEngine
 from .threaded.engine import ThreadEngine
 
 if TYPE_CHECKING:
@@ -109,6 +110,7 @@ class MachineWorld(KernelWorld, Protocol):
     uptime: int
     wall_lead: float
     settings: dict[str, Value]
+    trap: TaskTrap
     event_log: EventLog
     supervisor: Supervisor
     membership: Roster[Machine]
@@ -257,9 +259,9 @@ class Machine:
 
     def _start_trio(self, main: Callable[[], Any]) -> None:
         if self._app_state is None:
-            self._use(TrioEngine(self, main, self.trio_variables))
+            self._use(TrioEngine(self, self.world.trap, main, self.trio_variables))
         else:
-            self._use(TrioAppEngine(self, main, self.trio_variables, self._app_state))
+            self._use(TrioAppEngine(self, self.world.trap, main, self.trio_variables, self._app_state))
 
     def switch_engine(self) -> bool:
         """Replace the finished engine with its successor.  Return False if it has none, because the program has ended.

@@ -56,7 +56,7 @@ from .runtime.engine import Engine, LivelockError
 from .runtime.finalizers import FinalizerTracker
 from .runtime.host_errors import Crash, ErrorLog, is_restartable, unwrap_group
 from .runtime.supervisor import Supervisor
-from .runtime.trio_driver import Batch, TaskTrap
+from .trio_engine.batches import Batch, TaskTrap
 from .runtime.watchdog import NeverYieldsError, watchdog
 from .runtime.world_config import WorldConfig
 from .threaded.context import stop_if_halted

@@ -21,7 +21,8 @@ from typing import TYPE_CHECKING, Any
 
 from ..interpose import current as running
 from ..runtime import debugging
-from ..runtime.trio_driver import TaskTrap, driving
+from ..trio_engine.batches import TaskTrap
+from ..trio_engine.global_state import driving
 from ..runtime.watchdog import Alarm, NeverYieldsError, watchdog
 from .capture import HostLogs, HostOutput, HostWarnings
 from .patching import Interposition

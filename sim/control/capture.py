@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any, TextIO
 from ..base.frames import defined_at, is_installed, is_program
 from ..cpython.opcodes import is_discarding
 from ..interpose import current as running
-from ..runtime.trio_driver import TrioEngine
+from ..trio_engine.engine import TrioEngine
 from ..threaded.context import here
 
 if TYPE_CHECKING:

@@ -36,7 +36,8 @@ from ..interpose.process import (
 from ..interpose.process.signals import Handlers
 from ..interpose.threaded import patches as thread_patches
 from ..interpose.threaded import threading_api
-from ..runtime import finalizers, trio_parts, trio_scopes
+from ..runtime import finalizers
+from ..trio_engine import scopes, waiters
 from ..runtime.patches import Installer
 from ..sqlite import interception
 
@@ -54,7 +55,7 @@ _OTHER_MODULES = (
     *(exit_hooks, file_input, host_signals, interpreter, logged_errors, logs, mutexes, resource_limits, system_info, unsupported),
     *(environment, times, randomness, shared_generators, object_ids),
     *(c_calls, foreign, libpq, psutil_calls),
-    *(finalizers, trio_parts, trio_scopes),
+    *(finalizers, waiters, scopes),
 )
 """The other modules whose `PATCHES` every world installs."""
 

@@ -8,7 +8,7 @@ from ..recording.digest import Tag
 
 if TYPE_CHECKING:
     from ..machine import MachineWorld
-    from ..runtime.trio_driver import Batch
+    from ..trio_engine.batches import Batch
 
 __all__ = ["arrange"]
 

@@ -12,7 +12,7 @@ import trio
 
 from ..base.frames import walk_frames
 from ..cpython.operands import read_slot
-from ..runtime.trio_delays import DelayedDeadlines
+from ..trio_engine.delays import DelayedDeadlines
 from ..threaded.thread import SimThread
 from .filesystem.host_files import HostFiles
 from .process.mutexes import HostLock

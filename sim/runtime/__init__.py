@@ -8,7 +8,6 @@ require_platform()
 from .deadlines import locate_caller
 from .host_errors import NO_REFUSAL, locate
 from .host_threads import HostThread
-from .trio_driver import TrioEngine
 from .waits import Wait
 
-__all__ = ["NO_REFUSAL", "HostThread", "TrioEngine", "Wait", "locate", "locate_caller"]
+__all__ = ["NO_REFUSAL", "HostThread", "Wait", "locate", "locate_caller"]

@@ -1,6 +1,6 @@
 """Count awaits for the `Cancellation` faults that wait, and recognize the requests among a task's arguments.
 
-`trio_handlers.py` and `interpose/threaded/asyncio_handlers.py` find and cancel the tasks that serve requests.
+`trio_engine/handlers.py` and `interpose/threaded/asyncio_handlers.py` find and cancel the tasks that serve requests.
 """
 
 from __future__ import annotations

@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from .finalizers import FinalizerTracker
     from .host_errors import ErrorLog
     from .stacks import TaskStack
-    from .trio_driver import TaskTrap
     from .waits import Wait
     from .world_config import WorldConfig
 
@@ -36,6 +35,7 @@ __all__ = [
     "EngineWorld",
     "InProcessEngine",
     "LivelockError",
+    "TaskOrder",
     "TimeLimiter",
     "Waiter",
     "Watch",
@@ -217,6 +217,13 @@ class Driver(Protocol):
         """Stop the run, and raise `error` where the host cannot catch it."""
 
 
+class TaskOrder(Protocol):
+    """The source of the order in which runnable tasks or threads take their turns."""
+
+    order: Callable[[list[Any]], None]
+    """Arranges a batch in place, without looking at its items.  The last item runs first."""
+
+
 class EngineWorld(Protocol):
     """The members of `World` that engines use.  `World` documents them."""
 
@@ -227,10 +234,11 @@ class EngineWorld(Protocol):
     system: tuple[str, ...]
     clients: tuple[str, ...]
     noise: NoiseSource
-    trap: TaskTrap
     errors: ErrorLog
     finalizers: FinalizerTracker
 
+    @property
+    def trap(self) -> TaskOrder: ...
     @property
     def running(self) -> EngineHost | None: ...
     @property

@@ -1,6 +1,6 @@
 """Find the threads and tasks that wait for each other, and report them as a crash of the kind `Deadlock`.
 
-`trio_deadlocks.py` and `threaded/deadlocks.py` list the waits of the two engines.  A wait may need all of several waiters, as at the end of
+`trio_engine/` and `threaded/` each list their waits in a `deadlocks.py`.  A wait may need all of several waiters, as at the end of
 a nursery, or any one of them, as for a job in an executor's queue.  Graph reduction (Holt, 1972) handles both: it removes each waiter that
 can go on, until only those that can never go on are left.
 """

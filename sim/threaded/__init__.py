@@ -4,7 +4,7 @@ Such a host is a set of simulated threads, of which only one runs at a time.  A 
 to the world.  asyncio needs no loop of ours: the standard loop runs in a thread and parks in `epoll`.
 
 `engine.py` schedules the threads, and `carriers.py` gives each its own stack.  `interpose/threaded/` redirects the standard library to
-them.  trio programs have their own, faster engine in `runtime/trio_driver.py`.
+them.  trio programs have their own, faster engine in `trio_engine/`.
 """
 
 from ..base.platform import require_platform

@@ -19,7 +19,7 @@ from ..base.frames import is_program, list_frames
 from ..runtime.engine import AppState, LivelockError, TimeLimiter
 from ..runtime.process_state import state_of
 from ..runtime.stacks import TaskStack, list_program_entries, list_running_frames
-from ..runtime.trio_driver import close_coroutine
+from ..runtime.coroutines import close_coroutine
 from ..runtime.waits import Wait
 from .carriers import GreenletCarrier, choose_carrier
 from .context import here

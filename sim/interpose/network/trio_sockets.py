@@ -1,7 +1,7 @@
 """trio sockets on top of simulated ones.
 
 Most of `trio.socket` runs unchanged, including connecting, streams, listeners and TLS.  Where trio would call a method of a real socket,
-this module calls the same method of a `HostSocket`.  It uses private names of trio (see `trio_driver.py`).
+this module calls the same method of a `HostSocket`.  It uses private names of trio (see `sim/trio_engine/`).
 """
 
 from __future__ import annotations

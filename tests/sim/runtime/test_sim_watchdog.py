@@ -123,7 +123,7 @@ def test_a_host_that_computes_for_ever_in_a_task_of_trio(impatient):
         while True:
             await trio.lowlevel.checkpoint()
 
-    import killpoint.sim.runtime.trio_driver as driver
+    import killpoint.sim.trio_engine.engine as driver
 
     ticks, driver._MAX_TICKS = driver._MAX_TICKS, 10**9
     try:

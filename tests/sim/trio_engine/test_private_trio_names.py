@@ -14,14 +14,10 @@ import trio
 from trio import _file_io, _highlevel_serve_listeners, _path, _socket, _threads, _timeouts
 from trio._core import _asyncgens, _entry_queue, _instrumentation, _ki, _parking_lot, _run, _thread_cache, _traps
 
-import killpoint.sim.runtime.trio_driver as driver
+from killpoint.sim import trio_engine
 from killpoint.sim.interpose.network import trio_sockets as sockets
-from killpoint.sim.runtime import trio_delays as delays
-from killpoint.sim.runtime import trio_handlers as handlers
-from killpoint.sim.runtime import trio_parts as parts
-from killpoint.sim.runtime import trio_scopes as scopes
 
-SOURCES = [Path(module.__file__) for module in (driver, parts, scopes, sockets, delays, handlers)]
+SOURCES = [*sorted(Path(trio_engine.__file__).resolve().parent.glob("*.py")), Path(sockets.__file__).resolve()]
 PROJECT = Path(__file__).resolve().parents[3]
 
 
@@ -105,7 +101,7 @@ CANARIES = {
         or takes(_run.CancelScope._cancel, "cancel_reason")
         or has(_run.CancelReason(source="deadline"), "source")
     ),
-    "cancel scopes, to the letter, since trio_scopes.py and OrderedDeadlines.expire do what they do": lambda: [
+    "cancel scopes, to the letter, since scopes.py and OrderedDeadlines.expire do what they do": lambda: [
         part.__qualname__
         for part, known in (
             (_run.CancelScope.__enter__, "f6cf7947533a5d2e"),
@@ -209,7 +205,7 @@ def test_private_trio_names_still_exist(name):
     except (AttributeError, TypeError, LookupError) as error:
         missing = [str(error)]
     moved = f"trio {trio.__version__} has moved {name}: {missing}"
-    assert not missing, f"{moved}; adapt sim/trio_*.py and the range in pyproject.toml"
+    assert not missing, f"{moved}; adapt sim/trio_engine/ and the range in pyproject.toml"
 
 
 def test_the_canary_covers_every_private_name_that_the_driver_uses():
@@ -232,8 +228,9 @@ def test_no_other_module_reaches_into_trio():
     sources = {path.resolve() for folder in folders for path in (PROJECT / folder).rglob("*.py")}
     assert len(sources) > 20
     reaches = re.compile(r"\btrio\._core|\b(from|import) trio\._")
-    reaching = [path.name for path in sorted(sources) if reaches.search(path.read_text())]
-    assert sorted(reaching) == sorted(source.name for source in SOURCES)
+    reaching = {path for path in sources if reaches.search(path.read_text())}
+    assert reaching
+    assert reaching <= set(SOURCES)
 
 
 def test_a_batch_is_shown_as_the_live_list_that_trio_pops_from_the_end():

@@ -14,8 +14,8 @@ import trio
 from sim_worlds import gossip, idle, open_world
 from trio._core import _run, _thread_cache
 
-import killpoint.sim.runtime.trio_driver as driver
-from killpoint.sim.runtime import trio_parts as parts
+import killpoint.sim.trio_engine.engine as driver
+from killpoint.sim.trio_engine.runner import FewInstruments
 
 
 def digest_of_gossip():
@@ -216,7 +216,7 @@ def test_the_outcome_of_a_rescheduled_task_is_an_outcome():
     assert got == [5, "raised"]
 
 
-class _Watched(parts.FewInstruments):
+class _Watched(FewInstruments):
     """An instrument, which makes the engine use trio's own loop for its steps."""
 
     def __bool__(self):

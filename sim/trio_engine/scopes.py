@@ -13,8 +13,8 @@ from trio import Cancelled, CancelScope
 from trio._core._run import GLOBAL_RUN_CONTEXT, CancelStatus, Task
 from trio.lowlevel import enable_ki_protection
 
-from .patches import Patch
-from .trio_parts import HostRunner
+from ..runtime.patches import Patch
+from .runner import HostRunner
 
 __all__ = ["PATCHES"]
 

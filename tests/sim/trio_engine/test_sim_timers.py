@@ -7,7 +7,7 @@ import pytest
 import trio
 from sim_worlds import open_world
 
-from killpoint.sim.runtime.trio_parts import OrderedDeadlines, Timer
+from killpoint.sim.trio_engine.timers import OrderedDeadlines, Timer
 
 
 class Ringing(Timer):

@@ -1,4 +1,4 @@
-"""Stall a trio loop before its ticks, and let the calls in its worker threads take time.  `delays.py` makes the decisions."""
+"""Stall a trio loop before its ticks, and let the calls in its worker threads take time.  `runtime/delays.py` makes the decisions."""
 
 from __future__ import annotations
 
@@ -12,10 +12,11 @@ from typing import Any
 import trio
 from trio._core._run import GLOBAL_RUN_CONTEXT, Runner
 
-from .deadlines import MAX_PENDING, Deadline, Kind, describe_deadline, locate_caller
-from .delays import DelaySource
-from .host_threads import HostThread, current
-from .trio_parts import OrderedDeadlines, SleepTimer, TimeLimit, Timer
+from ..runtime.deadlines import MAX_PENDING, Deadline, Kind, describe_deadline, locate_caller
+from ..runtime.delays import DelaySource
+from ..runtime.host_threads import HostThread, current
+from .timers import OrderedDeadlines, Timer
+from .waiters import SleepTimer, TimeLimit
 
 __all__ = ["DelayedDeadlines"]
 

@@ -1,19 +1,11 @@
-"""Step trio synchronously, with one runner per host.
+"""Drive one trio runner synchronously, in virtual time.
 
-trio's event loop is a generator, `unrolled_run`, which yields how long it could sleep and receives I/O events.  This module drives it in
-virtual time.  A **slice** makes ticks of one host's loop until nothing is runnable.  The driver makes ordinary ticks itself, because the
-generator spends most of a tick on features that few programs use.  The I/O manager and the wakeup socket pair are replaced by null objects,
-so no real descriptor is used.
+trio's event loop is a generator, `unrolled_run`, which yields how long it could sleep and receives I/O events.  A **slice** makes ticks of
+one host's loop until nothing is runnable.  The engine makes ordinary ticks itself, because the generator spends most of a tick on features
+that few programs use.
 
-trio's thread-local state is switched for each slice and restored when the outermost call returns.  A simulation can therefore be stepped
-from inside another event loop.
-
-A killed host's generator is never resumed, so none of its cleanup code runs.  To stop a host during its own slice, the driver empties
-trio's current batch of runnable tasks.  It receives that list when trio asks its random generator to shuffle it, which is also where task
-order is decided.
-
-**Only the modules named `trio_*.py` use private names of trio.**  `tests/sim/runtime/test_trio_driver.py` reports any
-that change.  Checked against trio 0.35.
+A killed host's generator is never resumed, so none of its cleanup code runs.  To stop a host during its own slice, the engine empties the
+current batch of runnable tasks (see `batches.py`).  The running task cannot be stopped, and finishes its turn.
 """
 
 from __future__ import annotations
@@ -41,129 +33,42 @@ from trio.lowlevel import RunVar
 
 from ..base.frames import await_chain, innermost_location
 from ..cpython.objects import keep_forever
-from .engine import AppState, EngineHost, LivelockError
-from .finalizers import abandon
-from .host_threads import frames_awaited_by
-from .stacks import TaskStack, list_program_entries, list_running_frames
-from .trio_deadlocks import find_task_cycle, list_task_waits
-from .trio_delays import DelayedDeadlines
-from .trio_handlers import HandlerWatch
-from .trio_parts import (
-    FewInstruments,
-    HostGenerators,
-    HostRunner,
-    IdleTasks,
-    NoIO,
-    NoKI,
-    OrderedDeadlines,
-    ParkedWakeup,
-    ResumeValue,
-    TimeLimit,
-    TrioWaiter,
-    host_threads,
-)
-from .trio_signals import interrupt_main_task
-from .wait_cycles import report_cycle
-from .waits import Wait
-from .watchdog import call_and_interrupt
+from ..runtime.engine import AppState, EngineHost, LivelockError
+from ..runtime.finalizers import abandon
+from ..runtime.host_threads import frames_awaited_by
+from ..runtime.stacks import TaskStack, list_program_entries, list_running_frames
+from .deadlocks import find_task_cycle, list_task_waits
+from .delays import DelayedDeadlines
+from .handlers import HandlerWatch
+from .signals import interrupt_main_task
+from ..runtime.wait_cycles import report_cycle
+from ..runtime.waits import Wait
+from ..runtime.watchdog import call_and_interrupt
+from ..runtime.coroutines import close_coroutine
+from .clock import HostClock, GeneratorHook
+from .batches import Batch, TaskTrap, draw_unused_order, BY_AGE
+from .runner import FewInstruments, HostGenerators, HostRunner, IdleTasks, NoIO, NoKI, ParkedWakeup
+from .thread_cache import from_thread_run, from_thread_run_sync, host_threads
+from .timers import DEADLINE_REASON, OrderedDeadlines, Timer, get_deadlines
+from .waiters import PATCHES, ResumeValue, SleepTimer, TimeLimit, TrioWaiter
+from .async_generators import generator_hooks
+from .global_state import driving
+from .teardown import close_tasks
+from .stacks import list_task_stacks
 
-__all__ = ["HostClock", "LivelockError", "TaskTrap", "TrioAppEngine", "TrioEngine", "close_coroutine", "driving"]
-
-Batch = list[Task]
-_Hook = Callable[[AsyncGenerator[object, object]], None]
-
-
-class HasNow(Protocol):
-    """An object with a virtual time in seconds."""
-
-    now: float
-
-
-class HasClock(Protocol):
-    """A machine's clock, which is `ahead` seconds ahead of the world's time."""
-
-    ahead: float
-
-
-class HostClock(trio.abc.Clock):
-    """A host's trio clock.  It reads virtual time and remembers the last deadline that trio asked about.
-
-    It also stores the runner's async generator hooks until teardown, because it is the simulator's only object that a runner exposes.
-    """
-
-    __slots__ = ("__weakref__", "clock", "deadline", "hooks", "world")
-
-    def __init__(self, world: HasNow, clock: HasClock) -> None:
-        self.world = world
-        self.clock = clock
-        self.deadline = inf
-        self.hooks: tuple[_Hook | None, _Hook | None] | None = None
-
-    def start_clock(self) -> None:
-        """Do nothing, because the world advances virtual time."""
-
-    def current_time(self) -> float:
-        """Return the time in seconds.  Its origin differs in each process."""
-        return self.world.now + self.clock.ahead
-
-    def deadline_to_sleep_time(self, deadline: float) -> float:
-        """Return the seconds until `deadline`, and store the deadline itself for the driver."""
-        self.deadline = deadline
-        return deadline - (self.world.now + self.clock.ahead)  # this order of operations gives 0 only when the deadline is reached
-
-
-class TaskTrap:
-    """A replacement for trio's random generator, which intercepts each batch of runnable tasks.
-
-    `batch` is the live list from whose end trio pops tasks.  `order` arranges batches with more than one task.  The generator is
-    process-wide, so calls from threads other than `thread` are passed to the original one, `usual`.
-    """
-
-    __slots__ = ("batch", "order", "thread", "usual")
-
-    def __init__(self, order: Callable[[Batch], None]) -> None:
-        self.batch: Batch = []
-        self.order = order
-        self.thread = 0
-        self.usual: Random = _run._r
-
-    def random(self) -> float:
-        """Delegate to the original generator, for trio running in another thread."""
-        return self.usual.random()
-
-    def uniform(self, low: float, high: float) -> float:
-        """Delegate to the original generator, for the clock of a trio run in another thread."""
-        return self.usual.uniform(low, high)
-
-    def shuffle(self, batch: Batch) -> None:
-        """Order a batch of runnable tasks, which trio passes sorted by age."""
-        if get_ident() != self.thread:
-            self.usual.shuffle(batch)
-            return
-        self.batch = batch
-        if len(batch) > 1:
-            batch.reverse()
-            self.order(batch)
-
-
-def _postponed(tasks: int) -> None:
-    """Draw the task order that trio would have drawn without a postponed task, so that noise and digests stay the same."""
-    trap = _run._r
-    if isinstance(trap, TaskTrap):
-        trap.order([None] * tasks)  # only the length matters
-
+__all__ = ['TrioAppEngine', 'TrioEngine']
 
 _NO_EVENTS: tuple[()] = ()
 _RESUMED = ResumeValue(None)
-_AGE = attrgetter("_counter")
 _FOREIGN = (
     "trio.run received unrecognized yield message {!r}. Are you trying to use a library written for some other framework like asyncio? "
     "That won't work without some kind of compatibility shim."
 )
 _MAX_TICKS = 100_000
+"""The limit for one slice.  A task that only yields lets no virtual time pass, so no timeout could end it."""
 _BUSY = f"the host ran {_MAX_TICKS:,} event loop ticks without virtual time advancing: it must sleep or wait for a message"
-_FEW = range(100)
-"""The most steps that a lone task takes on the fast path before the normal loop, which detects livelocks, takes over."""
+_FAST_TURNS = range(100)
+"""The most turns that a lone task takes on the fast path before the normal loop, which detects livelocks, takes over."""
 
 
 class TrioEngine:
@@ -171,6 +76,7 @@ class TrioEngine:
 
     Args:
         machine: The host.
+        trap: The world's source of task order.
         program: The main task.
         variables: The initial values of trio's run variables.
     """
@@ -180,8 +86,8 @@ class TrioEngine:
         *("clock", "deadlocked", "finished", "halted", "hands_over", "poisoned", "started", "timeout_type"),
     )
 
-    def __init__(self, machine: EngineHost, program: Callable[[], Awaitable[None]], variables: Mapping[RunVar[Any], Any]) -> None:
-        self._machine, self._trap = machine, machine.world.trap
+    def __init__(self, machine: EngineHost, trap: TaskTrap, program: Callable[[], Awaitable[None]], variables: Mapping[RunVar[Any], Any]) -> None:
+        self._machine, self._trap = machine, trap
         self._unused: list[TrioWaiter] = []
         self.hands_over = True
         self.timeout_type: type[Exception] = trio.TooSlowError
@@ -201,7 +107,7 @@ class TrioEngine:
             asyncgens=HostGenerators(),
             waiting_for_idle=IdleTasks(),
         )
-        self._runner.postponed = _postponed
+        self._runner.postponed = draw_unused_order
         self._runner.enclosed = {}
         self._watching = False
         self._runner._locals.update(variables)
@@ -232,10 +138,10 @@ class TrioEngine:
             clock, deadlines = self.clock, self._deadlines
             now = clock.world.now + clock.clock.ahead
             deadline = clock.deadline  # from the last slice, and still a lower bound
-            for _ in _FEW:
+            for _ in _FAST_TURNS:
                 if deadline <= now or runner.waiting_for_idle:
                     break
-                self._step(runnable.popleft())
+                self._run_turn(runnable.popleft())
                 if self.halted:
                     return None
                 heap = deadlines._heap
@@ -271,13 +177,13 @@ class TrioEngine:
         clock, deadlines, runnable = self.clock, self._deadlines, runner.runq
         deadlines.expire(clock.current_time())
         if len(runnable) == 1:
-            self._step(runnable.popleft())
+            self._run_turn(runnable.popleft())
         elif runnable:
-            batch = sorted(runnable, key=_AGE)
+            batch = sorted(runnable, key=BY_AGE)
             runnable.clear()
             self._trap.shuffle(batch)
             while batch:
-                self._step(batch.pop())
+                self._run_turn(batch.pop())
         if not runner.tasks:
             return self._tick_in_trio()
         if runnable or runner.waiting_for_idle:
@@ -290,7 +196,7 @@ class TrioEngine:
         self.started = True
         return self._generator.send(events)
 
-    def _step(self, task: Task) -> None:
+    def _run_turn(self, task: Task) -> None:
         """Run a task until it waits or ends."""
         context, instruments = host_threads.context, self._runner.instruments
         context["task"] = task
@@ -436,7 +342,7 @@ class TrioEngine:
 
     def interrupt_main(self, handler: Callable[[], None]) -> None:
         """Call a signal handler in the event loop."""
-        interrupt_main_task(self, handler)
+        interrupt_main_task(self, self._runner, handler)
 
     def check_deadlocks(self) -> None:
         """Report a cycle among the tasks, once."""
@@ -450,12 +356,7 @@ class TrioEngine:
 
     def list_stacks(self) -> list[TaskStack]:
         """Return the stack of each task that runs the program's code."""
-        stacks = []
-        for task in self.tasks():
-            entries = list_program_entries(_list_task_frames(task))
-            if entries:
-                stacks.append(TaskStack(_name_task(task.name, entries[0].frame), entries))
-        return stacks
+        return list_task_stacks(self.tasks())
 
     def error(self) -> BaseException | None:
         """Return the exception that ended the main task, or None."""
@@ -464,7 +365,7 @@ class TrioEngine:
 
     def tasks(self) -> list[Task]:
         """Return the host's tasks, the oldest first."""
-        return sorted(self._runner.tasks, key=_AGE)
+        return sorted(self._runner.tasks, key=BY_AGE)
 
     def where(self) -> str:
         """Return `file:line in function` for the host's busiest task, to report a livelock or flood."""
@@ -479,40 +380,12 @@ class TrioEngine:
         try:
             abandon(self._generator)
             del self._generator
-            self._close_tasks()
+            close_tasks(self._runner)
+            self._unused.clear()
         finally:
             context.clear()
             if saved.get("runner") is not self._runner:  # restoring this runner would keep its last task alive
                 context.update(saved)
-
-    def _close_tasks(self) -> None:
-        # Cleanup code may call trio, but its awaits never complete.
-        runner = GLOBAL_RUN_CONTEXT.runner = self._runner
-        closed: list[Task] = []
-        while runner.tasks:
-            tasks = sorted(runner.tasks, key=_AGE, reverse=True)
-            runner.tasks.clear()
-            closed += tasks
-            for task in tasks:
-                _disown(task)
-                if task is runner.init_task:  # trio's own code, which would close its nurseries one by one
-                    for part in await_chain(task.coro):
-                        abandon(part)
-                    continue
-                GLOBAL_RUN_CONTEXT.task = task
-                close_coroutine(task.coro)
-        for task in closed:
-            _disown(task)
-            GLOBAL_PARKING_LOT_BREAKER.pop(task, None)  # trio keeps a task here while it holds a lock
-            _unlink(task)
-        self._unused.clear()
-        runner.runq.clear()
-        runner.enclosed.clear()
-        runner.instruments.clear()
-        runner.asyncgens.alive.clear()
-        runner.init_task = runner.main_task = runner.system_nursery = None
-        wakeup: Any = runner.entry_queue.wakeup
-        wakeup.begin = None
 
 
 class TrioAppEngine(TrioEngine):
@@ -521,9 +394,9 @@ class TrioAppEngine(TrioEngine):
     __slots__ = ("_app_state",)
 
     def __init__(
-        self, machine: EngineHost, program: Callable[[], Awaitable[None]], variables: Mapping[RunVar[Any], Any], app_state: AppState
+        self, machine: EngineHost, trap: TaskTrap, program: Callable[[], Awaitable[None]], variables: Mapping[RunVar[Any], Any], app_state: AppState
     ) -> None:
-        super().__init__(machine, program, variables)
+        super().__init__(machine, trap, program, variables)
         self._app_state = app_state
 
     def slice(self) -> float | None:
@@ -544,163 +417,10 @@ class TrioAppEngine(TrioEngine):
 
 
 def _outcome_of(error: BaseException) -> outcome.Outcome[object]:
-    """Return the outcome of a task that returned (StopIteration) or raised, without the driver's frames."""
+    """Return the outcome of a task that returned (StopIteration) or raised, without the engine's frames."""
     if isinstance(error, StopIteration):
         return outcome.Value(error.value)
     frames = error.__traceback__
     for _ in range(1 + CONTEXT_RUN_TB_FRAMES):
         frames = frames.tb_next if frames is not None else None
     return outcome.Error(error.with_traceback(frames))
-
-
-def _name_task(given: str, outermost: FrameType) -> str:
-    """Return the name to show for a task that trio calls `given`."""
-    # The simulator starts clients and some programs, and trio names those tasks after the simulator's functions.
-    if given.startswith(("killpoint.sim.", "<")):
-        return outermost.f_code.co_qualname
-    # trio unwraps only one `partial`, and Python does not always flatten nested ones.  The repr contains an address.
-    if given.startswith("functools.partial("):
-        return f"{outermost.f_globals.get('__name__')}.{outermost.f_code.co_qualname}"
-    return given
-
-
-def _list_task_frames(task: Task) -> Iterator[FrameType]:
-    if getattr(task.coro, "cr_running", False):
-        yield from list_running_frames()
-        return
-    for frame, _line in task.iter_await_frames():
-        yield frame
-        yield from frames_awaited_by(frame)
-
-
-def _disown(task: Task) -> None:
-    """Empty a task's nurseries, which assert that when they are freed.  Mark them as cancelled, so that they do not cancel again."""
-    for nursery in task.child_nurseries:
-        nursery._children.clear()
-        nursery.cancel_scope._cancel_called = True
-
-
-def _unlink(task: Task) -> None:
-    """Break the cycles between a task, its nurseries and its cancel scopes, so that they are freed without a collection."""
-    status: _run.CancelStatus | None = task._cancel_status
-    while status is not None:
-        status._tasks.clear()
-        status._children.clear()
-        status._scope._cancel_status = None
-        status = status._parent
-    for nursery in task._child_nurseries:
-        nursery._parent_task = None  # type: ignore[assignment]  # never read again
-    task._child_nurseries.clear()
-    task._parent_nursery = task._abort_func = None
-
-
-def close_coroutine(coroutine: object) -> None:
-    """Close a suspended coroutine chain from the innermost frame outwards, so that no frame sees another's exception.
-
-    Exceptions from cleanup code are ignored.  Code that awaits or swallows GeneratorExit is closed again, and interrupted from the fourth
-    try on.
-    """
-    for attempt in range(50):
-        closed = True
-        for frame in reversed(await_chain(coroutine)):
-            try:
-                if attempt > 2:
-                    call_and_interrupt(frame.close)
-                else:
-                    frame.close()
-            except RuntimeError as error:
-                closed = closed and "ignored GeneratorExit" not in str(error)
-            except BaseException:  # noqa: BLE001, S110  # the program is dead
-                pass
-        if closed:
-            return
-    # Leak a coroutine that refuses to close.  Freeing it would resume it when nothing can interrupt its loops.
-    keep_forever(coroutine)
-
-
-class _Generators:
-    """Async generator hooks that serve all hosts at once.
-
-    trio installs a pair of hooks per runner; switching them for every slice would cost more than the rest of the switch.  These
-    look up the runner instead, when a generator is first iterated and when one is finalised, both of which are rare.
-    """
-
-    def __init__(self) -> None:
-        self._owners: dict[int, weakref.ref[HostClock]] = {}
-
-    def firstiter(self, generator: AsyncGenerator[object, object]) -> None:
-        """Assign a generator to the host that first iterates it."""
-        runner = GLOBAL_RUN_CONTEXT.runner
-        clock = runner.clock
-        assert isinstance(clock, HostClock)
-        if clock.hooks is None:
-            clock.hooks = self._hooks_of(runner)
-        begin, _ = clock.hooks
-        if begin is not None:
-            self._owners[id(generator)] = weakref.ref(clock)
-            begin(generator)
-
-    def finalizer(self, generator: AsyncGenerator[object, object]) -> None:
-        """Let the owning host close a dropped generator, unless the host is dead."""
-        owner = self._owners.pop(id(generator), None)
-        clock = owner() if owner is not None else None
-        end = clock.hooks[1] if clock is not None and clock.hooks is not None else None
-        if end is not None:
-            end(generator)
-
-    @staticmethod
-    def _hooks_of(runner: _run.Runner) -> tuple[_Hook | None, _Hook | None]:
-        """Return the hooks that trio would install for `runner`."""
-        ours = sys.get_asyncgen_hooks()
-        runner.asyncgens.install_hooks(runner)
-        # Use a plain tuple.  This is part of a cycle, and the collector does not track the object that `sys` returns.
-        hooks = (*sys.get_asyncgen_hooks(),)
-        sys.set_asyncgen_hooks(*ours)
-        return hooks
-
-
-_generators = _Generators()
-
-
-class driving:  # noqa: N801  # a context manager, read as a verb
-    """A context manager that replaces trio's global state with the simulation's, and restores it on exit.
-
-    It nests, so a world can be stepped from a host of another world.
-    """
-
-    __slots__ = ("_saved", "_trap")
-
-    def __init__(self, trap: TaskTrap) -> None:
-        self._trap = trap
-
-    def __enter__(self) -> None:
-        context = GLOBAL_RUN_CONTEXT.__dict__
-        self._saved = (
-            dict(context),
-            sys.get_asyncgen_hooks(),
-            sniffio.thread_local.name,
-            _run._r,
-            _run._ALLOW_DETERMINISTIC_SCHEDULING,
-            _thread_cache.THREAD_CACHE,
-            (host_threads.thread, host_threads.context),
-        )
-        context.clear()
-        outer = _run._r
-        self._trap.thread = host_threads.thread = get_ident()
-        host_threads.context = context
-        self._trap.usual = outer.usual if isinstance(outer, TaskTrap) else outer
-        sys.set_asyncgen_hooks(_generators.firstiter, _generators.finalizer)
-        sniffio.thread_local.name = "trio"
-        _run._r = self._trap  # type: ignore[assignment]  # it has the one method that is called
-        _thread_cache.THREAD_CACHE = host_threads  # type: ignore[assignment]  # it has the one method that is called
-        _run._ALLOW_DETERMINISTIC_SCHEDULING = True  # type: ignore[misc]  # Final, and meant to be switched
-
-    def __exit__(self, *_: object) -> None:
-        context, hooks, library, random, deterministic, threads, (host_threads.thread, host_threads.context) = self._saved
-        GLOBAL_RUN_CONTEXT.__dict__.clear()
-        GLOBAL_RUN_CONTEXT.__dict__.update(context)
-        sys.set_asyncgen_hooks(*hooks)
-        sniffio.thread_local.name = library
-        _run._r = random
-        _thread_cache.THREAD_CACHE = threads
-        _run._ALLOW_DETERMINISTIC_SCHEDULING = deterministic  # type: ignore[misc]

@@ -14,15 +14,14 @@ import outcome
 import trio
 from trio.lowlevel import Task
 
-if TYPE_CHECKING:
-    from .trio_driver import TrioEngine
+from ..runtime.engine import Engine
+from .runner import HostRunner
 
 __all__ = ["interrupt_main_task"]
 
 
-def interrupt_main_task(engine: TrioEngine, handler: Callable[[], None]) -> None:
+def interrupt_main_task(engine: Engine, runner: HostRunner, handler: Callable[[], None]) -> None:
     """Call `handler` in the host's next slice."""
-    runner = engine._runner
 
     def call_handler() -> None:
         try:

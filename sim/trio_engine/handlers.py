@@ -18,7 +18,7 @@ from trio._core._run import GLOBAL_RUN_CONTEXT, CancelStatus, Task
 from trio._highlevel_serve_listeners import _run_handler
 
 from ..base.frames import list_frames
-from .cancellations import (
+from ..runtime.cancellations import (
     Countdown,
     HandlerCancellations,
     find_connection,
@@ -26,8 +26,9 @@ from .cancellations import (
     locate_await,
     waits_for_connection,
 )
-from .engine import EngineHost
-from .trio_parts import HostRunner, OrderedDeadlines, Timer
+from ..runtime.engine import EngineHost
+from .runner import HostRunner
+from .timers import OrderedDeadlines, Timer
 
 __all__ = ["HandlerWatch"]
 

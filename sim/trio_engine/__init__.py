@@ -1,0 +1,24 @@
+"""Run an `async def` program on trio, in virtual time.
+
+Each incarnation of a host has its own trio runner.  With a shared runner, the only way to end one host's tasks would be to cancel them,
+which runs `finally` blocks that a killed process never runs.  A runner of its own is simply never resumed.
+
+- `engine.py` drives the runner, which is built from `runner.py`, `clock.py` and `timers.py`.  `teardown.py` frees it.
+- `global_state.py` installs the hooks that all hosts share: `batches.py`, `thread_cache.py` and `async_generators.py`.
+- `waiters.py` and `scopes.py` are faster forms of trio's waits and cancel scopes.
+- `delays.py`, `handlers.py` and `signals.py` inject timing noise, cancellations and signals.
+- `stacks.py` and `deadlocks.py` describe the tasks for reports.
+
+trio's public interface cannot interleave several runs in one thread, so this package uses its private names.  The only other module that
+imports them is `interpose/network/trio_sockets.py`.  `tests/sim/trio_engine/test_private_trio_names.py` reports any that change.  Checked
+against trio 0.35.
+"""
+
+from ..base.platform import require_platform
+
+require_platform()
+
+# ruff: noqa: E402  # these modules import only on a supported platform
+from .engine import TrioEngine
+
+__all__ = ["TrioEngine"]

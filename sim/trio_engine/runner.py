@@ -1,0 +1,226 @@
+"""trio's runner, with replacements for the parts that depend on descriptors, signals or memory addresses.
+
+Every start of every host creates a runner, so these parts are also cheaper to create than trio's.
+"""
+
+from __future__ import annotations
+
+import sys
+from _thread import get_ident
+from collections.abc import Awaitable, Callable, Generator
+from functools import partial
+from heapq import heapify, heappop, heappush, heapreplace
+from itertools import count
+from math import inf, nextafter
+from operator import itemgetter
+from types import FrameType, SimpleNamespace, TracebackType, coroutine
+from typing import Any, ClassVar, NoReturn
+
+import msgspec
+import outcome
+import trio
+from trio import _file_io, _path, _threads, _timeouts
+from trio._core import _thread_cache
+from trio._core._asyncgens import AsyncGenerators
+from trio._core._instrumentation import Instruments
+from trio._core._ki import KIManager
+from trio._core._run import DEADLINE_HEAP_MIN_PRUNE_THRESHOLD, GLOBAL_RUN_CONTEXT, CancelReason, Deadlines, Runner, Task
+from trio._core._traps import WaitTaskRescheduled
+from trio.lowlevel import Abort
+
+from ..runtime import driving as running
+from ..runtime import host_threads as threads
+from ..runtime.deadlines import Deadline
+from ..runtime.engine import TIMED_OUT
+from ..runtime.patches import Patch, for_hosts_with_real
+from .clock import HostClock, GeneratorHook
+from .batches import Batch, TaskTrap, draw_unused_order, BY_AGE
+from .thread_cache import from_thread_run, from_thread_run_sync, host_threads
+from .timers import DEADLINE_REASON, OrderedDeadlines, Timer, get_deadlines
+from .waiters import PATCHES, ResumeValue, SleepTimer, TimeLimit, TrioWaiter
+from .async_generators import generator_hooks
+from .global_state import driving
+from .teardown import close_tasks
+from .stacks import list_task_stacks
+from .engine import TrioAppEngine, TrioEngine
+
+__all__ = ['FewInstruments', 'HostGenerators', 'HostRunner', 'IdleTasks', 'NoIO', 'NoKI', 'ParkedWakeup']
+
+_ENTRY_QUEUE = "<TrioToken.run_sync_soon task>"
+
+
+class NoIO:
+    """An I/O manager that delegates waiting to simulated sockets and rejects real descriptors."""
+
+    def wait_readable(self, what: object) -> Awaitable[object]:
+        """Wait until a simulated socket has something to read."""
+        return self._waiting(what)("read")
+
+    def wait_writable(self, what: object) -> Awaitable[object]:
+        """Wait until a simulated socket has room, or is connected."""
+        return self._waiting(what)("write")
+
+    def notify_closing(self, what: object) -> None:
+        """Fail the tasks that wait for a socket which is about to be closed."""
+        interrupt = getattr(what, "interrupt", None)
+        if interrupt is not None:
+            interrupt()
+
+    def _waiting(self, what: object) -> Callable[[str], Awaitable[None]]:
+        wait: Callable[[str], Awaitable[None]] | None = getattr(what, "wait", None)
+        return wait if wait is not None else self._none(f"waiting for {what!r}")
+
+    def _none(self, name: str) -> Callable[[str], Awaitable[None]]:
+        raise RuntimeError(f"{name}: a simulated host has no real descriptors; it has sockets of trio, host.send, host.receive, host.disk")
+
+    def __getattr__(self, name: str) -> object:
+        """Reject every other operation of an I/O manager."""
+        return self._none(name)
+
+    def statistics(self) -> object:
+        """Return empty statistics for `trio.lowlevel.current_statistics`."""
+        return SimpleNamespace(backend="simulated", tasks_waiting_read=0, tasks_waiting_write=0)
+
+    def process_events(self, events: object) -> None:
+        """Do nothing, because there are no I/O events."""
+
+    def force_wakeup(self) -> None:
+        """Do nothing, because the loop never sleeps."""
+
+    def close(self) -> None:
+        """Do nothing, because nothing was opened."""
+
+
+class FewInstruments(dict[str, dict[trio.abc.Instrument, None]]):
+    """trio's instruments in a plain dictionary, which is faster for the ten checks in each tick."""
+
+    remove_instrument = Instruments.remove_instrument
+    call = Instruments.call
+
+    @property
+    def data(self) -> FewInstruments:
+        """The dictionary itself, under the name that trio's methods use."""
+        return self
+
+    def add_instrument(self, instrument: trio.abc.Instrument) -> None:
+        """Activate an instrument.  Until the first one, the dictionary is empty, which allows the engine's fast path."""
+        self.setdefault("_all", {})
+        Instruments.add_instrument(self, instrument)  # type: ignore[arg-type]  # it has what that method uses
+
+
+class IdleTasks(dict[tuple[float, int], Task]):
+    """The tasks that wait in `trio.testing.wait_all_tasks_blocked`, keyed by `(cushion, id(task))`.
+
+    trio uses a `SortedDict`, which is a hundred times slower to create.  Here ties are broken by insertion order, not by address.
+    """
+
+    def keys(self) -> list[tuple[float, int]]:  # type: ignore[override]  # trio indexes the result
+        """Return the keys, shortest wait first."""
+        return sorted(self, key=itemgetter(0))
+
+    def peekitem(self, place: int) -> tuple[tuple[float, int], Task]:
+        """Return the item at this position in sorted order."""
+        key = self.keys()[place]
+        return key, self[key]
+
+
+class NoKI(KIManager):
+    """A manager that ignores Ctrl-C, which goes to the code that drives the world."""
+
+    def install(self, deliver_cb: object, restrict_keyboard_interrupt_to_checkpoints: bool) -> None:
+        """Do not install a signal handler."""
+
+    def close(self) -> None:
+        """Do nothing, because nothing was installed."""
+
+
+class HostRunner(Runner):
+    """trio's runner, except that the `run_sync_soon` task starts only on first use.  Few programs need it.
+
+    When the start is postponed, `postponed` is called with the number of tasks that would have been runnable.  `enclosed` holds the
+    scopes that `handlers.py` has put around running tasks.
+    """
+
+    __slots__ = ("enclosed", "postponed")
+
+    postponed: Callable[[int], None]
+    enclosed: dict[Task, trio.CancelScope]
+
+    def task_exited(self, task: Task, result: outcome.Outcome[object]) -> None:
+        """Handle the end of a task like trio, after a scope around the whole task has caught its cancellation."""
+        if task in self.enclosed:
+            error = self.enclosed.pop(task)._close(result.error if isinstance(result, outcome.Error) else None)
+            result = outcome.Value(None) if error is None else outcome.Error(error)
+        Runner.task_exited(self, task, result)
+
+    def spawn_impl(self, async_fn: Any, args: Any, nursery: Any, name: object, **more: Any) -> Any:
+        """Spawn a task like trio, but postpone the `run_sync_soon` task."""
+        if name == _ENTRY_QUEUE:
+            wakeup: Any = self.entry_queue.wakeup
+            if not wakeup.rung:
+                wakeup.begin = partial(Runner.spawn_impl, self, async_fn, args, nursery, name, **more)
+                self.postponed(2)
+                return None
+        return Runner.spawn_impl(self, async_fn, args, nursery, name, **more)
+
+
+class HostGenerators(AsyncGenerators):
+    """trio's async generator support, adapted to the postponed `run_sync_soon` task and to shared hooks."""
+
+    __slots__ = ()
+
+    async def finalize_remaining(self, runner: Runner) -> None:
+        """Start the `run_sync_soon` task if it was postponed, then finalize the remaining generators."""
+        wakeup: Any = runner.entry_queue.wakeup
+        wakeup.begin_postponed()
+        await AsyncGenerators.finalize_remaining(self, runner)
+
+    def close(self) -> None:
+        """Leave the hooks installed, because all hosts share them.  See `async_generators.py`."""
+
+
+class ParkedWakeup:
+    """A replacement for trio's wakeup socket pair, which wakes the entry-queue task directly."""
+
+    runner: Runner
+
+    def __init__(self) -> None:
+        self.parked: Task | None = None
+        self.rung = False
+        self.begin: Callable[[], Task] | None = None
+        """A callable that starts the entry-queue task, if it was postponed."""
+
+    async def wait_woken(self) -> None:
+        """Wait until the entry queue has something in it."""
+        if not self.rung:
+            self.parked = trio.lowlevel.current_task()
+
+            def abort(_: object) -> trio.lowlevel.Abort:
+                self.parked = None
+                return trio.lowlevel.Abort.SUCCEEDED
+
+            await trio.lowlevel.wait_task_rescheduled(abort)
+        self.rung = False
+
+    def wakeup_thread_and_signal_safe(self) -> None:
+        """Wake the entry-queue task."""
+        if self.parked is not None:
+            task, self.parked = self.parked, None
+            self.runner.reschedule(task, outcome.Value(None))
+        elif not self.begin_postponed():
+            self.rung = True
+
+    def begin_postponed(self) -> bool:
+        """Start the entry-queue task if it was postponed, and return whether it was."""
+        if self.begin is None:
+            return False
+        task, self.begin = self.begin(), None
+        assert self.runner.main_task is not None
+        task._counter = self.runner.main_task._counter + 0.5  # type: ignore[assignment]  # the age that it would have had
+        return True
+
+    def wakeup_on_signals(self) -> None:
+        """Do nothing, because hosts get no real signals."""
+
+    def close(self) -> None:
+        """Do nothing, because nothing was opened."""

@@ -1,0 +1,121 @@
+"""Connect `trio.to_thread` and `trio.from_thread` to a host's threads, of which only one runs at a time."""
+
+from __future__ import annotations
+
+import sys
+from _thread import get_ident
+from collections.abc import Awaitable, Callable, Generator
+from functools import partial
+from heapq import heapify, heappop, heappush, heapreplace
+from itertools import count
+from math import inf, nextafter
+from operator import itemgetter
+from types import FrameType, SimpleNamespace, TracebackType, coroutine
+from typing import Any, ClassVar, NoReturn
+
+import msgspec
+import outcome
+import trio
+from trio import _file_io, _path, _threads, _timeouts
+from trio._core import _thread_cache
+from trio._core._asyncgens import AsyncGenerators
+from trio._core._instrumentation import Instruments
+from trio._core._ki import KIManager
+from trio._core._run import DEADLINE_HEAP_MIN_PRUNE_THRESHOLD, GLOBAL_RUN_CONTEXT, CancelReason, Deadlines, Runner, Task
+from trio._core._traps import WaitTaskRescheduled
+from trio.lowlevel import Abort
+
+from ..runtime import driving as running
+from ..runtime import host_threads as threads
+from ..runtime.deadlines import Deadline
+from ..runtime.engine import TIMED_OUT
+from ..runtime.patches import Patch, for_hosts_with_real
+from .clock import HostClock, GeneratorHook
+from .batches import Batch, TaskTrap, draw_unused_order, BY_AGE
+from .runner import FewInstruments, HostGenerators, HostRunner, IdleTasks, NoIO, NoKI, ParkedWakeup
+from .timers import DEADLINE_REASON, OrderedDeadlines, Timer, get_deadlines
+from .waiters import PATCHES, ResumeValue, SleepTimer, TimeLimit, TrioWaiter
+from .async_generators import generator_hooks
+from .global_state import driving
+from .teardown import close_tasks
+from .stacks import list_task_stacks
+from .engine import TrioAppEngine, TrioEngine
+
+__all__ = ['from_thread_run', 'from_thread_run_sync', 'host_threads']
+
+class HostThreads:
+    """A replacement for trio's thread cache.  See `sim/runtime/host_threads.py`."""
+
+    _idle_workers: ClassVar[dict[object, object]] = {}  # trio clears this after a fork
+    thread = 0
+    """The thread that drives a world."""
+
+    def __init__(self) -> None:
+        self.context: dict[str, Any] = {}
+        """The driving thread's `GLOBAL_RUN_CONTEXT` as a dictionary, which is several times faster to read."""
+
+    def start_thread_soon(
+        self, call: Callable[[], object], deliver: Callable[[outcome.Outcome[object]], object], name: str | None = None
+    ) -> None:
+        """Run `call` until it blocks or returns, and pass its outcome to `deliver` when it finishes."""
+        machine = running.machine()
+        if machine is None and get_ident() != self.thread:
+            _usual_threads.start_thread_soon(call, deliver, name)  # another thread runs trio, too
+            return
+        if machine is None or _only_files(sys._getframe(1)):
+            deliver(outcome.capture(call))
+        else:
+            threads.start(machine, get_deadlines(GLOBAL_RUN_CONTEXT.runner).slow_job(call), deliver, name)
+
+
+def _only_files(frame: FrameType | None) -> bool:
+    """Return True if the thread is for one of trio's file or path operations.  Those run inline on a simulated disk."""
+    while frame is not None and frame.f_code.co_filename == _THREADS_FILE:
+        frame = frame.f_back
+    return frame is not None and frame.f_code.co_filename in _FILE_FILES
+
+
+_usual_threads = _thread_cache.THREAD_CACHE
+_THREADS_FILE = _threads.__file__
+_FILE_FILES = (_path.__file__, _file_io.__file__)
+
+host_threads = HostThreads()
+
+
+class _Answer:
+    """A one-item queue on which a host thread waits for the event loop's reply."""
+
+    def __init__(self, thread: threads.HostThread) -> None:
+        self._thread = thread
+        self._there = trio.Event()
+        self._answer: outcome.Outcome[Any] | None = None
+
+    def put_nowait(self, answer: outcome.Outcome[Any]) -> None:
+        """Store the reply and wake the thread."""
+        self._answer = answer
+        self._there.set()
+
+    def get(self) -> outcome.Outcome[Any]:
+        """Wait for the reply and return it."""
+        self._thread.wait(self._there.wait)
+        assert self._answer is not None
+        return self._answer
+
+
+def ask_from_thread(kind: type[_threads.Run[Any] | _threads.RunSync[Any]], function: Any, args: Any, token: Any) -> Any:
+    """Run `function` in the event loop on behalf of a host thread, as `trio.from_thread` does."""
+    message = kind(function, args)
+    thread = threads.current()
+    if thread is not None:
+        object.__setattr__(message, "queue", _Answer(thread))
+    return _threads._send_message_to_trio(token, message)
+
+
+def from_thread_run(_machine: object, afn: Any, *args: Any, trio_token: Any = None) -> Any:
+    """Replace `trio.from_thread.run` for hosts."""
+    return ask_from_thread(_threads.Run, afn, args, trio_token)
+
+
+def from_thread_run_sync(_machine: object, fn: Any, *args: Any, trio_token: Any = None) -> Any:
+    """Replace `trio.from_thread.run_sync` for hosts."""
+    return ask_from_thread(_threads.RunSync, fn, args, trio_token)

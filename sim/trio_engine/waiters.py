@@ -1,0 +1,205 @@
+"""The most frequent waits of a trio task: a sleep, a wait for a message, and the time limit of an operation.
+
+trio would build each from a new cancel scope, and end it with an exception.  These use a `Timer`, which is cheaper.
+"""
+
+from __future__ import annotations
+
+import sys
+from _thread import get_ident
+from collections.abc import Awaitable, Callable, Generator
+from functools import partial
+from heapq import heapify, heappop, heappush, heapreplace
+from itertools import count
+from math import inf, nextafter
+from operator import itemgetter
+from types import FrameType, SimpleNamespace, TracebackType, coroutine
+from typing import Any, ClassVar, NoReturn
+
+import msgspec
+import outcome
+import trio
+from trio import _file_io, _path, _threads, _timeouts
+from trio._core import _thread_cache
+from trio._core._asyncgens import AsyncGenerators
+from trio._core._instrumentation import Instruments
+from trio._core._ki import KIManager
+from trio._core._run import DEADLINE_HEAP_MIN_PRUNE_THRESHOLD, GLOBAL_RUN_CONTEXT, CancelReason, Deadlines, Runner, Task
+from trio._core._traps import WaitTaskRescheduled
+from trio.lowlevel import Abort
+
+from ..runtime import driving as running
+from ..runtime import host_threads as threads
+from ..runtime.deadlines import Deadline
+from ..runtime.engine import TIMED_OUT
+from ..runtime.patches import Patch, for_hosts_with_real
+from .clock import HostClock, GeneratorHook
+from .batches import Batch, TaskTrap, draw_unused_order, BY_AGE
+from .runner import FewInstruments, HostGenerators, HostRunner, IdleTasks, NoIO, NoKI, ParkedWakeup
+from .thread_cache import from_thread_run, from_thread_run_sync, host_threads
+from .timers import DEADLINE_REASON, OrderedDeadlines, Timer, get_deadlines
+from .async_generators import generator_hooks
+from .global_state import driving
+from .teardown import close_tasks
+from .stacks import list_task_stacks
+from .engine import TrioAppEngine, TrioEngine
+
+__all__ = ['PATCHES', 'ResumeValue', 'SleepTimer', 'TimeLimit', 'TrioWaiter']
+
+ENDLESS = nextafter(inf, 0.0)
+"""The largest finite number of seconds, which means no timeout."""
+
+
+class ResumeValue(msgspec.Struct):
+    """A cheaper `outcome.Value` for resuming a task, without the check against unwrapping twice."""
+
+    value: object
+
+    def unwrap(self) -> object:
+        """Return the value."""
+        return self.value
+
+
+_WOKEN = ResumeValue(None)
+
+
+class SleepTimer(Timer):
+    """An awaitable timer that implements sleeping without trio's cancel scope and exception."""
+
+    __slots__ = ("_runner", "_task")
+
+    def __init__(self, deadline: float) -> None:
+        super().__init__()
+        self._runner: Runner = GLOBAL_RUN_CONTEXT.runner
+        self._task: Task | None = GLOBAL_RUN_CONTEXT.task
+        get_deadlines(self._runner).set(self, deadline)
+
+    def __await__(self) -> Generator[object, Any, None]:
+        given = yield WaitTaskRescheduled(self._leave)
+        if given is not _WOKEN:
+            given.unwrap()  # raises, if the task was cancelled
+            raise RuntimeError("a sleeping task was rescheduled before its deadline")
+
+    def ring(self) -> None:
+        """Wake the sleeping task."""
+        assert self._task is not None
+        self._runner.reschedule(self._task, _WOKEN)  # type: ignore[arg-type]  # it is unwrapped
+
+    def _leave(self, _: object) -> Abort:
+        """Stop the timer because the task was cancelled."""
+        self._task = None
+        self.silence()
+        return Abort.SUCCEEDED
+
+
+async def sleep_until(_machine: object, real: Callable[[float], Awaitable[None]], deadline: float) -> None:
+    """Replace `trio.sleep_until` with a version that wakes at the same time and in the same order, at a third of the cost."""
+    if not trio.current_time() < deadline < inf:
+        await real(deadline)
+        return
+    task: Task = GLOBAL_RUN_CONTEXT.task
+    await SleepTimer(deadline)
+    if task._cancel_status.effectively_cancelled:  # cancelled at the instant of waking
+        await trio.lowlevel.checkpoint_if_cancelled()
+
+
+class TrioWaiter(Timer):
+    """The `Waiter` of a trio task.  After a wait that was not cancelled it returns to `unused`, so most waits allocate nothing."""
+
+    __slots__ = ("_clock", "_deadlines", "_message", "_reschedule", "_task", "_unused")
+
+    def __init__(self, runner: Runner, reschedule: Callable[[Task, Any], None], unused: list[TrioWaiter]) -> None:
+        super().__init__()
+        self._clock: Any = runner.clock
+        self._deadlines = get_deadlines(runner)
+        self._reschedule = reschedule
+        self._unused = unused
+        self._message = WaitTaskRescheduled(self._leave)
+        self._task: Task | None = None
+
+    @coroutine
+    def wait(self, seconds: float | None = None) -> Generator[object, Any, Any]:
+        """Wait for `give`, or for `seconds`."""
+        if seconds is not None and seconds < ENDLESS:
+            clock = self._clock
+            self._deadlines.set(self, clock.world.now + clock.clock.ahead + seconds)  # `current_time`, inlined
+        self._task = host_threads.context["task"]
+        given = yield self._message
+        self.deadline, self._task = inf, None
+        if type(given) is not ResumeValue:
+            return given.unwrap()  # raises, if the task was cancelled
+        self._unused.append(self)
+        return given.value
+
+    def give(self, value: object) -> bool:
+        """Resume the waiting task.  Return False if no task is waiting."""
+        task, self._task = self._task, None
+        if task is None:
+            return False
+        self._reschedule(task, ResumeValue(value))
+        return True
+
+    def is_waiting(self) -> bool:
+        """Return True while a task waits."""
+        return self._task is not None
+
+    def ring(self) -> None:
+        """End the wait with `TIMED_OUT`."""
+        self.give(TIMED_OUT)
+
+    def _leave(self, _: object) -> Abort:
+        """Forget the task because it was cancelled."""
+        self.deadline, self._task = inf, None
+        return Abort.SUCCEEDED
+
+
+class TimeLimit(Timer):
+    """A reusable `trio.fail_after` for the consecutive operations of one task: `async with limit(seconds):`.
+
+    The operations share one cancel scope until one raises or times out, because a new scope costs a sixth of a short operation.  The scope
+    has the deadline for `trio.current_effective_deadline`, but this timer cancels it.
+    """
+
+    __slots__ = ("_clock", "_deadlines", "_scope", "_seconds")
+
+    def __init__(self) -> None:
+        super().__init__()
+        runner = GLOBAL_RUN_CONTEXT.runner
+        self._clock: Any = runner.clock
+        self._deadlines = get_deadlines(runner)
+        self._scope: trio.CancelScope | None = None
+        self._seconds = 0.0
+
+    def __call__(self, seconds: float) -> TimeLimit:
+        """Set how long the next `with` may take."""
+        self._seconds = seconds
+        return self
+
+    async def __aenter__(self) -> None:
+        scope = self._scope
+        if scope is None:
+            scope = self._scope = trio.CancelScope()
+            scope.__enter__()
+        clock = self._clock
+        scope._deadline = deadline = clock.world.now + clock.clock.ahead + self._seconds
+        self._deadlines.set(self, deadline)
+
+    async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
+        scope = self._scope
+        assert scope is not None
+        self.deadline = scope._deadline = inf
+        if error is None and not scope._cancel_called:
+            return
+        self._scope = None
+        scope.__exit__(kind, error, trace)
+        if scope.cancelled_caught:
+            raise trio.TooSlowError
+
+    def ring(self) -> None:
+        """Cancel the current operation."""
+        assert self._scope is not None
+        self._scope._cancel(DEADLINE_REASON)
+
+
+PATCHES = (Patch(_timeouts, "sleep_until", sleep_until, for_hosts_with_real), Patch(trio, "sleep_until", sleep_until, for_hosts_with_real))
+"""`trio.sleep` calls the first."""
