@@ -1,25 +1,28 @@
-"""A simulated machine, and the handles through which its program uses the network and the disk.
+"""A simulated machine, and the handle through which its program reaches it.
 
-`Machine` holds the state that survives a kill, such as the name, the disk and the boundary counters.  Each incarnation of its program gets
-new handles (`SimHost`, `SimDisk`).  After a kill the old handles are **fenced**: they have no effect, even if the rest of a task's step or
-a `finally` block still uses them.
+The two have different lifetimes.  `Machine` holds what survives a kill, such as the name, the disk and the boundary counters.  Each
+**incarnation** of its program gets a new engine and a new handle, `SimHost`, whose disk is in `host_disk.py`.
+
+A real kill runs no more of the program, but Python cannot discard code so cleanly.  A trio task runs on to its next wait, and freeing a
+suspended frame runs its `finally` blocks.  The old handle is therefore **fenced**: before each effect it checks that it is still
+`machine.handle`.  One assignment disables it, wherever the program has stored it, and a restart does not enable it again.
 
 Every send, delivery, disk operation and kill point is a **boundary**, a point at which a fault can be injected.  A boundary is counted, and
-armed faults are checked, before the operation takes effect.
+armed faults are checked, before the operation takes effect.  A kill at the third send thus means that exactly two messages have left.  A
+time could not express that, because code takes no virtual time and all three sends may happen at one instant.
+
+A machine does not schedule itself.  `World` decides when it runs, pauses and dies, so that the order of events is decided in one place.
 """
 
 from __future__ import annotations
 
 import inspect
-import os
-from binascii import crc32
 from collections import Counter, deque
 from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
-from errno import EIO, ENOSPC, errorcode
-from functools import cached_property, partial, wraps
+from functools import cached_property, partial
 from math import inf
 from random import Random
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Protocol
 from weakref import proxy
 
 import msgspec
@@ -31,32 +34,32 @@ from .base.http_client import Login
 from .devices.clock import MachineClock
 from .devices.entropy import Entropy
 from .devices.memory import MemoryLimits
-from .disk import BLOCK, DiskImage, Inode
+from .disk import DiskImage
 from .disk.errors import ActiveDiskEffects
+from .host_disk import SimDisk
 from .injecting.membership import REMOVED
 from .kernel.interface import KernelWorld, Links
 from .kernel.stack import NetworkStack
-from .noise import keyed_integer
 from .recording.outcomes import UnsyncedLoss
 from .recording.payload import PLAIN, REPLY, REQUEST, SEGMENT
 from .runtime.delays import DelaySource, create_delay_source
 from .runtime.engine import TIMED_OUT, AppState, Engine, InProcessEngine, Waiter
+from .runtime.process_hosts import ProcessHostEngine, ProcessHostInstance
 from .runtime.process_state import state_of
+from .threaded.engine import ThreadEngine
 from .trio_engine.batches import TaskTrap
 from .trio_engine.engine import TrioAppEngine, TrioEngine
-from .threaded.engine import ThreadEngine
 
 if TYPE_CHECKING:
     from .injecting.membership import Hooks, Roster
     from .injecting.targeting import ArmedFault
     from .recording.event_log import EventLog
     from .runtime.cancellations import HandlerCancellations
+    from .runtime.error_log import ErrorLog
     from .runtime.host_errors import Crash
     from .runtime.supervisor import Supervisor
 
 __all__ = ["SEGMENT", "Delivery", "Machine", "MachineWorld", "ProcessHostEngine", "SimDisk", "SimHost", "UnknownHost"]
-
-GROWING = ("write", "append", "truncate")  # operations that may need more room
 
 
 class UnknownHost(LookupError):  # noqa: N818  # what resolvers call it
@@ -65,41 +68,6 @@ class UnknownHost(LookupError):  # noqa: N818  # what resolvers call it
 
 class _Network(Links, Protocol):
     def send(self, machine: Machine, to: str, body: Value, form: int, request: int) -> None: ...
-
-
-class ProcessHostInstance(Protocol):
-    """The real files of a process host, which outlast its incarnations (see `processes/`).  `version` is "" for an app."""
-
-    version: str
-    is_used: bool
-
-    def has_stores(self) -> bool:
-        """Return True if a mapped file has changes that the machine's disk does not have yet."""
-
-    def lose_power(self, keep: str) -> tuple[int, int] | None:
-        """Drop a server's unsynced sectors, except those that `keep` selects.  Return the numbers of kept and of all unsynced sectors.
-
-        For an app, return None.  Its files follow the machine's disk, which must lose power next.
-        """
-
-    def close(self) -> None:
-        """End the processes and free the files."""
-
-
-class ProcessHostEngine(Engine, Protocol):
-    """The engine of a process host.  A program asks for one by having a method `create_engine`."""
-
-    kill_sites: dict[int | None, tuple[str, ...]]
-    """The lines at which children were killed, by the index of the fault's event.  It is complete only in a traced run."""
-
-    def terminate(self) -> None:
-        """Ask the first process to stop."""
-
-    def kill_child(self, choice: int, *, running: bool = False) -> int | None:
-        """Kill the `running` child, or else the one that `choice` selects.  Return its id, or None if there is no child."""
-
-    def describe_stacks(self) -> list[str]:
-        """Return lines with the stack of each thread."""
 
 
 class MachineWorld(KernelWorld, Protocol):
@@ -111,6 +79,7 @@ class MachineWorld(KernelWorld, Protocol):
     wall_lead: float
     settings: dict[str, Value]
     trap: TaskTrap
+    errors: ErrorLog
     event_log: EventLog
     supervisor: Supervisor
     membership: Roster[Machine]
@@ -202,14 +171,14 @@ class Machine:
         """While the process shuts down after a fault's SIGTERM, the function to call when it has ended."""
         self.paused = False
         self.observed: dict[str, Value] = {}
-        self.held: deque[Delivery] = deque()
+        self.held: deque[Delivery] = deque()  # messages that arrived during a pause
         self.hits: dict[str, int] = {}
         self.affected: Counter[str] = Counter()
         """How often something met a fault, by name: `delayed`, `memory-limit`, `slow-disk`, `disk-full`, or a disk operation."""
         self.armed: dict[str, list[ArmedFault]] = {}
-        self.wake_at = inf
+        self.wake_at = inf  # the time of its wake-up in the world's heap
         self.bound = -inf  # a lower bound on its next deadline, by its own clock
-        self.wake_ticket = 0
+        self.wake_ticket = 0  # the number of that wake-up; the heap may still hold older ones
         self.sends = 0
         self.addressee = ""  # the receiver of the last message, tracked only while a fault is armed
         self.deliveries = 0
@@ -236,7 +205,7 @@ class Machine:
         """Create a new incarnation of the program.  It starts running in the machine's next slice."""
         self.incarnation += 1
         self._threads = self._app_state = self.processes = None
-        self.delays = create_delay_source(self)
+        self.delays = create_delay_source(self.world, self.name, self.role, self.incarnation)
         self.batches = 0
         self.bound = -inf
         self.began = self.clock.timestamp()
@@ -250,6 +219,7 @@ class Machine:
         elif self.world.config.loop == "trio" and inspect.iscoroutinefunction(self.program):
             self._start_trio(main)
         else:
+            # A plain function may still turn out to be a trio program.  See `switch_engine`.
             self._threads = ThreadEngine(self, main)
             self._use(self._threads)
 
@@ -424,6 +394,7 @@ class SimHost:
         self._inbox: deque[Delivery] = deque()
         self._receivers: deque[Waiter] = deque()
         self._replies: dict[int, Waiter] = {}
+        # Each incarnation has its own range of numbers, so a late reply to a dead one cannot answer a new request.
         self._requests = machine.incarnation << 32
 
     @property
@@ -460,7 +431,7 @@ class SimHost:
         if machine.armed:
             machine.addressee = to
             machine.world.targeting.hit(machine, "send", peer=to, body=body)
-            if machine.handle is not self:
+            if machine.handle is not self:  # the fault was a kill
                 return
         machine.world.network.send(machine, to, body, form, request)
 
@@ -507,7 +478,7 @@ class SimHost:
 
     def request(self, to: str, body: Value, *, timeout: float) -> Coroutine[Any, Any, Any]:
         """Send and wait for the reply; see the Host protocol."""
-        if not timeout >= 0:
+        if not timeout >= 0:  # also true for NaN
             raise ValueError("timeout must be non-negative")
         return self.engine.call(self._request(to, body, timeout))
 
@@ -559,221 +530,3 @@ class SimHost:
 
     def __repr__(self) -> str:
         return f"<host {self.name}, incarnation {self.incarnation}{', dead' if self.fenced else ''}>"
-
-
-_Method = TypeVar("_Method", bound=Callable[..., Coroutine[Any, Any, Any]])
-
-
-def _run_by_engine(method: _Method) -> _Method:
-    """Make a coroutine method of `SimDisk` a blocking call in a thread.  A task still awaits it."""
-
-    @wraps(method)
-    def call(self: SimDisk, *args: Any, **kwargs: Any) -> Any:
-        return self._host.engine.call(method(self, *args, **kwargs))
-
-    return cast("_Method", call)
-
-
-class SimDisk:
-    """The Disk protocol over a machine's disk image, for one incarnation.
-
-    Each operation passes a checkpoint, then a boundary, and then takes effect.  A cancelled operation therefore has no effect.
-    """
-
-    __slots__ = ("_host", "_image", "_machine")
-
-    def __init__(self, host: SimHost, machine: Machine) -> None:
-        self._host = host
-        self._machine = machine
-        self._image = machine.disk
-
-    async def _begin(self, operation: str, path: str, data: bytes = b"", offset: int = 0) -> int:
-        """Wait for the operation's latency and pass its boundary.  Return how many bytes of `data` fit.  Never return if the host is
-        killed.
-        """
-        machine, host = self._machine, self._host
-        if machine.handle is host:
-            latency = self.latency()
-            if latency > 0.0:
-                await host.engine.create_waiter().wait(latency)
-            else:
-                await host.engine.checkpoint()
-        self._boundary(operation)
-        if machine.paused and machine.handle is host:
-            await host.engine.halt(forever=False)
-        if machine.handle is not host:
-            await host.engine.halt(forever=True)
-        return self._attempt(operation, path, data, offset)
-
-    def latency(self) -> float:
-        """Draw the latency of the next operation, in seconds."""
-        machine = self._machine
-        machine.disk_begun += 1
-        if machine.disk_troubles.slow:
-            machine.affected["slow-disk"] += 1
-        return machine.world.noise.disk(machine.name, machine.disk_begun) + machine.disk_troubles.slow
-
-    def _boundary(self, operation: str) -> None:
-        machine = self._machine
-        if machine.handle is self._host:
-            if self._image.mappings:
-                self._image.absorb_stores()
-            machine.disk_operations += 1
-            event = f"disk:{operation}"
-            hits = machine.hits
-            hits[event] = hits.get(event, 0) + 1
-            if machine.armed:
-                machine.world.targeting.hit(machine, "disk", event)
-
-    def _attempt(self, operation: str, path: str, data: bytes, offset: int, file: Inode | None = None, reports: int | None = None) -> int:
-        """Note that the operation takes effect now, or raise the disk's error.  Return how many bytes of `data` have room."""
-        machine, image, troubles = self._machine, self._image, self._machine.disk_troubles
-        image.now, image.boundary = machine.clock.timestamp(), machine.disk_operations
-        wanted = fits = len(data)
-        failed, name = troubles.error(operation) if troubles.there else None, ""
-        if failed is None and operation in GROWING and (troubles.full or not image.has_room(max(wanted, offset))):
-            inode = image.file(path) if file is None and image.exists(path) else file
-            size = 0 if inode is None else len(inode.cached)
-            if operation != "truncate":
-                fits = image.fits(inode, size if operation == "append" else offset, fits, full=troubles.full)
-                if fits < wanted and troubles.full and file is not None and not image.legacy:
-                    fits += self._last_free_bytes(file, wanted - fits)
-            elif not image.has_room(max(offset - size, 0)):
-                failed = ENOSPC
-        if troubles.there:
-            machine.affected[operation] += 1
-            if failed == ENOSPC or fits != wanted:
-                machine.affected["disk-full"] += 1
-        if failed is not None or fits != wanted or reports is not None:
-            name = errorcode[failed or reports or ENOSPC]
-        machine.world.event_log.written = data
-        machine.world.event_log.disk_operation(machine, operation, path, wanted, offset, crc32(data), name)
-        if failed is not None:
-            if operation == "fsync" and file is not None:
-                image.fail_write_back(file)
-            if operation == "fsync" and (file is None or image.legacy) and image.exists(path):
-                image.forget(path)
-            raise OSError(failed, os.strerror(failed), path)
-        return fits
-
-    def _last_free_bytes(self, file: Inode, needed: int) -> int:
-        """Return how many of the `needed` bytes a system call still gets on a disk that a fault has filled.  It is never all of them.
-
-        The disk fills during the first such write.  Each other file can use the rest of its last block, once.
-        """
-        machine, refused = self._machine, self._machine.disk_troubles.refused
-        most = 0 if file.number in refused else min(needed - 1, -len(file.cached) % BLOCK if refused else needed)
-        refused.add(file.number)
-        return 1 + keyed_integer(machine.world.seed, "disk-full", machine.name) % most if most else 0
-
-    def at_once(
-        self, operation: str, path: str, data: bytes = b"", offset: int = 0, file: Inode | None = None, reports: int | None = None
-    ) -> int:
-        """Hit the boundary of an operation that the program does not await.  It takes no time.
-
-        Return how many bytes of `data` are to be written, which is fewer if the disk fills.  `file` is the file, whatever its name is now.
-        `reports` is an error that the caller is going to raise, for the trace.
-
-        Raises:
-            OSError: the disk fails, or the program is dead.
-        """
-        self._boundary(operation)
-        if self._machine.handle is not self._host:
-            raise OSError(EIO, "the program that does this is dead")
-        fits = self._attempt(operation, path, data, offset, file, reports)
-        if data and not fits:
-            raise OSError(ENOSPC, os.strerror(ENOSPC), path)
-        return fits
-
-    @property
-    def write_offset(self) -> int:
-        """The offset in bytes that a misdirected-write fault adds to each write."""
-        return self._machine.disk_troubles.write_offset
-
-    @property
-    def lies(self) -> bool:
-        """True while a fault makes `fsync` succeed without syncing."""
-        return self._machine.disk_troubles.lies
-
-    @_run_by_engine
-    async def read(self, path: str) -> bytes:
-        """Return the whole content of a file."""
-        await self._begin("read", path)
-        return self._image.read(path)
-
-    @_run_by_engine
-    async def write(self, path: str, data: bytes, offset: int | None = None) -> None:
-        """Write `data` at `offset`, by default 0.  The rest of the file stays."""
-        start = 0 if offset is None else offset
-        if offset is not None:
-            self._allow_tail(path)
-        fits = await self._begin("write", path, data, start)
-        self._image.write(path, start + self.write_offset, data[:fits])
-        self._all_written(path, data, fits)
-        if offset is None:
-            file = self._image.file(path)
-            self._machine.world.errors.tails.note_write(self._machine.name, file.number, path, len(data), file.cached)
-
-    def _allow_tail(self, path: str) -> None:
-        tails = self._machine.world.errors.tails
-        if tails.longest and self._image.exists(path):
-            tails.exempt(self._machine.name, self._image.file(path).number)
-
-    @_run_by_engine
-    async def append(self, path: str, data: bytes) -> None:
-        """Write `data` at the end of a file."""
-        self._allow_tail(path)
-        fits = await self._begin("append", path, data)
-        end = self._image.size(path) + self.write_offset if self.write_offset and self._image.exists(path) else None
-        self._image.write(path, end, data[:fits])
-        self._all_written(path, data, fits)
-
-    @staticmethod
-    def _all_written(path: str, data: bytes, fits: int) -> None:
-        if fits < len(data):
-            raise OSError(ENOSPC, os.strerror(ENOSPC), path)
-
-    @_run_by_engine
-    async def truncate(self, path: str, size: int) -> None:
-        """Cut or extend a file to `size` bytes."""
-        self._allow_tail(path)
-        await self._begin("truncate", path, offset=size)
-        self._image.truncate(path, size)
-
-    @_run_by_engine
-    async def fsync(self, path: str) -> None:
-        """Make content durable."""
-        await self._begin("fsync", path)
-        if not self.lies:
-            self._image.fsync(path)
-
-    @_run_by_engine
-    async def fsync_directory(self, path: str = "") -> None:
-        """Make names durable."""
-        await self._begin("fsync_directory", path)
-        if not self.lies:
-            self._image.fsync_directory(path)
-
-    @_run_by_engine
-    async def rename(self, source: str, target: str) -> None:
-        """Rename a file atomically."""
-        await self._begin("rename", f"{source} -> {target}")
-        self._image.rename(source, target)
-
-    @_run_by_engine
-    async def remove(self, path: str) -> None:
-        """Remove a file."""
-        await self._begin("remove", path)
-        self._image.remove(path)
-
-    @_run_by_engine
-    async def exists(self, path: str) -> bool:
-        """Return True if the file exists."""
-        await self._begin("exists", path)
-        return self._image.exists(path)
-
-    @_run_by_engine
-    async def list(self, path: str = "") -> Sequence[str]:
-        """Return the sorted names in a directory."""
-        await self._begin("list", path)
-        return self._image.list(path)

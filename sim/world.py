@@ -13,9 +13,22 @@ kind  event               source                                   sequence numb
 5     a `look_at` call    (from outside, changes nothing)          a counter of the world
 ====  ==================  =======================================  =============================
 
-An event usually runs a **slice** of one host: all its runnable tasks, until each waits for time or a message.  Nothing runs between events.
-`step`, `advance` and `run_until` are therefore plain synchronous calls.  They work in a test, a debugger, a notebook or another event loop,
-and several worlds can be stepped in turn.
+A single counter of insertions would also be repeatable.  But ties would then depend on the order in which unrelated hosts had run, and the
+shrinker needs a run to change little when it deletes an action.  The order of the kinds means that a fault which ends at some instant is
+over for a message that arrives then, and that the message is delivered before its host's wake-up.
+
+An event usually runs a **slice** of one host: all its runnable tasks, until each waits for time or a message.  The clock stands still
+during a slice and then jumps to the next event, so waiting costs no real time.  Slices never nest, because the replaced standard library
+finds its host in the single attribute `running`.
+
+Nothing runs between events.  Each **advance** (`step`, `advance` or `run_until`) is therefore a plain synchronous call, which installs the
+replacements and removes them again.  It works in a test, a debugger, a notebook or another event loop, and several worlds can alternate.
+
+Virtual timeouts cannot end a program that keeps time from passing, so three limits do:
+
+- `MAX_EVENTS` stops hosts that keep producing events, such as a storm of retries.
+- An engine raises `LivelockError` for a slice whose tasks keep yielding but never wait.
+- The watchdog interrupts code that does not even yield.  There is nothing to count there, so this limit is in real time.
 """
 
 from __future__ import annotations
@@ -53,26 +66,36 @@ from .recording.last_output import list_last_output
 from .recording.outcomes import UnsyncedLoss
 from .recording.payload import encode
 from .runtime.engine import Engine, LivelockError
+from .runtime.error_log import ErrorLog
 from .runtime.finalizers import FinalizerTracker
-from .runtime.host_errors import Crash, ErrorLog, is_restartable, unwrap_group
+from .runtime.host_errors import Crash, is_restartable, unwrap_group
 from .runtime.supervisor import Supervisor
-from .trio_engine.batches import Batch, TaskTrap
 from .runtime.watchdog import NeverYieldsError, watchdog
 from .runtime.world_config import WorldConfig
 from .threaded.context import stop_if_halted
 from .threaded.engine import ThreadEngine
+from .trio_engine.batches import Batch, TaskTrap
 
 __all__ = ["World", "open_worlds"]
 
 FAULT_ENDS, TIMER, WAKE, LOOK = 1, 3, 4, 5
+"""The kinds of events.  Kind 2 is `ARRIVAL` of `net/network.py`."""
 
 MAX_EVENTS = 3_000_000
-"""The event limit.  A run that exceeds it is stopped and reported as a flood."""
+"""The event limit.  A run that exceeds it is stopped and reported as a flood.
+
+The history and the trace stay in memory, so an endless run must fail before it exhausts that.  The limit is checked once per digest block,
+which keeps it out of the cost of an event.
+"""
 
 COLLECT_EVERY = 2048
-"""The number of digest blocks between garbage collections in a run.  Collections can run `__del__`, so their timing must be fixed."""
+"""The number of digest blocks between garbage collections in a run.
 
-_WITHIN = "a world cannot be stepped from within one of its own hosts"
+Collections can run `__del__`, so their timing must be fixed, and automatic ones are off.  Without any, a long run would keep all its cyclic
+garbage.  A full collection is slow, so the interval is about half a million entries, which short runs never reach.
+"""
+
+_WITHIN = "a world cannot be driven from within one of its own hosts"
 
 Entry = tuple[float, int, int, float, Callable[[Any], None], Any]
 """An event: its time, kind, source and sequence number, and then a function and its argument.  A plain tuple is fastest in a heap."""
@@ -177,7 +200,7 @@ class World:
         open_worlds.add(self)
 
     def boot(self) -> None:
-        """Start every host except the spares.  Their programs run when the world is stepped."""
+        """Start every host except the spares.  Their programs run when the world advances."""
         for machine in self.machines.values():
             if machine.role != SPARE:
                 self.start(machine)
@@ -219,13 +242,13 @@ class World:
         """Call `order(usual, batch)` to arrange each batch of runnable tasks or threads.  It must call `usual(batch)`."""
         self.trap.order = partial(order, self.trap.order)
 
-    # -- stepping ---------------------------------------------------------------------------------
+    # -- advancing --------------------------------------------------------------------------------
 
     def step(self) -> bool:
         """Process one event.  Return False if there is none or the run has stopped."""
         with self.drive:
-            return self._step(inf)
-        return False  # the watchdog interrupted the step
+            return self._process_next(inf)
+        return False  # the watchdog interrupted the event
 
     def advance(self, seconds: float) -> None:
         """Advance virtual time by `seconds`, processing every event up to and including the new time."""
@@ -243,7 +266,7 @@ class World:
         until = self.now + within
         with self.drive:
             while not predicate():
-                if not self._step(until):
+                if not self._process_next(until):
                     break
             else:
                 return True
@@ -262,6 +285,7 @@ class World:
         """
         if self.running is not None:
             raise RuntimeError(_WITHIN)
+        # This is `_process_next` in a loop, inlined because nearly every event passes here.
         heap, entries = self.heap, self.event_log.digest.entries
         while heap and not self.stopped:
             time = heap[0][0]
@@ -274,7 +298,7 @@ class World:
         if until > self.now and not self.stopped:
             self.now = until
 
-    def _step(self, until: float) -> bool:
+    def _process_next(self, until: float) -> bool:
         heap = self.heap
         if not heap or heap[0][0] > until or self.stopped:
             return False
@@ -467,6 +491,7 @@ class World:
             else:
                 self._on_exit(machine, engine.error())
         elif deadline != machine.bound or machine.wake_at == inf:
+            # Only an earlier deadline needs a new event.  If the deadline is later now, `_on_wake` finds that out.
             machine.bound = deadline
             moment = clock.in_world(deadline)
             if moment < machine.wake_at:
@@ -512,6 +537,7 @@ class World:
 
     def wake(self, machine: Machine, deadline: float) -> None:
         """Schedule the next slice of a host at `deadline`, replacing any earlier wake-up."""
+        # Removing an entry from a heap takes linear time.  The old wake-up stays there, and its outdated ticket makes it do nothing.
         machine.wake_at = deadline
         machine.wake_ticket += 1
         if deadline < inf:
@@ -589,7 +615,7 @@ class World:
         engine, handle = machine.engine, machine.handle
         assert engine is not None
         assert handle is not None
-        machine.engine = machine.handle = None
+        machine.engine = machine.handle = None  # this fences the handle
         machine.paused = False
         machine.held.clear()
         if machine.disk.mappings:
@@ -600,7 +626,7 @@ class World:
             machine.stack.process_killed()
         if self.running is machine:
             engine.poison()
-        self._dead.append((machine, engine))
+        self._dead.append((machine, engine))  # freeing the engine now would run the program's `finally` blocks
         self._on_death(machine)
         stopped, machine.stopping = machine.stopping, None
         if stopped is not None:
@@ -668,7 +694,7 @@ class World:
         self.event_log.emit("crash", machine.name, None, detail)
 
     def tear_down(self) -> None:
-        """Tear down the programs of all hosts, dead or alive.  The world cannot be stepped afterwards."""
+        """Tear down the programs of all hosts, dead or alive.  The world cannot advance afterwards."""
         if self._torn_down:
             return
         self.stopped = True

@@ -1,4 +1,4 @@
-"""Switch the process into simulation mode while a world is stepped ("driven").
+"""Switch the process into simulation mode while a world is driven.
 
 Inside the outermost `with world.drive:` block:
 
@@ -21,9 +21,9 @@ from typing import TYPE_CHECKING, Any
 
 from ..interpose import current as running
 from ..runtime import debugging
+from ..runtime.watchdog import Alarm, NeverYieldsError, watchdog
 from ..trio_engine.batches import TaskTrap
 from ..trio_engine.global_state import driving
-from ..runtime.watchdog import Alarm, NeverYieldsError, watchdog
 from .capture import HostLogs, HostOutput, HostWarnings
 from .patching import Interposition
 

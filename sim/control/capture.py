@@ -22,8 +22,8 @@ from typing import TYPE_CHECKING, Any, TextIO
 from ..base.frames import defined_at, is_installed, is_program
 from ..cpython.opcodes import is_discarding
 from ..interpose import current as running
-from ..trio_engine.engine import TrioEngine
 from ..threaded.context import here
+from ..trio_engine.engine import TrioEngine
 
 if TYPE_CHECKING:
     from ..machine import MachineWorld

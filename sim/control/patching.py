@@ -23,6 +23,7 @@ from ..interpose.process import (
     environment,
     exit_hooks,
     file_input,
+    finalize_callbacks,
     host_signals,
     interpreter,
     logged_errors,
@@ -36,10 +37,9 @@ from ..interpose.process import (
 from ..interpose.process.signals import Handlers
 from ..interpose.threaded import patches as thread_patches
 from ..interpose.threaded import threading_api
-from ..runtime import finalizers
-from ..trio_engine import scopes, waiters
 from ..runtime.patches import Installer
 from ..sqlite import interception
+from ..trio_engine import scopes, waiters
 
 if TYPE_CHECKING:
     from ..machine import MachineWorld
@@ -55,7 +55,7 @@ _OTHER_MODULES = (
     *(exit_hooks, file_input, host_signals, interpreter, logged_errors, logs, mutexes, resource_limits, system_info, unsupported),
     *(environment, times, randomness, shared_generators, object_ids),
     *(c_calls, foreign, libpq, psutil_calls),
-    *(finalizers, waiters, scopes),
+    *(finalize_callbacks, waiters, scopes),
 )
 """The other modules whose `PATCHES` every world installs."""
 

@@ -12,8 +12,8 @@ import trio
 
 from ..base.frames import walk_frames
 from ..cpython.operands import read_slot
-from ..trio_engine.delays import DelayedDeadlines
 from ..threaded.thread import SimThread
+from ..trio_engine.delays import DelayedDeadlines
 from .filesystem.host_files import HostFiles
 from .process.mutexes import HostLock
 from .threaded import asyncio_api, jobs

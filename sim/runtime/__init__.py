@@ -1,4 +1,13 @@
-"""Run host programs: the trio driver, the watchdog, output capture, debugging and teardown."""
+"""The protocols between a world and its engines, and the services that the engines share.
+
+The modules form four layers without an import cycle, also for type annotations:
+
+1. Data that a world or a machine holds, or an engine returns, such as `world_config`, `delays`, `finalizers`, `waits` and `task_stack`.
+   These modules are given what they need, and never ask which host is running.
+2. `engine`, whose protocols name that data.
+3. `driving`, which knows the running host.
+4. Services that act on the running host, such as `patches`, `watchdog`, `debugging`, `error_log` and `host_threads`.
+"""
 
 from ..base.platform import require_platform
 

@@ -22,14 +22,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from math import inf
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from ..base.decisions import DelayNoise
 from .deadlines import Deadline, list_forcible
 from .expiries import ExpiryLog
 
 if TYPE_CHECKING:
-    from .engine import EngineHost
+    from ..noise import NoiseSource
 
 __all__ = ["Allowance", "DelaySource", "Pending", "create_delay_source"]
 
@@ -50,7 +50,7 @@ _OVERRUN = 0.002
 """The seconds by which a job outlasts a timeout.  asyncio rounds its waits up to milliseconds."""
 _OUTLASTING = 0.4
 """The probability that a job outlasts a timeout, as a share of the level of `jobs`."""
-_STALL_STEP = 0.05
+_CHECK_INTERVAL = 0.05
 """The seconds after which a stall checks whether the recovery phase has begun."""
 
 
@@ -94,17 +94,23 @@ class Allowance:
         self._left -= seconds
 
 
-def create_delay_source(machine: EngineHost) -> DelaySource | None:
+class _World(Protocol):
+    now: float
+    noise: NoiseSource
+    system: tuple[str, ...]
+    clients: tuple[str, ...]
+
+
+def create_delay_source(world: _World, host: str, role: str, incarnation: int) -> DelaySource | None:
     """Return the source of delays for a new incarnation, or None if the run has none."""
-    noise = machine.world.noise
+    noise = world.noise
     if noise.levels.timers or noise.levels.jobs or noise.levels.mocks or noise.delays:
-        return DelaySource(machine)
+        return DelaySource(world, host, incarnation, _choose_limits(world, role))
     return None
 
 
-def _choose_limits(machine: EngineHost) -> _Limits:
-    world = machine.world
-    if machine.role in ("client", "outsider"):
+def _choose_limits(world: _World, role: str) -> _Limits:
+    if role in ("client", "outsider"):
         return _CLIENT
     if len(world.system) > 1:
         return _CLUSTER
@@ -119,10 +125,10 @@ class DelaySource:
         expiries: The log of expired timeouts, after `log_expiries`.
     """
 
-    def __init__(self, machine: EngineHost) -> None:
-        self._world, self._noise = machine.world, machine.world.noise
-        self._host, self._incarnation = machine.name, machine.incarnation
-        self._limits = _choose_limits(machine)
+    def __init__(self, world: _World, host: str, incarnation: int, limits: _Limits) -> None:
+        self._world, self._noise = world, world.noise
+        self._host, self._incarnation = host, incarnation
+        self._limits = limits
         self._brief = Allowance(_BRIEF_ALLOWANCE)
         self._forced = Allowance(2 * self._limits.timeout)
         self._time = -1.0
@@ -184,11 +190,11 @@ class DelaySource:
         if self.expiries is not None:
             self.expiries.add_expired(self._world.now, now, pending(), idle)
 
-    def next_step(self, now: float, end: float) -> float | None:
+    def next_check(self, now: float, end: float) -> float | None:
         """Return when a delay that lasts until `end` must call this again, or None if it is over.  The recovery phase ends it."""
         if now >= end or self._noise.calmed:
             return None
-        return min(end, now + _STALL_STEP)
+        return min(end, now + _CHECK_INTERVAL)
 
     def _decide(self, what: str, level: float, draw: Callable[[float, float], tuple[float, str] | None]) -> float | None:
         """Count one chance, and return the seconds of its decision, or None if it has none.

@@ -1,7 +1,19 @@
 """The interface of an engine, which runs one incarnation of a host's program, and what an engine needs from its surroundings.
 
-`LockstepEngine` implements `Engine`.  `TrioEngine` and `ThreadEngine` implement `InProcessEngine`.  The host interface and the client loop
-are written once, as coroutines that wait only through that protocol.
+Programs wait in three ways, and each needs its own engine.  A trio task yields to its loop (`trio_engine/`), a thread blocks with its whole
+stack (`threaded/`), and a process blocks in a system call (`processes/`).  The world treats them alike.  It calls `slice`, which runs the
+program until all of it waits, and learns when the next slice is due.  An engine never advances virtual time itself, because another host
+may have an earlier event.
+
+Deadlines are given by the host's clock, not the world's.  A fault can change that clock's rate, so the world converts them.
+
+Stopping a program takes two calls.  `poison` ends a slice in which the host was killed, and frees nothing.  `tear_down` comes after the
+verdict, because freeing a frame runs its cleanup code.
+
+`LockstepEngine` implements only `Engine`, because its program cannot call into this interpreter.  `TrioEngine` and `ThreadEngine` implement
+`InProcessEngine`.  The host interface and the client loop are written once, as coroutines that wait only through that protocol.
+
+`World` and `Machine` import the engines, so the engines see them through the protocols `EngineWorld` and `EngineHost`.
 """
 
 # ruff: noqa: D102  # the classes that implement these protocols document their members
@@ -18,11 +30,11 @@ if TYPE_CHECKING:
 
     from ..devices.clock import MachineClock
     from ..noise import NoiseSource
+    from ..recording.outcomes import Handling
     from .cancellations import HandlerCancellations
     from .delays import DelaySource
     from .finalizers import FinalizerTracker
-    from .host_errors import ErrorLog
-    from .stacks import TaskStack
+    from .task_stack import TaskStack
     from .waits import Wait
     from .world_config import WorldConfig
 
@@ -33,6 +45,7 @@ __all__ = [
     "Engine",
     "EngineHost",
     "EngineWorld",
+    "ErrorCounter",
     "InProcessEngine",
     "LivelockError",
     "TaskOrder",
@@ -99,8 +112,12 @@ class Engine(Protocol):
     def slice(self) -> float | None:
         """Run the host until nothing is runnable.  Return a lower bound on `next_deadline`, or None if it is `halted` or `finished`.
 
+        A lower bound is enough, because the world asks for the exact deadline before it wakes the host.  Most timeouts have been cancelled
+        by then, so finding the exact one after every slice would be wasted work.
+
         Raises:
-            LivelockError: The host is still busy after 100,000 rounds at one virtual instant.
+            LivelockError: The host is still busy after 100,000 rounds at one virtual instant.  No timeout could end such a loop.  The
+                limit counts rounds, not seconds, so that the failure replays.
         """
 
     def next_deadline(self) -> float:
@@ -217,6 +234,13 @@ class Driver(Protocol):
         """Stop the run, and raise `error` where the host cannot catch it."""
 
 
+class ErrorCounter(Protocol):
+    """The part of `ErrorLog` that counts the exceptions which a program survives."""
+
+    def count(self, handling: Handling, error: BaseException) -> None: ...
+    def count_refusal(self, handling: Handling, call: str, where: str, error: Exception) -> None: ...
+
+
 class TaskOrder(Protocol):
     """The source of the order in which runnable tasks or threads take their turns."""
 
@@ -234,9 +258,10 @@ class EngineWorld(Protocol):
     system: tuple[str, ...]
     clients: tuple[str, ...]
     noise: NoiseSource
-    errors: ErrorLog
     finalizers: FinalizerTracker
 
+    @property
+    def errors(self) -> ErrorCounter: ...
     @property
     def trap(self) -> TaskOrder: ...
     @property

@@ -15,27 +15,26 @@ import gc
 import sys
 import weakref
 from builtins import id  # noqa: A004  # the replacement for hosts is not an address
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
-from functools import wraps
 from itertools import compress
 from types import AsyncGeneratorType, CoroutineType, FunctionType, GeneratorType
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
 import trio
 
 from ..base.frames import is_program
 from ..cpython.objects import FINALIZED, find_gc_flags, is_heap_type
-from . import driving as running
-from .patches import Patch
 
-if TYPE_CHECKING:
-    from .host_threads import HostThread
-
-__all__ = ["PATCHES", "FinalizerTracker", "abandon", "run_at_exit"]
+__all__ = ["FinalizerTracker", "abandon", "run_at_exit"]
 
 
 _CODE = {GeneratorType: "gi_code", CoroutineType: "cr_code", AsyncGeneratorType: "ag_code"}
+
+
+class _BlockedThread(Protocol):
+    def end(self) -> None:
+        """Unwind the blocked call, to free its frames."""
 
 
 class FinalizerTracker:
@@ -50,7 +49,7 @@ class FinalizerTracker:
         self._marked: list[weakref.ref[object]] = []
         self.callbacks: list[weakref.finalize[Any, Any]] = []
         """The hosts' calls of `weakref.finalize`.  Its registry would keep their functions, and so an app's modules, alive."""
-        self.threads: dict[HostThread, None] = {}
+        self.threads: dict[_BlockedThread, None] = {}
         """The host threads with a blocked call, in the order in which they first blocked."""
 
     def begin(self) -> None:
@@ -146,30 +145,6 @@ def _finalizable(things: Sequence[object]) -> list[object]:
     return [thing for thing in found if type(thing) not in _CODE or is_program(getattr(thing, _CODE[type(thing)]).co_filename)]
 
 
-def _wrap_finalize_init(real: Callable[..., None]) -> Callable[..., None]:
-    @wraps(real)
-    def begin(call: weakref.finalize[Any, Any], thing: Any, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> None:
-        machine = running.machine()
-        real(call, thing, function if machine is None else _while_hosts_run(function), *args, **kwargs)
-        if machine is not None:
-            machine.world.finalizers.callbacks.append(call)
-
-    return begin
-
-
-def _while_hosts_run(function: Callable[..., Any]) -> Callable[..., Any]:
-    """Wrap a host's `weakref.finalize` callback so that it does nothing outside hosts."""
-
-    @wraps(function)
-    def call(*args: Any, **kwargs: Any) -> Any:
-        return None if running.machine() is None else function(*args, **kwargs)
-
-    return call
-
-
 def run_at_exit() -> None:
     """Make `weakref.finalize` register its atexit hook now.  If a host made the first call, the registration would be ignored."""
     weakref.finalize(run_at_exit, run_at_exit).detach()
-
-
-PATCHES = (Patch(weakref.finalize, "__init__", _wrap_finalize_init(weakref.finalize.__init__)),)

@@ -1,36 +1,21 @@
-"""Report the exceptions of a host: those that end its program, and those that an event loop or a framework catches.
-
-An exception either becomes a `crash` incident, which fails `NoCrash`, or is counted for the summary.  Counting changes neither the history
-nor the digest.
-"""
+"""Classify the exceptions of a host: the effects of faults, failed assertions, and refused calls.  `error_log.py` records them."""
 
 from __future__ import annotations
 
 import errno
 import sys
 import traceback
-from collections import Counter
-from collections.abc import Callable, Collection
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Collection
+from typing import NamedTuple
 
-from ...properties.verdict import Status, Verdict
-from ..base.frames import ADVICE, FOREIGN, is_program, is_simulator, locate_own_line
-from ..base.user_errors import SimulatorError
-from ..cpython.opcodes import is_raising
-from ..recording.outcomes import HandledError, Handling
-from ..recording.tails import TailLog
-from . import driving as running
-
-if TYPE_CHECKING:
-    from .engine import EngineHost
+from ..base.frames import locate_own_line
 
 __all__ = [
     "NETWORK_ERRORS",
     "NO_REFUSAL",
+    "REFUSAL_MARK",
     "UNREACHABLE",
     "Crash",
-    "ErrorLog",
-    "describe_crash",
     "find_assertion",
     "is_among",
     "is_restartable",
@@ -58,19 +43,11 @@ NETWORK_ERRORS: tuple[type[BaseException] | str, ...] = (
 NO_REFUSAL = "NoRefusal"
 """The name of the unknown verdict that replaces a failure after a caught refusal."""
 
-_REFUSAL = "_killpoint_refusal"
+REFUSAL_MARK = "_killpoint_refusal"
 """The attribute that marks the exception of a refusal."""
-
-_OPTIONAL = (errno.ENOSYS, errno.ENOPROTOOPT)
-"""The errors with which real kernels refuse a call or an option that they lack.  A program must cope with them."""
 
 UNREACHABLE = (errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EHOSTDOWN, errno.ENETDOWN, errno.ENOTCONN)
 """Connection errors for which Python has no subclass of `OSError`."""
-
-_ACCIDENTS = (AttributeError, IndexError, KeyError, NameError, ZeroDivisionError)
-"""The exceptions that mean a bug if the simulator's code causes them.  A program's bad arguments cause other types."""
-
-_NO_ASYNCIO = 'this code runs on trio or in a plain thread; set `loop = "asyncio"` in the scenario, or call asyncio.run from a plain `def`'
 
 
 class Crash(NamedTuple):
@@ -80,98 +57,6 @@ class Crash(NamedTuple):
     message: str
     where: str
     lines: tuple[str, ...]
-
-
-class ErrorLog:
-    """The exceptions of one run that did not end a program.
-
-    Attributes:
-        counts: How often each (handling, exception, source line) occurred.
-        tails: The writes that left the old end of a file.
-        tolerated: The types, or names of types, that may reach an event loop's exception handler or a log.
-        tolerated_refusals: The refused calls that cast no doubt on a failure.
-        has_died_of_refusal: Whether a refusal has ended a program, so that the crash explains itself.
-        reporting: The exception whose crash is being recorded, for a debugger.
-    """
-
-    def __init__(self, tolerated: Collection[type[BaseException] | str], tolerated_refusals: Collection[str]) -> None:
-        self.counts: Counter[tuple[Handling, str, str]] = Counter()
-        self.tails = TailLog()
-        self.tolerated = tolerated
-        self.tolerated_refusals = tolerated_refusals
-        self._refused: tuple[str, str] | None = None
-        self.has_died_of_refusal = False
-        self.reporting: BaseException | None = None
-        self._on_report: Callable[[BaseException], None] = lambda _error: None
-
-    def call_on_report(self, callback: Callable[[BaseException], None]) -> None:
-        """Call `callback` with each exception that becomes a crash."""
-        self._on_report = callback
-
-    def count(self, handling: Handling, error: BaseException) -> None:
-        """Count an exception at the line that raised it."""
-        error = unwrap_group(error)
-        self.counts[handling, type(error).__name__, locate(error)] += 1
-
-    def summarize(self) -> tuple[HandledError, ...]:
-        """Return the counts for a record."""
-        counted = [HandledError(*key, times) for key, times in self.counts.items()]
-        return (*counted, *self.tails.summarize())
-
-    def count_refusal(self, handling: Handling, call: str, where: str, error: Exception) -> None:
-        """Count a call that the simulator is about to answer with `error`."""
-        self.counts[handling, call, where] += 1
-        vars(error)[_REFUSAL] = True
-        is_possible = isinstance(error, OSError) and error.errno in _OPTIONAL
-        if self._refused is None and not is_possible and call not in self.tolerated_refusals:
-            self._refused = call, where
-
-    def doubt(self, verdict: Verdict) -> Verdict:
-        """Make an invalid verdict unknown if the program has caught a refusal.  It then ran without a call that works in production."""
-        if verdict.status is not Status.INVALID or self._refused is None or self.has_died_of_refusal:
-            return verdict
-        call, where = self._refused
-        cause = f"{call} is not simulated, and the program went on without it at {where}"
-        effect = f"That may be why {verdict.name} failed: {verdict.reason.rstrip('.')}"
-        remedy = "If the program works without the call, name it in `tolerated_refusals`"
-        return Verdict(NO_REFUSAL, Status.UNKNOWN, f"{cause}.  {effect}.  {remedy}")
-
-    def check_refusals(self, verdicts: list[Verdict]) -> list[Verdict]:
-        """Return the verdicts of a run after `doubt`.  If none has failed, add an unknown verdict for a caught escape."""
-        if any(verdict.status is Status.INVALID for verdict in verdicts):
-            return [self.doubt(verdict) for verdict in verdicts]
-        for handling, call, where in self.counts:
-            if handling is Handling.ESCAPED and call not in self.tolerated_refusals:
-                reason = f"the program caught the EscapeError of {call} at {where}, so it ran without that call"
-                return [*verdicts, Verdict("NoEscape", Status.UNKNOWN, reason)]
-        return verdicts
-
-    def report(self, machine: EngineHost, error: BaseException, remark: str = "", *, record: Callable[[Crash], None] | None = None) -> None:
-        """Record an exception as a crash of `machine`.  End the run with `SimulatorError` instead if the simulator's code is at fault.
-
-        `record` takes the place of `World.crash`.
-        """
-        error = unwrap_group(error)
-        if FOREIGN in vars(error):
-            machine.world.drive.abort(error)
-            return
-        crash = describe_crash(error, remark)
-        if place := _find_simulator_bug(error):
-            called = f", called from {crash.where}" if crash.where != place else ""
-            cause = "this is a bug in Killpoint, or an argument that it does not check"
-            problem = SimulatorError(f"Killpoint's own code raised {crash.error}: {crash.message} at {place}{called}: {cause}")
-            machine.world.drive.abort(problem)
-            return
-        self.has_died_of_refusal |= _REFUSAL in vars(error)
-        self.reporting = error
-        self._on_report(error)
-        try:
-            if record is None:
-                machine.world.crash(machine, *crash)
-            else:
-                record(crash)
-        finally:
-            self.reporting = None
 
 
 def unwrap_group(error: BaseException) -> BaseException:
@@ -205,7 +90,7 @@ def is_restartable(error: BaseException) -> bool:
     """Return False if an exception is, contains or follows a failed assertion or a refusal.  A restart must not hide those."""
     chain = [error]
     for link in chain:
-        if find_assertion(link) is not None or _REFUSAL in vars(link):
+        if find_assertion(link) is not None or REFUSAL_MARK in vars(link):
             return False
         members = link.exceptions if isinstance(link, BaseExceptionGroup) else ()
         for related in (link.__cause__, link.__context__, *members):
@@ -217,42 +102,3 @@ def is_restartable(error: BaseException) -> bool:
 def locate(error: BaseException) -> str:
     """Return `file:line in function` for the innermost line of the user's own code in an exception's traceback."""
     return locate_own_line(reversed(list(traceback.walk_tb(error.__traceback__))))
-
-
-def describe_crash(error: BaseException, remark: str = "") -> Crash:
-    """Describe an exception, with a traceback that leaves out the frames of the simulator and trio."""
-    with running.outside():  # the source lines are on the real disk
-        every = traceback.extract_tb(error.__traceback__)
-        frames = [frame for frame in every if is_program(frame.filename)] or every[-1:]
-        lines = [*traceback.format_list(frames), *traceback.format_exception_only(error)]
-    where = f"{frames[-1].filename}:{frames[-1].lineno} in {frames[-1].name}" if frames else "nowhere"
-    message = _format_message(error)
-    if remark:
-        message = f"{message} ({remark})".lstrip()
-    return Crash(type(error).__name__, message, where, tuple(line.rstrip() for line in lines))
-
-
-def _format_message(error: BaseException) -> str:
-    """Return an exception's message with any advice, even if `str` fails."""
-    try:
-        message = str(error)
-    except Exception:  # noqa: BLE001  # `__str__` is user code
-        return f"a {type(error).__name__} whose text cannot be made"
-    if ADVICE in vars(error):
-        return f"{message} ({vars(error)[ADVICE]})"
-    return f"{message}: {_NO_ASYNCIO}" if message == "no running event loop" else message
-
-
-def _find_simulator_bug(error: BaseException) -> str:
-    """Return `file:line in function` if the simulator's code failed by accident, and "" if it raised the exception for the program."""
-    step = error.__traceback__
-    while step is not None and step.tb_next is not None:
-        step = step.tb_next
-    if step is None or not is_simulator(step.tb_frame.f_code.co_filename):
-        return ""
-    code = step.tb_frame.f_code
-    raised = is_raising(code, step.tb_lasti)
-    forwarded = code.co_name in ("__getattr__", "__getitem__", "__delitem__", "__get__")  # these fail for the caller's name or key
-    if type(error) is AssertionError or (isinstance(error, _ACCIDENTS) and not raised and not forwarded):
-        return f"{code.co_filename}:{step.tb_lineno} in {code.co_name}"
-    return ""

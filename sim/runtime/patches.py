@@ -117,7 +117,7 @@ class Toggle(NamedTuple):
 
 
 class Installer:
-    """A set of patches, prepared once because it is installed and undone at every step of a run.  Installations can be nested.
+    """A set of patches, prepared once because it is installed and undone at every advance of a run.  Installations can be nested.
 
     Attributes:
         attributes: The assignments, as (owner, name, replacement).

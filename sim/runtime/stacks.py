@@ -1,18 +1,16 @@
-"""The call stacks of a host's tasks, reduced to the frames of its program.
-
-The stacks refer to live frames.  They are valid only until the world takes its next step.
-"""
+"""Collect the call stacks of a host's tasks and threads, reduced to the frames of its program."""
 
 from __future__ import annotations
 
 import sys
 from collections.abc import Iterable
 from itertools import takewhile
-from types import FrameType, TracebackType
-from typing import TYPE_CHECKING, NamedTuple
+from types import FrameType
+from typing import TYPE_CHECKING
 
 from ..base.frames import is_program, is_simulator, walk_frames
 from .debugging import call_as_debugger
+from .task_stack import StackEntry, TaskStack
 
 if TYPE_CHECKING:
     from .engine import EngineHost
@@ -21,38 +19,6 @@ __all__ = ["StackEntry", "TaskStack", "exception_stack", "list_program_entries",
 
 _ENTRY_POINTS = ("TrioEngine.slice", "HostThread._serve", "SimThread.run")
 """The functions that call a program's code.  The frames beyond them drive the world."""
-
-
-class StackEntry(NamedTuple):
-    """A frame with its current instruction and line."""
-
-    frame: FrameType
-    instruction: int
-    line: int
-
-    @classmethod
-    def of(cls, frame: FrameType) -> StackEntry:
-        """Return the entry for the present position of `frame`."""
-        return cls(frame, frame.f_lasti, frame.f_lineno or frame.f_code.co_firstlineno)
-
-    def __str__(self) -> str:
-        return f"{self.frame.f_code.co_filename}:{self.line} in {self.frame.f_code.co_qualname}"
-
-
-class TaskStack(NamedTuple):
-    """A task's name and its frames, the outermost first."""
-
-    name: str
-    entries: tuple[StackEntry, ...]
-    kind: str = "task"
-    """`task` or `thread`."""
-
-    def traceback(self) -> TracebackType | None:
-        """Return the frames as a traceback, which is what post-mortem debuggers take."""
-        found = None
-        for entry in reversed(self.entries):
-            found = TracebackType(found, *entry)
-        return found
 
 
 def task_stacks(machine: EngineHost) -> list[TaskStack]:
@@ -76,11 +42,11 @@ def exception_stack(error: BaseException) -> TaskStack | None:
     while isinstance(error, BaseExceptionGroup):
         error = error.exceptions[0]
     entries = []
-    step = error.__traceback__
-    while step is not None:
-        if is_program(step.tb_frame.f_code.co_filename):
-            entries.append(StackEntry(step.tb_frame, step.tb_lasti, step.tb_lineno))
-        step = step.tb_next
+    link = error.__traceback__
+    while link is not None:
+        if is_program(link.tb_frame.f_code.co_filename):
+            entries.append(StackEntry(link.tb_frame, link.tb_lasti, link.tb_lineno))
+        link = link.tb_next
     return TaskStack(entries[0].frame.f_code.co_qualname, tuple(entries)) if entries else None
 
 

@@ -18,7 +18,8 @@ from ..injecting.membership import REMOVED, SPARE
 from ..recording.event_log import EventLog
 from ..recording.last_output import list_last_output
 from ..recording.outcomes import Handling
-from .host_errors import Crash, ErrorLog
+from .error_log import ErrorLog
+from .host_errors import Crash
 
 __all__ = ["Supervisor"]
 

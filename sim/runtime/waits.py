@@ -6,15 +6,12 @@ it has called, and nothing needs to be recorded while the program runs.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from types import FrameType
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple, Protocol
 
 from ..base.frames import is_program
-
-if TYPE_CHECKING:
-    from .engine import EngineHost
 
 __all__ = [
     "FUTURE",
@@ -62,7 +59,7 @@ IDLE = (SLEEP, SLEEP_FOREVER, _CONNECTIONS, _MESSAGE)
 
 @dataclass(slots=True)
 class Wait:
-    """A thread or task, and what keeps it from running.  It is valid only until the world takes its next step.
+    """A thread or task, and what keeps it from running.  It is valid only until the world advances.
 
     Attributes:
         waiter: The thread or task.
@@ -207,7 +204,17 @@ def find_call(frames: Sequence[FrameType]) -> Call | None:
     return None
 
 
-def has_signal_handlers(machine: EngineHost) -> bool:
+class _Signals(Protocol):
+    @property
+    def handlers(self) -> Mapping[int, object]: ...
+
+
+class _Host(Protocol):
+    @property
+    def signals(self) -> _Signals | None: ...
+
+
+def has_signal_handlers(machine: _Host) -> bool:
     """Return True if the program has a signal handler, which can end a wait or raise in the main thread."""
     signals = machine.signals
     return signals is not None and any(hasattr(each, "__code__") for each in signals.handlers.values())

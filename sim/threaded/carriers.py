@@ -70,7 +70,7 @@ class GreenletCarrier:
         """Switch to the greenlet."""
         first, words, saved, slots = self._first, self._words, self._saved, self.slots
         first.parent = self.greenlet.getcurrent()
-        outer = _get_loop()  # the world may be stepped from an event loop, as in a notebook
+        outer = _get_loop()  # the world may be driven from an event loop, as in a notebook
         if outer is not None:
             outer_task = _swap_task and _swap_task(outer, None)
             _set_loop(None)

@@ -16,10 +16,10 @@ from typing import TYPE_CHECKING, Any
 from weakref import WeakSet, WeakValueDictionary
 
 from ..base.frames import is_program, list_frames
+from ..runtime.coroutines import close_coroutine
 from ..runtime.engine import AppState, LivelockError, TimeLimiter
 from ..runtime.process_state import state_of
 from ..runtime.stacks import TaskStack, list_program_entries, list_running_frames
-from ..runtime.coroutines import close_coroutine
 from ..runtime.waits import Wait
 from .carriers import GreenletCarrier, choose_carrier
 from .context import here
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 __all__ = ["ThreadEngine"]
 
 _MAX_ROUNDS = 100_000
-_OTHER_THREAD = "a world with threads or asyncio must be stepped from one OS thread; set KILLPOINT_THREADS=real to lift this limit"
+_OTHER_THREAD = "a world with threads or asyncio must be driven from one OS thread; set KILLPOINT_THREADS=real to lift this limit"
 
 _abandoned: list[object] = []
 """The stacks of threads that could not be unwound.  Freeing a greenlet would resume it."""

@@ -160,13 +160,14 @@ class Preemptor:
         if self._lines is None and not (places or is_observed or self._uses_task_noise or self._uses_thread_noise):
             return
         self.watchlist = Watchlist(
-            self._scope, places, self._has_inner_noise, all_packages=is_observed, all_calls=self._shows_collection_points
+            self._scope, places, self._may_preempt_inside_lines, all_packages=is_observed, all_calls=self._shows_collection_points
         )
         self.tracks_calls = self.watchlist.has_packages or noise.keep or noise.collects
         self._lines = self._lines or LineEvents(self)
         self._lines.include(_walk_frames(engine))
 
-    def _has_inner_noise(self, file: str, first_line: int) -> bool:
+    def _may_preempt_inside_lines(self, file: str, first_line: int) -> bool:
+        """Return True if noise may preempt the function that starts at `first_line` in the middle of a line."""
         return self._uses_thread_noise and (self._is_brief or self._noise.draw(f"inner|{file}|{first_line}")[0] < _INNER_SHARE)
 
     # -- events -----------------------------------------------------------------------------------
@@ -209,7 +210,7 @@ class Preemptor:
             self._collect(thread, frame, file, collection)
         if self._is_alone:
             return
-        decision = self._decide(thread, file, place, has_noise=state.watched.has_inner_noise and point.has_noise)
+        decision = self._decide(thread, file, place, has_noise=state.watched.may_preempt_inside_lines and point.has_noise)
         if decision is not None:
             self._preempt(thread, frame, file, decision, with_gil=point.state.allows_switch(state.python_call))
 

@@ -21,14 +21,14 @@ class WatchedCode:
     Attributes:
         inner: The points inside lines that cause events too, by bytecode offset.
         inner_lines: The lines in which those events occur.
-        has_inner_noise: Whether the `threads` noise preempts at those points.
+        may_preempt_inside_lines: Whether the `threads` noise preempts at those points.
     """
 
     code: CodeType
     file: CodeFile
     inner: dict[int, list[InnerPoint]]
     inner_lines: frozenset[int]
-    has_inner_noise: bool
+    may_preempt_inside_lines: bool
 
 
 class Watchlist:
@@ -37,7 +37,7 @@ class Watchlist:
     Args:
         scope: The packages that may be preempted.
         places: The places of the overrides and faults.
-        has_inner_noise: Returns True for an own function that the `threads` noise preempts inside its lines.
+        may_preempt_inside_lines: Returns True for an own function that the `threads` noise preempts inside its lines.
         all_packages: Watch every function in the scope, for an observer.
         all_calls: Watch the points after all calls too.
     """
@@ -46,7 +46,7 @@ class Watchlist:
         self,
         scope: PreemptionScope,
         places: Iterable[Place],
-        has_inner_noise: Callable[[str, int], bool],
+        may_preempt_inside_lines: Callable[[str, int], bool],
         *,
         all_packages: bool,
         all_calls: bool,
@@ -55,7 +55,7 @@ class Watchlist:
         self._places: dict[str, list[Place]] = {}
         for place in places:
             self._places.setdefault(place.file, []).append(place)
-        self._has_inner_noise = has_inner_noise
+        self._may_preempt_inside_lines = may_preempt_inside_lines
         self._all_packages, self._all_calls = all_packages, all_calls
         self.has_packages = all_packages or any(places[0].is_in_package for places in self._places.values())
         self._found: dict[int, WatchedCode | None] = {}
@@ -87,7 +87,7 @@ class Watchlist:
         wanted = {(place.line, place.call, place.store) for place in places if place.call or place.store}
         if self._all_calls:
             wanted |= {(point.line, point.call, 0) for _, point in find_switch_points(code).calls}
-        has_noise = file.is_own and self._has_inner_noise(file.name, code.co_firstlineno)
+        has_noise = file.is_own and self._may_preempt_inside_lines(file.name, code.co_firstlineno)
         inner = {}
         if wanted or has_noise:
             for offset, points in find_switch_points(code).inner.items():

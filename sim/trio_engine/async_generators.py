@@ -2,53 +2,17 @@
 
 from __future__ import annotations
 
-import contextvars
 import sys
 import weakref
-from _thread import get_ident
-from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator, Iterator, Mapping
-from math import inf
-from operator import attrgetter
-from random import Random
-from types import FrameType
-from typing import Any, Protocol
+from collections.abc import AsyncGenerator
 
-import outcome
-import sniffio
-import trio
-from trio._core import _run, _thread_cache
-from trio._core._entry_queue import EntryQueue
-from trio._core._parking_lot import GLOBAL_PARKING_LOT_BREAKER
-from trio._core._run import CONTEXT_RUN_TB_FRAMES, GLOBAL_RUN_CONTEXT, Task, unrolled_run
-from trio._core._traps import CancelShieldedCheckpoint, PermanentlyDetachCoroutineObject, WaitTaskRescheduled
-from trio.lowlevel import RunVar
+from trio._core import _run
+from trio._core._run import GLOBAL_RUN_CONTEXT
 
-from ..base.frames import await_chain, innermost_location
-from ..cpython.objects import keep_forever
-from ..runtime.engine import AppState, EngineHost, LivelockError
-from ..runtime.finalizers import abandon
-from ..runtime.host_threads import frames_awaited_by
-from ..runtime.stacks import TaskStack, list_program_entries, list_running_frames
-from .deadlocks import find_task_cycle, list_task_waits
-from .delays import DelayedDeadlines
-from .handlers import HandlerWatch
-from .signals import interrupt_main_task
-from ..runtime.wait_cycles import report_cycle
-from ..runtime.waits import Wait
-from ..runtime.watchdog import call_and_interrupt
-from ..runtime.coroutines import close_coroutine
-from .clock import HostClock, GeneratorHook
-from .batches import Batch, TaskTrap, draw_unused_order, BY_AGE
-from .runner import FewInstruments, HostGenerators, HostRunner, IdleTasks, NoIO, NoKI, ParkedWakeup
-from .thread_cache import from_thread_run, from_thread_run_sync, host_threads
-from .timers import DEADLINE_REASON, OrderedDeadlines, Timer, get_deadlines
-from .waiters import PATCHES, ResumeValue, SleepTimer, TimeLimit, TrioWaiter
-from .global_state import driving
-from .teardown import close_tasks
-from .stacks import list_task_stacks
-from .engine import TrioAppEngine, TrioEngine
+from .clock import GeneratorHook, HostClock
 
-__all__ = ['generator_hooks']
+__all__ = ["generator_hooks"]
+
 
 class _SharedHooks:
     """Async generator hooks that serve all hosts at once.

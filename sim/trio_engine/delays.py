@@ -86,7 +86,7 @@ class DelayedDeadlines(OrderedDeadlines):
         """Return when the stall must be looked at again, or None if the loop may tick."""
         if self._stall_end is None:
             return None
-        return self._delays.next_step(self._now(), self._stall_end)
+        return self._delays.next_check(self._now(), self._stall_end)
 
     def end_stall(self) -> None:
         """Note that the loop ticks."""
@@ -112,5 +112,5 @@ class DelayedDeadlines(OrderedDeadlines):
 
     def _sleep(self, thread: HostThread, seconds: float) -> None:
         end = self._now() + seconds
-        while (step := self._delays.next_step(self._now(), end)) is not None:
-            thread.wait(partial(trio.sleep_until, step))
+        while (until := self._delays.next_check(self._now(), end)) is not None:
+            thread.wait(partial(trio.sleep_until, until))

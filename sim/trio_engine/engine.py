@@ -11,52 +11,37 @@ current batch of runnable tasks (see `batches.py`).  The running task cannot be 
 from __future__ import annotations
 
 import contextvars
-import sys
-import weakref
-from _thread import get_ident
-from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Generator, Mapping
 from math import inf
-from operator import attrgetter
-from random import Random
-from types import FrameType
-from typing import Any, Protocol
+from typing import Any
 
 import outcome
-import sniffio
 import trio
-from trio._core import _run, _thread_cache
 from trio._core._entry_queue import EntryQueue
-from trio._core._parking_lot import GLOBAL_PARKING_LOT_BREAKER
-from trio._core._run import CONTEXT_RUN_TB_FRAMES, GLOBAL_RUN_CONTEXT, Task, unrolled_run
+from trio._core._run import CONTEXT_RUN_TB_FRAMES, Task, unrolled_run
 from trio._core._traps import CancelShieldedCheckpoint, PermanentlyDetachCoroutineObject, WaitTaskRescheduled
 from trio.lowlevel import RunVar
 
-from ..base.frames import await_chain, innermost_location
-from ..cpython.objects import keep_forever
+from ..base.frames import innermost_location
 from ..runtime.engine import AppState, EngineHost, LivelockError
 from ..runtime.finalizers import abandon
-from ..runtime.host_threads import frames_awaited_by
-from ..runtime.stacks import TaskStack, list_program_entries, list_running_frames
+from ..runtime.stacks import TaskStack
+from ..runtime.wait_cycles import report_cycle
+from ..runtime.waits import Wait
+from .batches import BY_AGE, TaskTrap, draw_unused_order
+from .clock import HostClock
 from .deadlocks import find_task_cycle, list_task_waits
 from .delays import DelayedDeadlines
 from .handlers import HandlerWatch
-from .signals import interrupt_main_task
-from ..runtime.wait_cycles import report_cycle
-from ..runtime.waits import Wait
-from ..runtime.watchdog import call_and_interrupt
-from ..runtime.coroutines import close_coroutine
-from .clock import HostClock, GeneratorHook
-from .batches import Batch, TaskTrap, draw_unused_order, BY_AGE
 from .runner import FewInstruments, HostGenerators, HostRunner, IdleTasks, NoIO, NoKI, ParkedWakeup
-from .thread_cache import from_thread_run, from_thread_run_sync, host_threads
-from .timers import DEADLINE_REASON, OrderedDeadlines, Timer, get_deadlines
-from .waiters import PATCHES, ResumeValue, SleepTimer, TimeLimit, TrioWaiter
-from .async_generators import generator_hooks
-from .global_state import driving
-from .teardown import close_tasks
+from .signals import interrupt_main_task
 from .stacks import list_task_stacks
+from .teardown import close_tasks
+from .thread_cache import host_threads
+from .timers import OrderedDeadlines
+from .waiters import ResumeValue, TimeLimit, TrioWaiter
 
-__all__ = ['TrioAppEngine', 'TrioEngine']
+__all__ = ["TrioAppEngine", "TrioEngine"]
 
 _NO_EVENTS: tuple[()] = ()
 _RESUMED = ResumeValue(None)
@@ -86,7 +71,9 @@ class TrioEngine:
         *("clock", "deadlocked", "finished", "halted", "hands_over", "poisoned", "started", "timeout_type"),
     )
 
-    def __init__(self, machine: EngineHost, trap: TaskTrap, program: Callable[[], Awaitable[None]], variables: Mapping[RunVar[Any], Any]) -> None:
+    def __init__(
+        self, machine: EngineHost, trap: TaskTrap, program: Callable[[], Awaitable[None]], variables: Mapping[RunVar[Any], Any]
+    ) -> None:
         self._machine, self._trap = machine, trap
         self._unused: list[TrioWaiter] = []
         self.hands_over = True
@@ -394,7 +381,12 @@ class TrioAppEngine(TrioEngine):
     __slots__ = ("_app_state",)
 
     def __init__(
-        self, machine: EngineHost, trap: TaskTrap, program: Callable[[], Awaitable[None]], variables: Mapping[RunVar[Any], Any], app_state: AppState
+        self,
+        machine: EngineHost,
+        trap: TaskTrap,
+        program: Callable[[], Awaitable[None]],
+        variables: Mapping[RunVar[Any], Any],
+        app_state: AppState,
     ) -> None:
         super().__init__(machine, trap, program, variables)
         self._app_state = app_state

@@ -5,46 +5,20 @@ Every start of every host creates a runner, so these parts are also cheaper to c
 
 from __future__ import annotations
 
-import sys
-from _thread import get_ident
-from collections.abc import Awaitable, Callable, Generator
+from collections.abc import Awaitable, Callable
 from functools import partial
-from heapq import heapify, heappop, heappush, heapreplace
-from itertools import count
-from math import inf, nextafter
 from operator import itemgetter
-from types import FrameType, SimpleNamespace, TracebackType, coroutine
-from typing import Any, ClassVar, NoReturn
+from types import SimpleNamespace
+from typing import Any
 
-import msgspec
 import outcome
 import trio
-from trio import _file_io, _path, _threads, _timeouts
-from trio._core import _thread_cache
 from trio._core._asyncgens import AsyncGenerators
 from trio._core._instrumentation import Instruments
 from trio._core._ki import KIManager
-from trio._core._run import DEADLINE_HEAP_MIN_PRUNE_THRESHOLD, GLOBAL_RUN_CONTEXT, CancelReason, Deadlines, Runner, Task
-from trio._core._traps import WaitTaskRescheduled
-from trio.lowlevel import Abort
+from trio._core._run import Runner, Task
 
-from ..runtime import driving as running
-from ..runtime import host_threads as threads
-from ..runtime.deadlines import Deadline
-from ..runtime.engine import TIMED_OUT
-from ..runtime.patches import Patch, for_hosts_with_real
-from .clock import HostClock, GeneratorHook
-from .batches import Batch, TaskTrap, draw_unused_order, BY_AGE
-from .thread_cache import from_thread_run, from_thread_run_sync, host_threads
-from .timers import DEADLINE_REASON, OrderedDeadlines, Timer, get_deadlines
-from .waiters import PATCHES, ResumeValue, SleepTimer, TimeLimit, TrioWaiter
-from .async_generators import generator_hooks
-from .global_state import driving
-from .teardown import close_tasks
-from .stacks import list_task_stacks
-from .engine import TrioAppEngine, TrioEngine
-
-__all__ = ['FewInstruments', 'HostGenerators', 'HostRunner', 'IdleTasks', 'NoIO', 'NoKI', 'ParkedWakeup']
+__all__ = ["FewInstruments", "HostGenerators", "HostRunner", "IdleTasks", "NoIO", "NoKI", "ParkedWakeup"]
 
 _ENTRY_QUEUE = "<TrioToken.run_sync_soon task>"
 

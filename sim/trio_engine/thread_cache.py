@@ -4,44 +4,22 @@ from __future__ import annotations
 
 import sys
 from _thread import get_ident
-from collections.abc import Awaitable, Callable, Generator
-from functools import partial
-from heapq import heapify, heappop, heappush, heapreplace
-from itertools import count
-from math import inf, nextafter
-from operator import itemgetter
-from types import FrameType, SimpleNamespace, TracebackType, coroutine
-from typing import Any, ClassVar, NoReturn
+from collections.abc import Callable
+from types import FrameType
+from typing import Any, ClassVar
 
-import msgspec
 import outcome
 import trio
-from trio import _file_io, _path, _threads, _timeouts
+from trio import _file_io, _path, _threads
 from trio._core import _thread_cache
-from trio._core._asyncgens import AsyncGenerators
-from trio._core._instrumentation import Instruments
-from trio._core._ki import KIManager
-from trio._core._run import DEADLINE_HEAP_MIN_PRUNE_THRESHOLD, GLOBAL_RUN_CONTEXT, CancelReason, Deadlines, Runner, Task
-from trio._core._traps import WaitTaskRescheduled
-from trio.lowlevel import Abort
+from trio._core._run import GLOBAL_RUN_CONTEXT
 
 from ..runtime import driving as running
 from ..runtime import host_threads as threads
-from ..runtime.deadlines import Deadline
-from ..runtime.engine import TIMED_OUT
-from ..runtime.patches import Patch, for_hosts_with_real
-from .clock import HostClock, GeneratorHook
-from .batches import Batch, TaskTrap, draw_unused_order, BY_AGE
-from .runner import FewInstruments, HostGenerators, HostRunner, IdleTasks, NoIO, NoKI, ParkedWakeup
-from .timers import DEADLINE_REASON, OrderedDeadlines, Timer, get_deadlines
-from .waiters import PATCHES, ResumeValue, SleepTimer, TimeLimit, TrioWaiter
-from .async_generators import generator_hooks
-from .global_state import driving
-from .teardown import close_tasks
-from .stacks import list_task_stacks
-from .engine import TrioAppEngine, TrioEngine
+from .timers import get_deadlines
 
-__all__ = ['from_thread_run', 'from_thread_run_sync', 'host_threads']
+__all__ = ["from_thread_run", "from_thread_run_sync", "host_threads"]
+
 
 class HostThreads:
     """A replacement for trio's thread cache.  See `sim/runtime/host_threads.py`."""

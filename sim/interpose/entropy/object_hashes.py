@@ -84,5 +84,5 @@ def _init_subclass(kind: type, real: Any = _REAL_HOOK, /, **options: Any) -> Non
 
 @cache
 def watch_classes() -> None:
-    """Install the hook, once per process.  Removing it after each step would make Python discard its caches of all classes."""
+    """Install the hook, once per process.  Removing it after each advance would make Python discard its caches of all classes."""
     TypeMethods(object, {"__init_subclass__": classmethod(_init_subclass)}).replace()

@@ -25,8 +25,8 @@ import trio
 from ...base.frames import is_installed, is_program, walk_frames
 from ...runtime.patches import Patch, for_hosts, patch_each
 from ...runtime.refused_calls import note_refusal
-from ...trio_engine.thread_cache import from_thread_run, from_thread_run_sync
 from ...threaded.context import here
+from ...trio_engine.thread_cache import from_thread_run, from_thread_run_sync
 from .. import current as running
 from ..filesystem.host_files import files_of
 from ..packages.forking_servers import SINGLE_PROCESS

@@ -66,8 +66,8 @@ def wait_out(thread: SimThread, delays: DelaySource, seconds: float) -> None:
     """Block the calling thread for a delay."""
     engine = thread.engine
     end = engine.now() + seconds
-    while (step := delays.next_step(engine.now(), end)) is not None:
-        thread.park(step)
+    while (until := delays.next_check(engine.now(), end)) is not None:
+        thread.park(until)
 
 
 def adjust_next_poll(thread: SimThread, delays: DelaySource | None, loop: Any) -> None:

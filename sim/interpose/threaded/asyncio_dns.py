@@ -71,14 +71,14 @@ async def _wait_out(loop: Any, delays: DelaySource, seconds: float) -> None:
     """Suspend the calling task for a delay.  `asyncio.sleep` would count as a margin of the program, which limits forced timeouts."""
     now = loop.time()
     end = now + seconds
-    while (step := delays.next_step(now, end)) is not None:
+    while (until := delays.next_check(now, end)) is not None:
         elapsed = loop.create_future()
-        timer = loop.call_at(step, _wake, elapsed)
+        timer = loop.call_at(until, _wake, elapsed)
         try:
             await elapsed
         finally:
             timer.cancel()
-        now = step
+        now = until
 
 
 def _wake(future: asyncio.Future[None]) -> None:

@@ -16,7 +16,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from ...base.frames import defined_at
 from ...recording.outcomes import Handling
-from ...runtime.host_errors import Crash, describe_crash, find_assertion, is_among, locate
+from ...runtime.error_log import describe_crash
+from ...runtime.host_errors import Crash, find_assertion, is_among, locate
 from ...runtime.patches import Patch
 from ...runtime.watchdog import watchdog
 from ...threaded.context import here

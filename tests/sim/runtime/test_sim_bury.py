@@ -11,8 +11,8 @@ import trio
 from sim_worlds import gossip, open_world
 
 from killpoint import Call, Scenario, Schedule, operation
-from killpoint.sim.trio_engine import TrioEngine
 from killpoint.sim.session import run
+from killpoint.sim.trio_engine import TrioEngine
 from killpoint.sim.world import World
 
 

@@ -225,7 +225,7 @@ def test_a_world_cannot_be_stepped_from_within_one_of_its_hosts():
 
     _, found, (crash,), _ = play(steps)
     assert found == [("n2", "RuntimeError")]
-    assert "cannot be stepped from within one of its own hosts" in crash.detail["message"]
+    assert "cannot be driven from within one of its own hosts" in crash.detail["message"]
 
 
 @pytest.mark.parametrize("value", [[1], {"a": 1}, {1}, bytearray(b"x"), object(), (1, [2])], ids=lambda value: type(value).__name__)

@@ -90,6 +90,8 @@ CANARIES = {
     "the messages by which tasks wait": lambda: has(
         _traps, "CancelShieldedCheckpoint", "PermanentlyDetachCoroutineObject", "WaitTaskRescheduled"
     ),
+    "Task._attempt_abort, which delivers the exception of a signal handler": lambda: takes(_run.Task._attempt_abort, "raise_cancel"),
+    "the places where a deadlocked task waits": lambda: has(_run.Nursery, "_nested_child_finished") or has(_parking_lot, "ParkingLot"),
     "CONTEXT_RUN_TB_FRAMES": lambda: has(_run, "CONTEXT_RUN_TB_FRAMES"),
     "the loop and `reschedule`, to the letter, since TrioEngine._tick and TrioEngine.reschedule do what they do": lambda: [
         function.__qualname__
@@ -182,6 +184,7 @@ CANARIES = {
 }
 
 CHECKED = {
+    *("ParkingLot", "_attempt_abort", "_nested_child_finished"),
     *("_threads", "_path", "_file_io", "_send_message_to_trio"),
     *("_socket", "_resolver", "_socket_factory", "_SocketType", "_nonblocking_helper", "_sock", "_did_shutdown_SHUT_WR"),
     *("_highlevel_serve_listeners", "_run_handler", "_has_been_entered", "_close", "CancelStatus", "_activate_cancel_status"),
