@@ -7,8 +7,8 @@ The package has these parts, lowest first.  A part imports only from earlier one
 1. Basics: `base`, `cpython`, `host`, `noise`, `state`.
 2. Devices: `devices`, `fs`, `disk`.
 3. The bookkeeping of a run: `recording`, `injecting`.
-4. The engines: `runtime` has the `Engine` protocol and trio's engine, and `threaded` has the other.
-5. One host: `kernel`, `machine`.
+4. The engines: `runtime` has their protocols and shared services, which `trio_engine` and `threaded` build on.
+5. One host: `kernel`, `host_disk`, `machine`.
 6. What a program calls: `net`, `interpose`, `sqlite`.
 7. All hosts together: `control`, `world`.
 8. Input and output: `fault`, `budget`, `schedule`, `record`, `faults`, `scenario`, `transactions`, `processes`, `apps`, `servers`.
@@ -25,7 +25,7 @@ Other packages import only the following modules, and from each only the names t
 - To execute it: `session`, `rerun`, `execution`, `world`, `machine`, `processes`, `control.patching`, `runtime.watchdog`.
 - To report errors: `base.doubts`, `base.frames`, `base.platform`, `base.user_errors`, `interpose.escapes`.
 - To reach a host's data: `disk`, `disk.digest`, `disk.states`, `interpose.filesystem.host_files`, `servers.contents`, `state`.
-- To follow its threads and tasks: `runtime`, `runtime.debugging`, `runtime.stacks`, `threaded`, `base.thread_observer`,
+- To follow its threads and tasks: `runtime`, `runtime.debugging`, `runtime.stacks`, `trio_engine`, `threaded`, `base.thread_observer`,
   `interpose.current`, `interpose.inspection`, `interpose.process.signals`.
 - To read its bytecode and frames: `cpython.bytecode`, `cpython.line_accesses`, `cpython.opcodes`, `cpython.operands`,
   `cpython.switch_points`.

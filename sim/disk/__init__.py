@@ -24,7 +24,7 @@ CAPACITY = 128 * 2**20
 
 
 class DiskImage(FileSystem):
-    """The state of one disk, with operations by path.  They are synchronous: `SimDisk` in `sim/machine.py` adds time and boundaries."""
+    """The state of one disk, with operations by path.  They are synchronous: `SimDisk` in `host_disk.py` adds time and boundaries."""
 
     # -- paths ------------------------------------------------------------------------------------
 

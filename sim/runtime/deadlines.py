@@ -41,7 +41,7 @@ class Deadline(NamedTuple):
         where: The line that set it, as `file:line`.
         in_main: Whether the main task or the main thread set it.
         raises: Whether its expiry raises an exception in the program.
-        turn: How many turns the host's loops had made when it was set.
+        iteration: How many iterations the host's loops had made when it was set.
         origin: For a timeout, the frame through which its error will pass, if that is known.
     """
 
@@ -51,7 +51,7 @@ class Deadline(NamedTuple):
     where: str
     in_main: bool
     raises: bool
-    turn: int
+    iteration: int
     origin: Origin | None = None
 
     @property
@@ -60,11 +60,11 @@ class Deadline(NamedTuple):
         return self.end - self.start
 
 
-def describe_deadline(kind: Kind, start: float, end: float, frame: FrameType, *, in_main: bool, turn: int) -> Deadline:
+def describe_deadline(kind: Kind, start: float, end: float, frame: FrameType, *, in_main: bool, iteration: int) -> Deadline:
     """Return the description of a timer that the stack of `frame` sets."""
     if kind != "timeout":
-        return Deadline(kind, start, end, locate_caller(frame), in_main, raises=False, turn=turn)
-    return Deadline(kind, start, end, locate_caller(frame), in_main, _is_raising(frame), turn, _find_origin(frame))
+        return Deadline(kind, start, end, locate_caller(frame), in_main, raises=False, iteration=iteration)
+    return Deadline(kind, start, end, locate_caller(frame), in_main, _is_raising(frame), iteration, _find_origin(frame))
 
 
 def identify_origin(frame: FrameType, line: int) -> Origin | None:

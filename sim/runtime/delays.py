@@ -1,7 +1,8 @@
 """Decide when an event loop runs late, and how long the jobs of worker threads take.
 
-A loop is delayed only by a **stall** before one of its turns, as when the operating system runs another process.  Everything that becomes
-due during the stall is handled in that turn, by the loop's own code.  So no timer is early, and no order that the loop promises is broken.
+A loop is delayed only by a **stall** before one of its iterations, as when the operating system runs another process.  Everything that
+becomes due during the stall is handled in that iteration, by the loop's own code.  So no timer is early, and no order that the loop
+promises is broken.
 
 A `DelayNoise` records each decision.  Its `what` is one of:
 
@@ -10,12 +11,12 @@ A `DelayNoise` records each decision.  Its `what` is one of:
 - `timeout`: the loop stalls, or a job lasts, until a short timeout has expired.
 - `job`: a job takes time, before or after its function runs.
 - `order`: asyncio handles the sockets that are ready together in reverse order.
-- `mock`: a call of an `AsyncMock` suspends its task for one turn.
+- `mock`: a call of an `AsyncMock` suspends its task for one iteration.
 
 Each chance for a decision is counted whether or not it is taken, so a run with the decisions as overrides finds them under the same keys.
 The drawn delays come out of an allowance, so that many small ones do not add up to a generous timeout.
 
-Cost: a hash or two per turn and a look at the stack per timer, and nothing in a run without these kinds of noise.
+Cost: a hash or two per iteration and a look at the stack per timer, and nothing in a run without these kinds of noise.
 """
 
 from __future__ import annotations
@@ -121,7 +122,7 @@ class DelaySource:
     """The delays of one incarnation.  Each `now` is the time by the clock of the deadlines.
 
     Attributes:
-        turns: The number of turns that its loops have made.
+        iterations: The number of iterations that its loops have made.
         expiries: The log of expired timeouts, after `log_expiries`.
     """
 
@@ -133,7 +134,7 @@ class DelaySource:
         self._forced = Allowance(2 * self._limits.timeout)
         self._time = -1.0
         self._chances: dict[str, int] = {}  # at `_time`
-        self.turns = 0
+        self.iterations = 0
         self.expiries: ExpiryLog | None = None
 
     def log_expiries(self) -> None:
@@ -141,15 +142,15 @@ class DelaySource:
         self.expiries = ExpiryLog()
 
     def choose_stall(self, now: float, pending: Pending, first: Deadline | None, *, woken: bool) -> float:
-        """Return the seconds for which a loop stalls before its next turn.
+        """Return the seconds for which a loop stalls before its next iteration.
 
         Args:
             now: The loop's time.
             pending: Lists the loop's timers.
             first: Its earliest timer.
-            woken: Whether the loop was idle before this turn.
+            woken: Whether the loop was idle before this iteration.
         """
-        self.turns += 1
+        self.iterations += 1
         seconds = self._decide("timeout", self._noise.amount.timers, lambda a, b: self._draw_expiry(now, pending, a, b))
         if seconds is not None:
             return seconds
@@ -182,7 +183,7 @@ class DelaySource:
         return self._decide("order", self._noise.amount.timers, lambda _a, _b: (0.0, "")) is not None
 
     def suspends_mock(self, where: str) -> bool:
-        """Decide whether the call of an `AsyncMock` in the line `where` waits for a turn."""
+        """Decide whether the call of an `AsyncMock` in the line `where` waits for an iteration."""
         return self._decide("mock", self._noise.amount.mocks, lambda _a, _b: (0.0, where)) is not None
 
     def note_expired(self, now: float, pending: Pending, idle: float = inf) -> None:
@@ -222,7 +223,7 @@ class DelaySource:
 
     def _choose_lateness(self, what: str, now: float, pending: Pending, longest: float, where: str) -> float:
         def draw(size: float, aim: float) -> tuple[float, str]:
-            # Chance alone would rarely put a timer into the same turn as another event.
+            # Chance alone would rarely put a timer into the same iteration as another event.
             gaps = [each.end - now for each in pending() if now < each.end <= now + _NEARBY] if aim < 0.5 else []
             if gaps:
                 return self._spend(min(gaps) + _SHORTEST_DELAY), where
@@ -244,7 +245,7 @@ class DelaySource:
             return None
         timeout = self._pick_timeout(now, pending, which)
         # The probability falls with the age of the timeout, or it would always expire at one of its first awaits.
-        if timeout is None or whether >= self._limits.rate * 3 / (5 + self.turns - timeout.turn):
+        if timeout is None or whether >= self._limits.rate * 3 / (5 + self.iterations - timeout.iteration):
             return None
         return self._force(timeout, now, _SHORTEST_DELAY)
 

@@ -26,13 +26,15 @@ import trio
 from ..base.frames import is_program
 from ..cpython.objects import FINALIZED, find_gc_flags, is_heap_type
 
-__all__ = ["FinalizerTracker", "abandon", "run_at_exit"]
+__all__ = ["BlockedThread", "FinalizerTracker", "abandon", "run_at_exit"]
 
 
 _CODE = {GeneratorType: "gi_code", CoroutineType: "cr_code", AsyncGeneratorType: "ag_code"}
 
 
-class _BlockedThread(Protocol):
+class BlockedThread(Protocol):
+    """A `HostThread` whose call has not returned."""
+
     def end(self) -> None:
         """Unwind the blocked call, to free its frames."""
 
@@ -49,7 +51,7 @@ class FinalizerTracker:
         self._marked: list[weakref.ref[object]] = []
         self.callbacks: list[weakref.finalize[Any, Any]] = []
         """The hosts' calls of `weakref.finalize`.  Its registry would keep their functions, and so an app's modules, alive."""
-        self.threads: dict[_BlockedThread, None] = {}
+        self.threads: dict[BlockedThread, None] = {}
         """The host threads with a blocked call, in the order in which they first blocked."""
 
     def begin(self) -> None:

@@ -31,6 +31,7 @@ from .watchdog import NeverYieldsError, interrupt_thread, watchdog
 
 if TYPE_CHECKING:
     from .engine import EngineHost
+    from .finalizers import BlockedThread
 
 __all__ = ["HostThread", "current", "frames_awaited_by", "start", "wait_until_ready"]
 
@@ -216,7 +217,7 @@ async def _follow(
     thread: HostThread,
     wait: Wait | None,
     deliver: Callable[[outcome.Outcome[Any]], object],
-    waiting: dict[HostThread, None],
+    waiting: dict[BlockedThread, None],
 ) -> None:
     """Await each wait of a blocked call and resume the call, until it finishes."""
     while wait is not None:

@@ -15,7 +15,7 @@ __all__ = ["CodeFile", "can_suspend", "classify"]
 _ROOTS = dict.fromkeys(f"{top.as_posix()}/" for top in (Path(__file__).parents[2], Path(__file__).resolve().parents[2]))
 _KILLPOINT = tuple(f"{root}{name}/" for root in _ROOTS for name in ("sim", "real", "properties", "explore", "report", "killpoint"))
 _RUNTIME = tuple(f"{root}sim/{name}/" for root in _ROOTS for name in ("threaded", "apps"))
-_LOOP = tuple(f"{root}sim/interpose/threaded/{name}.py" for root in _ROOTS for name in ("asyncio_api", "asyncio_turns"))
+_LOOP = tuple(f"{root}sim/interpose/threaded/{name}.py" for root in _ROOTS for name in ("asyncio_api", "asyncio_iterations"))
 _EVENT_LOG = tuple(f"{root}sim/recording/event_log.py" for root in _ROOTS)
 
 _TOOLS = frozenset(("killpoint", "pytest", "_pytest", "pluggy", "xdist", "execnet", "hypothesis", "coverage", "greenlet", "debugpy"))

@@ -198,7 +198,7 @@ class SimThread:
         engine, delays = self.engine, self.engine.machine.delays
         if delays is not None and delays.expiries is not None:
             now = engine.now()
-            timeout = describe_deadline("timeout", now - seconds, now, sys._getframe(1), in_main=self is engine.main, turn=0)
+            timeout = describe_deadline("timeout", now - seconds, now, sys._getframe(1), in_main=self is engine.main, iteration=0)
             delays.note_expired(now, lambda: [timeout], engine.next_deadline() - now)
 
     def wait_until(self, ready: Callable[[], bool], several: Iterable[Watched], seconds: float | None) -> None:

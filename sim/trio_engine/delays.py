@@ -61,7 +61,9 @@ class DelayedDeadlines(OrderedDeadlines):
         task = getattr(GLOBAL_RUN_CONTEXT, "task", None)
         if task is None or task.parent_nursery is runner.system_nursery:  # a system task waits on behalf of a thread
             kind = "timer"
-        return describe_deadline(kind, self._now(), deadline, sys._getframe(2), in_main=task is runner.main_task, turn=self._delays.turns)
+        return describe_deadline(
+            kind, self._now(), deadline, sys._getframe(2), in_main=task is runner.main_task, iteration=self._delays.iterations
+        )
 
     def _description_of(self, what: Any) -> Deadline | None:
         if isinstance(what, Timer):

@@ -22,7 +22,7 @@ from ..runtime.patches import Patch, for_hosts_with_real
 from .thread_cache import host_threads
 from .timers import DEADLINE_REASON, Timer, get_deadlines
 
-__all__ = ["PATCHES", "ResumeValue", "SleepTimer", "TimeLimit", "TrioWaiter"]
+__all__ = ["ENDLESS", "PATCHES", "ResumeValue", "SleepTimer", "TimeLimit", "TrioWaiter"]
 
 ENDLESS = nextafter(inf, 0.0)
 """The largest finite number of seconds, which means no timeout."""

@@ -1,7 +1,7 @@
 """Each part of `sim/` and of `explore/` imports only from earlier parts, so the parts have no import cycle.
 
 The order is read from the docstring of the package's `__init__.py`.  The parts of `killpoint/`, `properties/` and `report/` may be in any
-order that has no cycle.
+order that has no cycle.  So may the files of `sim/runtime/` and `sim/trio_engine/`.
 """
 
 import ast
@@ -70,3 +70,22 @@ def test_the_parts_have_no_import_cycle(package, lower, upper):
     assert order.index(lower) < order.index(upper)
     with pytest.raises(CycleError):
         sort_parts(package, trees | {f"{package}/{lower}.py": ast.parse(f"def f():\n    from . import {upper}")})
+
+
+def sort_files(trees: dict[str, ast.Module]) -> list[str]:
+    """Return dotted module names, each after those that it imports.  Raise `CycleError` if there is no such order."""
+    sorter = TopologicalSorter()
+    for path, tree in trees.items():
+        module = path.removesuffix(".py").removesuffix("/__init__").replace("/", ".")
+        sorter.add(module, *imports(path, tree))
+    return list(sorter.static_order())
+
+
+@pytest.mark.parametrize(("package", "lower"), [("runtime", "delays"), ("trio_engine", "timers")])
+def test_the_files_have_no_import_cycle(package, lower):
+    trees = {path: tree for path, tree in modules("sim").items() if part_of(path) == package}
+    order = sort_files(trees)
+    assert order.index(f"sim.{package}.{lower}") < order.index(f"sim.{package}.engine")
+    for source in ("def f():\n    from . import engine", "if TYPE_CHECKING:\n    from .engine import Engine"):
+        with pytest.raises(CycleError):
+            sort_files(trees | {f"sim/{package}/{lower}.py": ast.parse(source)})

@@ -186,15 +186,7 @@ def test_imports_inside_the_package_are_relative() -> None:
 def test_private_names_of_trio_are_used_in_few_modules() -> None:
     private = re.compile(r"\btrio\.(?:\w+\.)*_\w+|\bfrom trio\S* import [^\n]*\b_\w+")
     using = {named(path) for path in project_files() if named(path).endswith(".py") and private.search(path.read_text("utf-8"))}
-    assert {name for name in using if not name.startswith("tests/")} == {
-        "sim/runtime/trio_deadlocks.py",
-        "sim/runtime/trio_delays.py",
-        "sim/runtime/trio_driver.py",
-        "sim/runtime/trio_handlers.py",
-        "sim/runtime/trio_parts.py",
-        "sim/runtime/trio_scopes.py",
-        "sim/interpose/network/trio_sockets.py",
-    }
+    assert {name for name in using if not name.startswith(("tests/", "sim/trio_engine/"))} == {"sim/interpose/network/trio_sockets.py"}
 
 
 def test_private_names_and_messages_of_hypothesis_are_used_in_one_module() -> None:
@@ -296,7 +288,7 @@ ALLOWED = {
     **{(f"sim/servers/{name}.py", "time"): "compares the server's clock with a simulated client's" for name in ("postgres", "redis")},
     ("sim/cpython/tracing.py", "threading"): "keeps a view of each real thread's state",
     ("sim/runtime/host_threads.py", "threading"): "runs the calls of trio.to_thread, one at a time",
-    ("sim/interpose/threaded/asyncio_turns.py", "time"): "the clock of event loops outside hosts",
+    ("sim/interpose/threaded/asyncio_iterations.py", "time"): "the clock of event loops outside hosts",
     ("sim/interpose/process/interpreter.py", "threading"): "replaces its stack size for hosts",
     ("sim/interpose/process/unsupported.py", "time"): "refuses to set a clock",
     ("sim/interpose/imported_names.py", "time"): "leaves references to the module alone",

@@ -13,8 +13,8 @@ from typing import Any
 
 from ...threaded.context import here
 from .asyncio_delays import adjust_next_poll, describe_timer
-from .asyncio_handlers import note_new_task, run_turn_and_cancel
-from .asyncio_turns import has_plain_handles, run_stock_turn, run_turn
+from .asyncio_handlers import note_new_task, run_iteration_and_cancel
+from .asyncio_iterations import has_plain_handles, run_iteration, run_stock_iteration
 from .threading_api import hash_by_age
 
 __all__ = ["Future", "Task", "TimerHandle", "create_future", "run_once"]
@@ -84,10 +84,10 @@ def create_future(loop: asyncio.AbstractEventLoop) -> asyncio.Future[Any]:
 
 
 def run_once(loop: asyncio.AbstractEventLoop) -> None:
-    """Replace one turn of a loop, to collect lost tasks before it, to add timing noise and to cancel handlers."""
+    """Replace one iteration of a loop, to collect lost tasks before it, to add timing noise and to cancel handlers."""
     thread = here.thread
     if thread is None:
-        run_stock_turn(loop)
+        run_stock_iteration(loop)
         return
     engine = thread.engine
     machine, world = engine.machine, engine.world
@@ -99,8 +99,8 @@ def run_once(loop: asyncio.AbstractEventLoop) -> None:
     if adjusts_poll:
         adjust_next_poll(thread, machine.delays, loop)
     if machine.cancellations is not None and machine.cancellations.waiting:
-        run_turn_and_cancel(machine, machine.cancellations, loop, run_stock_turn)
+        run_iteration_and_cancel(machine, machine.cancellations, loop, run_stock_iteration)
     elif adjusts_poll:
-        run_stock_turn(loop)
+        run_stock_iteration(loop)
     else:
-        run_turn(thread, loop)
+        run_iteration(thread, loop)

@@ -24,7 +24,7 @@ _CANCELLING = ("_release_waiter", "cancel")
 def describe_timer(thread: SimThread, delays: DelaySource, when: float, callback: object) -> Deadline:
     """Return the description of a timer that the calling thread sets."""
     now = thread.engine.clock.monotonic()
-    return describe_deadline(_classify(callback), now, when, sys._getframe(2), in_main=_in_main_task(thread), turn=delays.turns)
+    return describe_deadline(_classify(callback), now, when, sys._getframe(2), in_main=_in_main_task(thread), iteration=delays.iterations)
 
 
 def _classify(callback: object) -> Kind:
@@ -59,7 +59,7 @@ def list_main_sleep(thread: SimThread) -> list[Deadline]:
     if not main.parked or not any(frame.f_code is SimThread.sleep.__code__ for frame in main.frames()):
         return []
     now = engine.clock.monotonic()
-    return [Deadline("sleep", now, now + main.deadline - engine.now(), "", in_main=True, raises=False, turn=0)]
+    return [Deadline("sleep", now, now + main.deadline - engine.now(), "", in_main=True, raises=False, iteration=0)]
 
 
 def wait_out(thread: SimThread, delays: DelaySource, seconds: float) -> None:
@@ -71,7 +71,7 @@ def wait_out(thread: SimThread, delays: DelaySource, seconds: float) -> None:
 
 
 def adjust_next_poll(thread: SimThread, delays: DelaySource | None, loop: Any) -> None:
-    """Replace the loop's `select` for one call, which its next turn makes."""
+    """Replace the loop's `select` for one call, which its next iteration makes."""
     selector = getattr(loop, "_selector", None)
     if hasattr(selector, "__dict__") and "select" not in vars(selector):  # a test may have put a mock there
         vars(selector)["select"] = partial(_poll_and_stall, thread, delays, loop)

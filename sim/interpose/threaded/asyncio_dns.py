@@ -1,7 +1,7 @@
 """Resolve names in the thread of an asyncio loop.
 
 asyncio would start an executor, and a search would then look for data races in a program that has no threads of its own.  A lookup still
-behaves like a job: it takes two turns of the loop, can be cancelled, and has a job's timing noise.
+behaves like a job: it takes two iterations of the loop, can be cancelled, and has a job's timing noise.
 """
 
 from __future__ import annotations

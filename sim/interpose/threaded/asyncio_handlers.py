@@ -4,7 +4,7 @@ A **handler** is a task that `asyncio.start_server`, aiohttp or uvicorn has star
 started while a fault waited, with a request or an accepted socket as an argument, unless a handler has started it or some task awaits it.
 That leaves out background work and everything behind `asyncio.shield`.
 
-The tasks that run in a turn of the loop are looked at after that turn.
+The tasks that run in an iteration of the loop are looked at after that iteration.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from ...runtime.cancellations import (
 from ...runtime.engine import EngineHost
 from ..packages.anyio_backend import is_protected_by_anyio
 
-__all__ = ["note_new_task", "run_turn_and_cancel"]
+__all__ = ["note_new_task", "run_iteration_and_cancel"]
 
 _AWAITING = ("shield.", "gather.", "_wait.", "_release_waiter", "_AsCompletedIterator.", "as_completed.")
 """The beginnings of the names of the callbacks through which asyncio's functions await a task."""
@@ -61,11 +61,11 @@ def _is_serving(faults: HandlerCancellations, task: Any) -> bool:
     return hasattr(task, "_killpoint_handler") or faults.has_request(task.get_coro())
 
 
-def run_turn_and_cancel(machine: EngineHost, faults: HandlerCancellations, loop: Any, run_turn: Callable[[Any], None]) -> None:
-    """Run one turn of a loop, and count the awaits at which it has left handlers."""
+def run_iteration_and_cancel(machine: EngineHost, faults: HandlerCancellations, loop: Any, run_iteration: Callable[[Any], None]) -> None:
+    """Run one iteration of a loop, and count the awaits at which it has left handlers."""
     tasks = [getattr(handle._callback, "__self__", None) for handle in loop._ready]
     tasks = [task for task in tasks if isinstance(task, asyncio.Future) and hasattr(task, "get_coro")]
-    run_turn(loop)
+    run_iteration(loop)
     tasks += vars(loop).pop("_killpoint_new_tasks", ())
     for task in dict.fromkeys(tasks):
         if _find_target(task) is None or (fault := faults.count_await()) is None:

@@ -56,5 +56,5 @@ def _list_future_timeout(thread: SimThread) -> list[Deadline]:
     for frame in thread.frames():
         if frame.f_code.co_filename == _base.__file__ and isinstance(seconds := frame.f_locals.get("timeout"), int | float):
             end = engine.clock.monotonic() + thread.deadline - engine.now()
-            return [describe_deadline("timeout", end - seconds, end, frame, in_main=thread is engine.main, turn=0)]
+            return [describe_deadline("timeout", end - seconds, end, frame, in_main=thread is engine.main, iteration=0)]
     return []

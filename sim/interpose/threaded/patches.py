@@ -19,7 +19,7 @@ from ...runtime.patches import Patch, Toggle, patch_each
 from ...threaded import locks, task_waits
 from ...threaded.context import for_threads
 from ..packages import uvloop_guard
-from . import asyncio_api, asyncio_dns, asyncio_turns, background_errors, loggers, pipes, real_pollers, threading_api
+from . import asyncio_api, asyncio_dns, asyncio_iterations, background_errors, loggers, pipes, real_pollers, threading_api
 from .epoll import ThreadEpoll
 from .tls import TlsSocket
 from .trio_run import run_trio
@@ -40,9 +40,9 @@ PATCHES: tuple[Patch | Toggle, ...] = (
     Patch(trio, "run", run_trio, for_threads),
     Patch(ssl.SSLContext, "wrap_socket", lambda _thread, *args, **kwargs: TlsSocket(*args, **kwargs), for_threads),
     Patch(asyncio.BaseEventLoop, "create_future", asyncio_api.create_future),
-    Patch(asyncio.BaseEventLoop, "time", asyncio_turns.loop_time),
+    Patch(asyncio.BaseEventLoop, "time", asyncio_iterations.loop_time),
     Patch(asyncio.BaseEventLoop, "_run_once", asyncio_api.run_once),
-    Patch(BaseSelectorEventLoop, "call_soon", asyncio_turns.call_soon),
+    Patch(BaseSelectorEventLoop, "call_soon", asyncio_iterations.call_soon),
     Patch(asyncio.events, "TimerHandle", asyncio_api.TimerHandle),
     Patch(asyncio.tasks, "Task", asyncio_api.Task),
     Patch(vars(asyncio.tasks)["_GatheringFuture"], "__hash__", threading_api.hash_by_age),

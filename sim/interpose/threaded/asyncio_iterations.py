@@ -1,8 +1,8 @@
-"""Run the ordinary turns of an asyncio loop with fewer calls than asyncio makes.
+"""Run the ordinary iterations of an asyncio loop with fewer calls than asyncio makes.
 
-These functions work on the loop's own queue, heap and selector, and leave them as the stock methods would.  So any turn can go to the stock
-method instead, and the run stays the same.  That happens in debug mode, for subclasses, for replaced methods, and for rare housekeeping.
-Callbacks, their errors and transports always use asyncio's code.
+These functions work on the loop's own queue, heap and selector, and leave them as the stock methods would.  So any iteration can go to the
+stock method instead, and the run stays the same.  That happens in debug mode, for subclasses, for replaced methods, and for rare
+housekeeping.  Callbacks, their errors and transports always use asyncio's code.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from ...threaded.context import here
 from ...threaded.thread import SimThread
 from .epoll import ThreadEpoll
 
-__all__ = ["call_soon", "has_plain_handles", "loop_time", "run_stock_turn", "run_turn"]
+__all__ = ["call_soon", "has_plain_handles", "loop_time", "run_iteration", "run_stock_iteration"]
 
 
 def _find_stock(kind: Any, name: str) -> Any:
@@ -37,16 +37,16 @@ _Base: Any = asyncio.BaseEventLoop
 _Handle: Any = asyncio.Handle
 _new = object.__new__
 
-run_stock_turn = _Base._run_once
+run_stock_iteration = _Base._run_once
 _select = _find_stock(selectors.DefaultSelector, "select")
 _process_events = _find_stock(BaseSelectorEventLoop, "_process_events")
 _call_soon, _append_handle = _find_stock(_Base, "call_soon"), _find_stock(_Base, "_call_soon")
 _init_handle = _find_stock(_Handle, "__init__")
 
 _HANDLE_SLOTS = {"__weakref__", "_args", "_callback", "_cancelled", "_context", "_loop", "_repr", "_source_traceback"}
-_IS_KNOWN = set(_Handle.__slots__) == _HANDLE_SLOTS and run_stock_turn is _find_stock(_Base, "_run_once")
+_IS_KNOWN = set(_Handle.__slots__) == _HANDLE_SLOTS and run_stock_iteration is _find_stock(_Base, "_run_once")
 _FAST_LOOP: Any = asyncio.SelectorEventLoop if _IS_KNOWN else None
-"""The only class of loops that gets fast turns, or None if asyncio is not as expected."""
+"""The only class of loops that gets fast iterations, or None if asyncio is not as expected."""
 _LONGEST_POLL: int = vars(base_events)["MAXIMUM_SELECT_TIMEOUT"]
 _FEW_TIMERS: int = vars(base_events)["_MIN_SCHEDULED_TIMER_HANDLES"]
 _CANCELLED_SHARE: float = vars(base_events)["_MIN_CANCELLED_TIMER_HANDLES_FRACTION"]
@@ -58,11 +58,11 @@ def loop_time(_loop: asyncio.AbstractEventLoop) -> float:
     return monotonic() if thread is None else thread.engine.clock.monotonic()
 
 
-def run_turn(thread: SimThread, loop: Any) -> None:
+def run_iteration(thread: SimThread, loop: Any) -> None:
     """Wait until the loop has work, and run the callbacks that are ready then."""
     epoll = _find_epoll(loop)
     if epoll is None:
-        run_stock_turn(loop)
+        run_stock_iteration(loop)
         return
     ready, timers = loop._ready, loop._scheduled
     # No other variable may hold a handle.  It would delay finalizers, and with them the closing of a dropped socket.
@@ -76,7 +76,7 @@ def run_turn(thread: SimThread, loop: Any) -> None:
     elif timers:
         seconds = _round_timeout(timers[0]._when - thread.engine.clock.monotonic())
         if seconds is None:
-            run_stock_turn(loop)
+            run_stock_iteration(loop)
             return
     try:
         found = epoll.wait(thread, seconds, len(loop._selector._fd_to_key) or 1)
@@ -103,7 +103,7 @@ def run_turn(thread: SimThread, loop: Any) -> None:
 
 
 def _find_epoll(loop: Any) -> ThreadEpoll | None:
-    """Return the loop's epoll object, or None if its next turn needs the stock method."""
+    """Return the loop's epoll object, or None if its next iteration needs the stock method."""
     if type(loop) is not _FAST_LOOP or loop._debug:
         return None
     try:
@@ -114,7 +114,7 @@ def _find_epoll(loop: Any) -> ThreadEpoll | None:
     except AttributeError:  # the replacement is not a method
         return None
     if loop._timer_cancelled_count and _FEW_TIMERS < len(loop._scheduled) < loop._timer_cancelled_count / _CANCELLED_SHARE:
-        return None  # the stock turn rebuilds the heap
+        return None  # the stock iteration rebuilds the heap
     epoll = getattr(loop._selector, "_selector", None)
     return epoll if type(epoll) is ThreadEpoll and not epoll.closed else None
 

@@ -1,4 +1,4 @@
-"""The fast turns, handles and socket calls give the same runs as asyncio's own code on the general socket calls."""
+"""The fast iterations, handles and socket calls give the same runs as asyncio's own code on the general socket calls."""
 
 import asyncio
 import contextlib
@@ -18,7 +18,7 @@ import pytest
 import trustme
 
 from killpoint import Scenario, faults, operation
-from killpoint.sim.interpose.threaded import asyncio_turns
+from killpoint.sim.interpose.threaded import asyncio_iterations
 from killpoint.sim.kernel.stream_socket import StreamSocket
 from killpoint.sim.schedule import Boundary, Inject, Noise, Schedule
 from killpoint.sim.session import run
@@ -57,7 +57,7 @@ def simulate(program, schedule=None, hosts=("n1", "n2")):
 def compare(program, schedule=None):
     """Check that both paths give the same run, and return the notes without hosts and times."""
     fast = simulate(program, schedule)
-    with mock.patch.object(asyncio_turns, "_FAST_LOOP", None), mock.patch.object(StreamSocket, "find_direct_connection", find_nothing):
+    with mock.patch.object(asyncio_iterations, "_FAST_LOOP", None), mock.patch.object(StreamSocket, "find_direct_connection", find_nothing):
         assert simulate(program, schedule) == fast
     return [note[2:] for note in fast[1] if note != "done"]
 
@@ -66,11 +66,11 @@ def find_nothing(_socket, _descriptor):
     return None
 
 
-def is_stock_turn():
+def is_stock_iteration():
     frame = sys._getframe()
     while frame.f_code.co_qualname != "Handle._run":
         frame = frame.f_back
-    return frame.f_back.f_code is not asyncio_turns.run_turn.__code__
+    return frame.f_back.f_code is not asyncio_iterations.run_iteration.__code__
 
 
 @pytest.mark.parametrize("seed", range(4))
@@ -165,7 +165,7 @@ def test_tls_behaves_the_same():
     assert compare(program) == [(b"secret\n",)] * 2
 
 
-def test_a_socket_that_only_its_reader_holds_is_freed_within_the_turn():
+def test_a_socket_that_only_its_reader_holds_is_freed_within_the_iteration():
     async def program(host, note):
         loop = asyncio.get_running_loop()
         near, far = socket.socketpair()
@@ -173,7 +173,7 @@ def test_a_socket_that_only_its_reader_holds_is_freed_within_the_turn():
         reference = weakref.ref(far)
         del far
         near.send(b"x")
-        loop.call_later(0, lambda: note(reference() is None))  # in the same turn as the reader
+        loop.call_later(0, lambda: note(reference() is None))  # in the same iteration as the reader
         await asyncio.sleep(1)
 
     assert compare(program) == [(True,)] * 2
@@ -189,7 +189,7 @@ def test_threads_and_signals_wake_the_loop_in_the_same_way():
 
 
 @pytest.mark.parametrize("debug", [False, True])
-def test_handles_have_every_field_and_only_debug_mode_gets_stock_turns(debug):
+def test_handles_have_every_field_and_only_debug_mode_gets_stock_iterations(debug):
     async def program(host, note):
         loop = asyncio.get_running_loop()
         loop.set_debug(debug)
@@ -197,7 +197,7 @@ def test_handles_have_every_field_and_only_debug_mode_gets_stock_turns(debug):
         soon, later = loop.call_soon(int), loop.call_later(1, int)
         slots = [(handle, name) for handle in (soon, later) for name in asyncio.Handle.__slots__]
         slots += [(later, name) for name in type(later).__base__.__slots__]
-        note(all(hasattr(*slot) for slot in slots), is_stock_turn(), f"created at {__file__}" in repr(soon))
+        note(all(hasattr(*slot) for slot in slots), is_stock_iteration(), f"created at {__file__}" in repr(soon))
 
     assert simulate(program, hosts=["n1"])[1][0][2:] == (True, debug, debug)
 
@@ -233,9 +233,9 @@ def test_a_replaced_method_is_called(find_owner, name):
 @pytest.mark.parametrize(
     "factory", [type("Loop", (asyncio.SelectorEventLoop,), {}), lambda: asyncio.SelectorEventLoop(selectors.PollSelector())]
 )
-def test_a_subclass_and_another_selector_get_stock_turns(factory):
+def test_a_subclass_and_another_selector_get_stock_iterations(factory):
     async def probe():
-        return is_stock_turn()
+        return is_stock_iteration()
 
     def run_own_loop():
         with asyncio.Runner(loop_factory=factory) as runner:
