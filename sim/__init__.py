@@ -12,7 +12,7 @@ The package has these parts, lowest first.  A part imports only from earlier one
 6. What a program calls: `net`, `interpose`, `sqlite`.
 7. All hosts together: `control`, `world`.
 8. Input and output: `fault`, `budget`, `schedule`, `record`, `faults`, `scenario`, `transactions`, `processes`, `apps`, `servers`.
-9. Executing and storing schedules: `execution`, `codec`, `session`, `rerun`.
+9. Executing and storing schedules: `execution`, `lifecycle`, `codec`, `session`, `rerun`.
 
 A part below `world` declares what it needs from a world as a protocol, such as `EngineWorld`, `KernelWorld` or `MachineWorld`.
 
