@@ -1,17 +1,18 @@
-"""The probes of benchmarks/misses.py report their triggers, and do not change a run."""
+"""The probes of benchmarks/search/misses.py report their triggers, and do not change a run."""
 
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 
-COMMAND = Path(__file__).resolve().parents[2] / "benchmarks" / "misses.py"
+from benchmarks import ROOT
 
 
 @pytest.mark.slow
 def test_every_probe_passes_its_validation() -> None:
-    done = subprocess.run([sys.executable, COMMAND, "--schedules", "1"], capture_output=True, text=True, check=False)
+    done = subprocess.run(
+        [sys.executable, "-m", "benchmarks.search.misses", "--schedules", "1"], cwd=ROOT, capture_output=True, text=True, check=False
+    )
     assert done.returncode == 0, done.stderr
     rows = done.stdout.splitlines()[2:]
     probed = {row.split("`")[1] for row in rows}

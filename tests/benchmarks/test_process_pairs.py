@@ -2,19 +2,18 @@
 
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 
-COMMAND = Path(__file__).resolve().parents[2] / "benchmarks" / "process_pairs.py"
+from benchmarks import ROOT
 
 
 @pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="process hosts need Linux")
-def test_a_bug_is_found_and_its_correction_passes(tmp_path):
+def test_a_bug_is_found_and_its_correction_passes():
     pytest.importorskip("gunicorn")
-    command = [sys.executable, COMMAND, "--schedules", "30", "--clean", "2", "mtime_cache"]
-    result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+    command = [sys.executable, "-m", "benchmarks.search.process_pairs", "--schedules", "30", "--clean", "2", "mtime_cache"]
+    result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert result.returncode == 0, result.stdout + result.stderr
     assert "| `mtime_cache` | found at schedule" in result.stdout
     assert "by Linearizable(Register)" in result.stdout

@@ -1,0 +1,1 @@
+"""Benchmarks of checking, reading and drawing histories."""

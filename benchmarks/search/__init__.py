@@ -1,0 +1,1 @@
+"""Benchmarks of how well planted bugs are found, shrunk and explained."""

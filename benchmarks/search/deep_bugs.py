@@ -1,0 +1,119 @@
+"""Measure how fast the default search finds the bugs that are planted in `protocols/`, for docs/benchmarks/track-record.md.
+
+    python -m benchmarks.search.deep_bugs [--production] [--seeds 3] [--seconds 60] [--shrink] [--clean N] [PROTOCOL[:MUTANT] ...]
+
+Each search runs in a new process, so it pays for its own calibration.  Seconds are CPU time.  Each result is printed when it is known, and
+a table follows at the end.  `--seeds 0 --clean N` runs only the correct protocols.  The exit code is 1 if a correct protocol fails.
+
+The protocols were written without looking at the generator.  Those in `_systems.HELD_OUT` must stay out of all tuning.
+`--production` selects the systems in `production/`, whose bugs are behind long timeouts and large thresholds.
+"""
+
+from __future__ import annotations
+
+import argparse
+import statistics
+import sys
+import time
+from concurrent.futures import ProcessPoolExecutor
+from typing import NamedTuple
+
+from benchmarks.search._systems import HELD_OUT, PRODUCTION, PROTOCOLS, load
+from benchmarks.support.command import Parser, Table
+from killpoint.explore.campaign import search
+from killpoint.explore.findings.finding import LIMIT
+from killpoint.explore.shrink import Shrinker
+
+
+class Search(NamedTuple):
+    """One search and its result.  `mutant` is None for the correct protocol, and `actions` is 0 if nothing was shrunk."""
+
+    protocol: str
+    mutant: str | None
+    seed: int
+    found: bool = False
+    schedules: int = 0
+    seconds: float = 0.0
+    nemesis: str = ""
+    actions: int = 0
+
+
+def run_search(job: Search, options: argparse.Namespace) -> Search:
+    """Search until the first failure or the limit, and shrink the failure if the options say so."""
+    scenario, numbers = load(job.protocol).SCENARIO, []
+    began = time.process_time()
+    record = search(
+        scenario,
+        seed=job.seed,
+        examples=options.clean if job.mutant is None else sys.maxsize,
+        mutant=job.mutant,
+        each=lambda number, _record: numbers.append(number),
+        stop=lambda: job.mutant is not None and time.process_time() - began >= options.seconds,
+    )
+    job = job._replace(schedules=len(numbers), seconds=time.process_time() - began)
+    if record is None:
+        return job
+    job = job._replace(found=True, nemesis=",".join(record.nemeses))
+    if not options.shrink or job.seed != 1:
+        return job
+    began = time.process_time()
+    return job._replace(actions=Shrinker(scenario, record, stop=lambda: time.process_time() - began >= LIMIT).shrink().actions)
+
+
+def list_searches(options: argparse.Namespace) -> list[Search]:
+    """Return the searches that the command line asks for."""
+    jobs = []
+    default = PRODUCTION if options.production else PROTOCOLS
+    for name in options.names or default:
+        protocol, _, mutant = name.partition(":")
+        mutants = [mutant] if mutant else list(load(protocol).TRIGGERS)
+        jobs += [Search(protocol, each, seed) for each in mutants for seed in range(1, options.seeds + 1)]
+        if options.clean:
+            jobs.append(Search(protocol, None, 1))
+    return jobs
+
+
+def print_table(title: str, results: list[Search]) -> None:
+    """Print one row for each mutant, and the totals."""
+    if not results:
+        return
+    print(f"\n{title}\n")
+    table = Table("protocol", "mutant", "found", "schedules, median", "seconds, median", "actions, shrunk", "trigger")
+    for protocol, mutant in dict.fromkeys((each.protocol, each.mutant) for each in results):
+        some = [each for each in results if (each.protocol, each.mutant) == (protocol, mutant)]
+        schedules, seconds = statistics.median(each.schedules for each in some), statistics.median(each.seconds for each in some)
+        found, trigger = sum(each.found for each in some), len(load(protocol).TRIGGERS[mutant].actions)
+        actions = some[0].actions or "-"
+        table.add_row(protocol, f"`{mutant}`", f"{found} of {len(some)}", f"{schedules:,.0f}", f"{seconds:.1f}", actions, trigger)
+    median = statistics.median(each.seconds for each in results)
+    print(f"\nFound in {sum(each.found for each in results)} of {len(results)} searches; the median is {median:.1f} s.")
+
+
+def main() -> int:
+    """Run the searches, and print the results."""
+    parser = Parser(__doc__)
+    selection = parser.add_mutually_exclusive_group()
+    selection.add_argument("names", nargs="*", default=[], metavar="PROTOCOL[:MUTANT]")
+    selection.add_argument("--production", action="store_true", help="search the systems in production/")
+    parser.add_argument("--seeds", type=int, default=3, help="search with the seeds 1 to N")
+    parser.add_argument("--seconds", type=float, default=60.0, help="the CPU seconds of one search")
+    parser.add_argument("--shrink", action="store_true", help="shrink the finds of seed 1")
+    parser.add_argument("--clean", type=int, default=0, metavar="N", help="run N schedules of each correct protocol")
+    parser.add_argument("--jobs", type=int, default=2)
+    options = parser.parse_args()
+    jobs, results = list_searches(options), []
+    with ProcessPoolExecutor(options.jobs, max_tasks_per_child=1) as pool:
+        for result in pool.map(run_search, jobs, [options] * len(jobs)):
+            results.append(result)
+            print(result, file=sys.stderr, flush=True)
+    bugs, clean = [each for each in results if each.mutant], [each for each in results if not each.mutant]
+    print_table("Held out from tuning:", [each for each in bugs if each.protocol in HELD_OUT])
+    print_table("Used for tuning:", [each for each in bugs if each.protocol not in HELD_OUT + PRODUCTION])
+    print_table("Production timeouts and thresholds:", [each for each in bugs if each.protocol in PRODUCTION])
+    for each in clean:
+        print(f"{each.protocol}: {each.schedules:,} schedules, {'A FALSE ALARM' if each.found else 'no alarm'}")
+    return int(any(each.found for each in clean))
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,1 @@
+"""Benchmarks of real servers and apps as hosts."""

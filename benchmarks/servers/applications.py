@@ -1,0 +1,99 @@
+"""Measure the CPU seconds of a drawn schedule of scenarios with servers and apps, in all their processes together.
+
+    PYTHONHASHSEED=0 python -m benchmarks.servers.applications [--schedules 6] examples/django_postgres/scenario.py:Wallets ...
+
+The schedules are drawn without calibration, so two versions of Killpoint can run the same ones: `--saved` names a folder that keeps them.
+With `--search SEED`, it measures `killpoint explore` instead: the runs and CPU seconds of finding, shrinking and reporting a bug.
+"""
+
+import io
+import runpy
+import tempfile
+import traceback
+from contextlib import redirect_stdout, suppress
+from itertools import pairwise
+from pathlib import Path
+from typing import Any
+from unittest.mock import patch
+
+from benchmarks.support.command import Parser
+from benchmarks.support.processes import read_total_cpu
+from killpoint import Schedule
+from killpoint.explore.catalog import find_scenario
+from killpoint.explore.generate import generate
+from killpoint.sim import codec
+from killpoint.sim.session import Session, run
+
+FIRST = 6
+"""The schedules before this one are short."""
+
+
+def list_schedules(reference: str, count: int, saved: Path | None) -> list[Schedule]:
+    """Draw the schedules of a scenario, or read those that were saved."""
+    schedules = []
+    for number in range(FIRST, FIRST + count):
+        path = None if saved is None else saved / f"{reference.rpartition(':')[2]}-{number}.json"
+        if path is not None and path.exists():
+            schedules.append(codec.read(path).schedule)
+            continue
+        schedules.append(generate(find_scenario(reference), 1, number, where=()))
+        if path is not None:
+            codec.write(path, schedules[-1])
+    return schedules
+
+
+def name_phase() -> str:
+    """Return the phase of `explore`, or the pass of the shrinker, that is on the stack."""
+    names = [frame.name for frame in traceback.extract_stack() if frame.name not in ("limited", "run_limited")]
+    if "run_pass" in names:
+        return f"shrink: {names[names.index('run_pass') + 1]}"
+    phases = ("check_first_run", "find_fault_free_failure", "observe_run", "search")
+    return next((phase for phase in phases if phase in names), "report")
+
+
+def measure_search(reference: str, seed: int) -> None:
+    """Run `killpoint explore`, and print the cost of each phase.  The time until the next run counts for the previous one."""
+    marks = [("load", read_total_cpu())]
+    start_session = Session.__init__
+
+    def mark(*args: Any, **options: Any) -> None:
+        marks.append((name_phase(), read_total_cpu()))
+        start_session(*args, **options)
+
+    with tempfile.TemporaryDirectory() as folder, patch.object(Session, "__init__", mark):
+        command = ["killpoint", "explore", reference, "--seed", str(seed), "--examples", "60", "--jobs", "1", "--out", folder]
+        with patch("sys.argv", command), redirect_stdout(io.StringIO()), suppress(SystemExit):
+            runpy.run_module("killpoint", run_name="__main__")
+        sizes = [len(codec.read(path).schedule.actions) for path in Path(folder).glob("*.json")]
+    marks.append(("end", read_total_cpu()))
+    costs: dict[str, list[float]] = {}
+    for (phase, began), (_, ended) in pairwise(marks):
+        costs.setdefault(phase, []).append(ended - began)
+    result = f"shrunk to {min(sizes)} actions" if sizes else "no failure"
+    print(f"{reference}: {marks[-1][1] - marks[0][1]:.1f} s, {result}")
+    for phase, seconds in costs.items():
+        print(f"    {phase}: {len(seconds)} times, {sum(seconds):.1f} s", flush=True)
+
+
+def main() -> None:
+    """Print one line for each scenario."""
+    parser = Parser(__doc__)
+    parser.add_argument("scenarios", nargs="+")
+    parser.add_argument("--schedules", type=int, default=6)
+    parser.add_argument("--saved", type=Path)
+    parser.add_argument("--search", type=int, metavar="SEED")
+    options = parser.parse_args()
+    for reference in options.scenarios:
+        if options.search is not None:
+            measure_search(reference, options.search)
+            continue
+        scenario, schedules = find_scenario(reference), list_schedules(reference, options.schedules, options.saved)
+        run(schedules[0].replace(actions=()), scenario)
+        before = read_total_cpu()
+        failures = sum(run(schedule, scenario).failure is not None for schedule in schedules)
+        seconds = (read_total_cpu() - before) / len(schedules)
+        print(f"{reference}: {seconds:.2f} s per schedule, {failures} of {len(schedules)} failed", flush=True)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,86 @@
+"""Check that the servers of docs/reference/programs.md survive kills, and that their runs have equal digests in two processes.
+
+    python -m benchmarks.servers.programs [--schedules 20] [CASE ...]
+
+MariaDB must also pass power losses, and fail them if it does not sync each commit.  The exit status is 1 after an unexpected result.
+"""
+
+import subprocess
+import sys
+import tempfile
+import time
+from dataclasses import dataclass
+from pathlib import Path
+
+from benchmarks import ROOT
+from benchmarks.support.command import Parser
+from killpoint.cli.arguments import FAILED, VALID
+
+SCENARIOS = Path(__file__).with_name("_program_scenarios.py")
+DEPOSITS = ROOT / "examples" / "mariadb_lost_update.py"
+PROGRAMS = {
+    "memcached": [f"{SCENARIOS}:Memcached"],
+    "haproxy": [f"{SCENARIOS}:HAProxy"],
+    "nginx": [f"{SCENARIOS}:Nginx"],
+    "mosquitto": [f"{SCENARIOS}:Mosquitto"],
+    "node": [f"{SCENARIOS}:Node"],
+    "mariadb": [f"{DEPOSITS}:LockedDeposits", "--faults=kill"],
+    "zookeeper": [f"{SCENARIOS}:ZooKeeper"],
+}
+
+
+@dataclass(frozen=True)
+class Check:
+    """A `killpoint` command, and the property that it must report as failed, if any."""
+
+    claim: str
+    arguments: list[str]
+    failure: str | None = None
+
+
+def list_checks(program: str, schedules: int) -> list[Check]:
+    """Return the checks of one program."""
+    explore = ["explore", "--jobs=1", f"--examples={schedules}"]
+    checks = [
+        Check("survives kills", [*explore, *PROGRAMS[program]]),
+        Check("has equal digests", ["determinism", f"--seeds={schedules}", *PROGRAMS[program]]),
+    ]
+    if program == "mariadb":
+        explore.append("--faults=power-loss")
+        checks.append(Check("survives power losses", [*explore, f"{DEPOSITS}:LockedDeposits"]))
+        checks.append(Check("loses unsynced commits", [*explore, f"{DEPOSITS}:UnsyncedDeposits"], "Linearizable"))
+    return checks
+
+
+def run_check(check: Check) -> bool:
+    """Return True if the command has the expected result.  Otherwise print its output."""
+    with tempfile.TemporaryDirectory() as folder:
+        command = [sys.executable, "-m", "killpoint", *check.arguments]
+        done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
+    if check.failure is None and done.returncode == VALID:
+        return True
+    if done.returncode == FAILED and f"failed: {check.failure}" in done.stdout:
+        return True
+    print(done.stdout + done.stderr, file=sys.stderr)
+    return False
+
+
+def main() -> int:
+    """Print one line for each check, and return the exit status."""
+    parser = Parser(__doc__)
+    parser.add_cases(PROGRAMS)
+    parser.add_argument("--schedules", type=int, default=20, help="schedules for each check (default 20)")
+    options = parser.parse_args()
+    status = VALID
+    for program in options.cases:
+        for check in list_checks(program, options.schedules):
+            start = time.monotonic()
+            held = run_check(check)
+            print(f"{program:10} {check.claim:23} {'yes' if held else 'NO':3} {time.monotonic() - start:4.0f} s", flush=True)
+            if not held:
+                status = FAILED
+    return status
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,1 @@
+"""Benchmarks of the simulator, alone and beside other tools."""
