@@ -1,6 +1,6 @@
 """The part of HTTP/2 (RFC 9113) that gRPC needs, without I/O.  Received bytes become events, and bytes to send collect in `out`.
 
-The h2 library is more complete, but takes twenty times as long per call (`benchmarks/http2.py`) and would dominate a call's cost.  This
+The h2 library is more complete, but takes twenty times as long per call (`benchmarks/bundled/http2.py`) and would dominate the cost.  This
 module omits priorities, which the RFC deprecates, server push, and features that only browsers use.  Received headers are decoded with the
 hpack library.  Sent headers are never compressed, so they can be encoded once and reused.
 

@@ -122,7 +122,7 @@ def test_the_planted_bug_is_found(corrected: type[Scenario]) -> None:
 
 
 def test_every_bug_of_the_track_record_can_still_be_planted_in_the_guides_examples() -> None:
-    for example in runpy.run_path(str(ROOT / "benchmarks" / "guide_mutants.py"))["EXAMPLES"].values():
+    for example in runpy.run_path(str(ROOT / "benchmarks" / "search" / "_guide_mutants.py"))["EXAMPLES"].values():
         programs = {example.source(mutant) for mutant in (None, *example.mutants)}
         assert len(programs) == 1 + len(example.mutants)
         for program in programs:

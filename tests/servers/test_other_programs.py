@@ -77,7 +77,7 @@ def test_the_correction_passes(program, scenario, tmp_path):
 
 
 @pytest.mark.parametrize("program", COMMANDS)
-def test_the_server_survives_crashes_and_its_runs_repeat(program, tmp_path):
+def test_the_server_survives_crashes_and_its_runs_repeat(program):
     require(program)
-    done = run_python(tmp_path, ROOT / "benchmarks" / "programs.py", program, f"--schedules={SCHEDULES[program]}")
+    done = run_python(ROOT, "-m", "benchmarks.servers.programs", program, f"--schedules={SCHEDULES[program]}")
     assert done.returncode == 0, done.stdout

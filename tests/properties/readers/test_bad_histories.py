@@ -218,7 +218,7 @@ def test_an_empty_native_history_has_nothing_to_check(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_a_long_file_is_read_completely(tmp_path: Path) -> None:
-    """200,000 lines; `benchmarks/readers.py` has ten million."""
+    """200,000 lines; `benchmarks/histories/readers.py` has ten million."""
     path = tmp_path / "long.edn"
     with path.open("wb") as file:
         for n in range(100_000):

@@ -1,25 +1,17 @@
 """Real SQLite on a simulated disk gives exactly its documented guarantees, deterministically."""
 
 import gc
-import importlib.util
 import sqlite3
 import weakref
-from pathlib import Path
 
 import apsw
 import pytest
 import trio
 from sim_worlds import idle, open_world
 
+from benchmarks.simulator import sqlite_power_loss as power_loss
 from killpoint import sqlite
 from killpoint.sim.faults import DiskFull, FsyncError
-
-PROJECT = Path(__file__).resolve().parents[3]
-spec = importlib.util.spec_from_file_location("sqlite_power_loss", PROJECT / "benchmarks" / "sqlite_power_loss.py")
-assert spec is not None
-assert spec.loader is not None
-power_loss = importlib.util.module_from_spec(spec)
-spec.loader.exec_module(power_loss)
 
 FILE = "/var/lib/app.db"
 
