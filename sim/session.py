@@ -214,7 +214,7 @@ class Session:
 
     @property
     def last_call(self) -> Call | None:
-        """The latest action as it was executed, if it is a call and the run goes on."""
+        """The latest action as it was executed, if it is a call and the run has not stopped."""
         action = self._dispatcher.actions[-1] if self._dispatcher.actions and not self.stopped else None
         return action if isinstance(action, Call) else None
 

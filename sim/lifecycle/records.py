@@ -14,9 +14,9 @@ from ...properties.verdict import Verdict
 from ..execution.call_targets import find_call_targets
 from ..execution.clients import Clients
 from ..execution.key_use import count_key_use
-from ..execution.shared_state import SharedState
 from ..record import ENDED, Record, Statistics
 from ..schedule import Schedule
+from ..state.shared import SharedState
 from ..world import World
 from .dispatcher import Dispatcher
 from .injector import Injector

@@ -4,8 +4,8 @@ While faults are active, a lost write looks like one that is only out of reach, 
 faults end, dead hosts restart and noise stops.  The system then gets `Scenario.calm` virtual seconds before the keys are read back and the
 final operations run.  That time is fixed, because a system with heartbeats never becomes idle.
 
-The phase is not made of actions.  If it were, the shrinker could delete a restart, and turn a real failure into that of a system whose
-hosts are simply down.
+The phase is not made of actions.  If it were, the shrinker could delete a restart, and turn a real failure into a run that fails because its
+hosts are down.
 """
 
 from __future__ import annotations

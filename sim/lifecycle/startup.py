@@ -16,7 +16,6 @@ from ..execution.clients import Clients
 from ..execution.duration import list_clients
 from ..execution.hash_seed import require_hash_seed
 from ..execution.set_ups import bind_set_ups, find_start_time
-from ..execution.shared_state import SharedState
 from ..execution.validation import first_scenario_problem
 from ..fs.models import LEGACY, MODELS
 from ..noise import NoiseSource
@@ -24,6 +23,7 @@ from ..recording.payload import copy_values
 from ..runtime.world_config import WorldConfig
 from ..scenario import Client, Scenario, ScenarioError
 from ..schedule import QUORUM_SAFE, Schedule
+from ..state.shared import SharedState
 from ..world import World
 
 __all__ = ["build_config", "build_world", "choose_properties", "complete_header", "find_changed_settings", "resolve_scenario"]
