@@ -31,7 +31,7 @@ LINES = "".join(f"{json.dumps(one)}\n" for one in OBJECTS)
         json.dumps(OBJECTS).encode(),
         json.dumps(OBJECTS, indent=2).encode(),
         "\n".join(json.dumps(one, indent=2) for one in OBJECTS).encode(),
-        gzip.compress(LINES.encode()),
+        gzip.compress(LINES.encode(), mtime=0),
         zstandard.compress(LINES.encode()),
         LINES.replace('"vector"', '"Embedding"').replace('"id"', '"doc_id"').encode(),
         "".join(f"{json.dumps({**one, 'vector': str(one['vector'])})}\n" for one in OBJECTS).encode(),
