@@ -13,9 +13,9 @@ import trio
 
 from ...report.failures.crash_report import SourceLine
 from ...sim.base.frames import is_installed, is_program, strip_site_packages, walk_frames
-from ...sim.runtime import TrioEngine
 from ...sim.runtime.stacks import running_stack
 from ...sim.threaded import find_host_thread
+from ...sim.trio_engine import TrioEngine
 
 if TYPE_CHECKING:
     from ...sim.machine import Machine

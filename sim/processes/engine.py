@@ -57,7 +57,7 @@ class LockstepEngine:
     notes: Notes
     instance: Instance
     _runtimes: RuntimeWatch
-    _steps: SchedulingPoints
+    _scheduling_points: SchedulingPoints
     _changes: Changes
 
     def __init__(self, machine: Machine, program: ProcessProgram) -> None:

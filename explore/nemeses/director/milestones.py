@@ -49,7 +49,7 @@ class MilestoneCounter:
         self._killpoints = killpoints
         self.stage = Stage()
         self._excluded: Collection[str] = ()
-        self._step_time = self._instant = -1.0
+        self._milestone_time = self._instant = -1.0
         self._hits: Counter[tuple[str, str]] = Counter()
         self._roles = {name: machine.observed.get("role") for name, machine in world.machines.items()}
         self._sent: Counter[str] = Counter()
@@ -97,8 +97,8 @@ class MilestoneCounter:
         else:
             is_milestone = is_effect = event in self._killpoints or not self._killpoints
         if is_milestone or has_new_role:
-            stage.milestones += now != self._step_time
-            self._step_time = now
+            stage.milestones += now != self._milestone_time
+            self._milestone_time = now
         if has_new_role and role is not None and role == self._role and stage.elected_at is None:
             stage.elected_at = stage.milestones
         if is_effect:
