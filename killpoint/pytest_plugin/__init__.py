@@ -147,7 +147,7 @@ def pytest_pycollect_makeitem(collector: pytest.Module | pytest.Class, name: str
     Raises:
         CollectError: `.TestCase` is missing.
     """
-    ours = sys.modules.get("killpoint.testing.machine")
+    ours = sys.modules.get("killpoint.testing.base_machine")
     if ours is not None and isinstance(obj, type) and issubclass(obj, ours.BaseMachine) and collector.classnamefilter(name):
         kind: Any = obj
         if kind.TestCase in vars(collector.obj).values():
