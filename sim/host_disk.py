@@ -5,7 +5,7 @@ errors of disk faults, and the event log.  Keeping them apart lets a search exam
 
 There are two ways in.  The methods of `host.disk` wait for their latency, so other tasks can run meanwhile.  The replacements for `open`
 and `os` call `at_once`, because a trio task cannot be suspended inside a synchronous call.  Both ways count the same boundaries and meet
-the same faults.
+the same errors.
 """
 
 from __future__ import annotations

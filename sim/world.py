@@ -285,7 +285,7 @@ class World:
         """
         if self.running is not None:
             raise RuntimeError(_WITHIN)
-        # This is `_process_next` in a loop, inlined because nearly every event passes here.
+        # This is `_process_next` in a loop, inlined to save a call per event.
         heap, entries = self.heap, self.event_log.digest.entries
         while heap and not self.stopped:
             time = heap[0][0]

@@ -27,7 +27,7 @@ from ..properties.readers.field_names import TIMES, UnknownFields, normalize_fie
 from ..properties.readers.jepsen import add_operation_map
 from ..properties.readers.records import NANOSECONDS, Recording
 from ..properties.specification import UnknownFunctionError
-from ..sim.runtime.trio_parts import Timer
+from ..sim.trio_engine.timers import Timer
 
 __all__ = ["Bell", "Parking", "Rounds", "advice", "inline_threads", "refuse_other_order", "refuse_unknown"]
 

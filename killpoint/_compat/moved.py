@@ -805,9 +805,6 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
             "strike": "inject_fault",
         },
     ),
-    "sim.runtime": ("sim.runtime", {"TrioEngine": "sim.trio_engine:TrioEngine"}),
-    "sim.runtime.finalizers": ("sim.runtime.finalizers", {"PATCHES": "sim.interpose.process.finalize_callbacks:PATCHES"}),
-    "sim.runtime.trio_parts": ("sim.trio_engine.waiters", {}),
     "sim.task_order": ("sim.control.task_order", {}),
     "sim.trace": ("sim.recording.trace", {}),
     "sim.trio_driver": (

@@ -14,9 +14,9 @@ from ..sim.interpose.entropy import randomness
 from ..sim.interpose.filesystem import descriptors, file_locks, listing, metadata, posix
 from ..sim.interpose.native import in_place
 from ..sim.interpose.network import polling
-from ..sim.interpose.process import credentials, host_signals, logs, mutexes, unsupported
-from ..sim.runtime import finalizers, trio_parts
+from ..sim.interpose.process import credentials, finalize_callbacks, host_signals, logs, mutexes, unsupported
 from ..sim.runtime.patches import Patch
+from ..sim.trio_engine import waiters
 
 
 def _list_triples(patches: Iterable[Any]) -> tuple[tuple[Any, str, Any], ...]:
@@ -31,8 +31,8 @@ def _list_natives(patches: Iterable[Any]) -> tuple[Any, ...]:
     return tuple(each.replacement.replace.__self__ for each in patches if isinstance(each, Patch) and each.kind is in_place)
 
 
-FINALIZERS = _list_triples(finalizers.PATCHES)
-SLEEPING = _list_triples(trio_parts.PATCHES)
+FINALIZERS = _list_triples(finalize_callbacks.PATCHES)
+SLEEPING = _list_triples(waiters.PATCHES)
 MUTEXES = _list_triples(mutexes.PATCHES)
 SIGNALS = _list_triples(host_signals.PATCHES)
 SIGNAL_NATIVES = _list_natives(host_signals.PATCHES)
