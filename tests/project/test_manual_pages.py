@@ -1,4 +1,4 @@
-"""The examples of the first tutorial and of the pages on pytest, nemeses, key compromise, the file system and crash reports work."""
+"""The examples of the first tutorial and of the pages on pytest, nemeses, key compromise and crash reports work."""
 
 import doctest
 import json
@@ -79,17 +79,6 @@ def test_the_token_service_fails_as_the_tutorial_shows_and_passes_with_the_fix(p
     fixed = shell("pytest --killpoint-seed=1 --killpoint-examples=60")
     assert fixed.returncode == 0, fixed.stdout
     assert "unknown" not in fixed.stdout
-
-
-@pytest.mark.slow
-def test_the_script_of_the_file_system_page_fails_under_posix_only(paste, shell):
-    page = "docs/reference/file-system.md"
-    paste(page)
-    for session, code in zip(blocks(page, "console")[0].split("$ ")[1:], (1, 0), strict=True):
-        command, *shown = session.splitlines()
-        done = shell(command)
-        assert done.returncode == code
-        assert [line for line in shown if line != "..." and line not in done.stdout] == []
 
 
 @pytest.mark.slow

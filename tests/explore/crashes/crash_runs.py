@@ -15,7 +15,7 @@ Written = Callable[[str, str], type[Scenario]]
 """A function that writes source code to a file and loads its scenario."""
 
 DOCS = Path(__file__).parents[3] / "docs"
-GUIDE = "\n".join((DOCS / page).read_text(encoding="utf-8") for page in ("tutorial/write-ahead-log.md", "how-to/crash-sweep.md"))
+GUIDE = (DOCS / "tutorial/write-ahead-log.md").read_text(encoding="utf-8")
 
 
 def _block(first: str) -> str:
@@ -38,8 +38,31 @@ READ_NOT_SYNCED = _edit(STORE, "truncate(PATH, good)\n        await self.sync()\
 TWICE = _edit(STORE, "if (key, value) not in log.entries:", "if True:")
 """Variants that each omit one safeguard: syncing the log's name, syncing after recovery, or deduplicating puts."""
 
-JOURNAL = _block("# journal.py")
-"""The guide's plain script, which has a bug."""
+JOURNAL = r"""# journal.py
+import json
+import os
+from pathlib import Path
+
+PATH = Path("journal.jsonl")
+
+
+def main():
+    with PATH.open("a") as file:
+        for number in range(1, 6):
+            file.write(json.dumps([number, "x" * 300]) + "\n")
+            file.flush()
+            os.fsync(file.fileno())
+            print(number)  # printing acknowledges the entry
+
+
+def check(printed):
+    lines = PATH.read_text().splitlines() if PATH.exists() else []
+    there = {json.loads(line)[0] for line in lines}
+    lost = [number for number in map(int, printed) if number not in there]
+    if lost:
+        return f"{lost} had been printed, and is gone"
+"""
+"""A plain script with two bugs: it does not expect a torn line, and never syncs the file's name."""
 
 
 def surveyed(

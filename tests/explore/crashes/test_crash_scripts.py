@@ -22,7 +22,7 @@ RIGHT = JOURNAL.replace('("a") as file:\n', '("a") as file:\n        os.fsync(os
 )
 
 
-def test_the_journal_of_the_guide_loses_an_entry_and_is_torn(written: Written) -> None:
+def test_the_journal_loses_an_entry_and_is_torn(written: Written) -> None:
     outcomes = surveyed(written("journal", JOURNAL), 0)
     assert {outcome.kind for outcome in outcomes if outcome.verdict == "invalid"} == {"reason", "JSONDecodeError"}
     assert "[1] had been printed, and is gone" in {outcome.reason for outcome in outcomes}

@@ -1,8 +1,5 @@
 """`Agreement` finds two values for one key, whichever hosts observe them."""
 
-import doctest
-from pathlib import Path
-
 import pytest
 
 from killpoint.properties import Agreement, HistoryError, Observe, verdict_of
@@ -34,10 +31,3 @@ def test_equal_values_hold_and_none_is_a_value():
 def test_an_observation_of_another_shape_is_an_error(prop, message):
     with pytest.raises(HistoryError, match=message):
         verdict_of(prop, observations(("n1", 1, {"chosen": 5})))
-
-
-def test_the_example_in_the_manual_prints_what_it_shows():
-    page = Path(__file__).parents[3] / "docs" / "how-to" / "write-checks.md"
-    results = doctest.testfile(str(page), module_relative=False, encoding="utf-8")
-    assert results.attempted
-    assert not results.failed

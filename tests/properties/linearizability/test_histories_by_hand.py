@@ -40,14 +40,6 @@ def history(process: object = "c1", outcome: object = Outcome.OK) -> History:
     return History(events_by_hand(process, outcome))
 
 
-def test_the_documented_history_is_well_formed() -> None:
-    page = (Path(__file__).parents[3] / "docs" / "how-to" / "check-a-history.md").read_text(encoding="utf-8")
-    example = page.split("### By hand", 1)[1].split("```python\n", 1)[1].split("```", 1)[0]
-    found: dict[str, object] = {}
-    exec(example, found)
-    assert isinstance(found["history"], History)
-
-
 def test_an_outcome_may_be_a_string() -> None:
     assert history(outcome="ok") == history()
     assert history(outcome="ok").operations == history().operations
