@@ -13,7 +13,7 @@ later.  A second executor would have to break every tie between an action and an
 4. `verdicts` asks the properties, and `records` assembles the `Record`.
 5. `hang_check` probes a system that may have stopped working.
 
-No part keeps a reference to the session.  Automatic garbage collection is off during runs, and a search makes thousands of them, so a
+No part keeps the session alive.  Automatic garbage collection is off during runs, and a search makes thousands of them, so a
 finished run should be freed by reference counting alone.  Subclasses may override `linger`, `calm` and `close`, which is why the session
 makes those calls itself.
 
@@ -49,6 +49,7 @@ from .lifecycle.injector import Injector
 from .lifecycle.isolation import Isolation
 from .lifecycle.records import RecordBuilder
 from .lifecycle.recovery import LINGER, RecoveryPhase
+from .lifecycle.status import SessionStatus
 from .lifecycle.verdicts import collect_verdicts
 from .machine import Machine
 from .record import Record, Strike
@@ -151,8 +152,9 @@ class Session:
         config = startup.build_config(self.scenario, header, self._isolation.shared, trace=trace, may_lose_power=self._may_lose_power)
         self.world = world = startup.build_world(self.scenario, header, clients, config, keep_noise=keep_noise)
         self._injector = Injector(world, clients, header.scenario)
-        self._dispatcher = Dispatcher(world, clients, self._injector)
-        self._recovery = RecoveryPhase(world, self.scenario, self._hooks, clients, self._injector)
+        status = SessionStatus(self, clients)
+        self._dispatcher = Dispatcher(world, clients, self._injector, status)
+        self._recovery = RecoveryPhase(world, self.scenario, self._hooks, clients, self._injector, status)
         self._hang_check = HangCheck(world, self.scenario, clients, self._injector, self._dispatcher, self._recovery)
 
         self._isolation.begin_run()

@@ -21,6 +21,7 @@ from ..record import ENDED
 from ..schedule import Action, Call, Inject, Load, Schedule, Trigger
 from ..world import World
 from .injector import Injector
+from .status import SessionStatus
 
 __all__ = ["Dispatcher"]
 
@@ -34,10 +35,11 @@ class Dispatcher:
         availability_calls: The calls with which `Available` was checked.  They are not actions, but they use up `unique` values.
     """
 
-    def __init__(self, world: World, clients: Clients, injector: Injector) -> None:
+    def __init__(self, world: World, clients: Clients, injector: Injector, status: SessionStatus) -> None:
         self._world = world
         self._clients = clients
         self._injector = injector
+        self._status = status
         self.actions: list[Action] = []
         self.missed: dict[int, str] = {}
         self.availability_calls: list[Call] = []
@@ -77,7 +79,7 @@ class Dispatcher:
         self._loads.add(number, load)
 
     def _create_trigger_queue(self) -> TriggerQueue:
-        calls = FollowingCalls(self._world, self._clients.operations, self._clients.list_idle, self._clients.list_open, self._clients.call)
+        calls = FollowingCalls(self._world, self._clients.operations, self._status.list_idle, self._clients.list_open, self._clients.call)
         triggers = TriggerQueue(self._world, self._injector.strike, calls)
         self._clients.listeners.append(triggers.count_outcome)
         return triggers

@@ -22,13 +22,12 @@ from ..execution.injection import has_active_faults
 from ..execution.keys import list_read_back
 from ..execution.read_back import Unread, read_keys_back
 from ..execution.stuck import describe_waits
-from ..recording.monitoring import (
-    excuse_progress,
-)
+from ..recording.monitoring import excuse_progress
 from ..scenario import Scenario, ScenarioHooks
 from ..schedule import Schedule, follows_read_back
 from ..world import World
 from .injector import Injector
+from .status import SessionStatus
 
 __all__ = ["LINGER", "RecoveryPhase"]
 
@@ -54,12 +53,15 @@ class RecoveryPhase:
         waits: The stacks of all hosts, if a call did not succeed after faults had ended.
     """
 
-    def __init__(self, world: World, scenario: Scenario, hooks: ScenarioHooks[Any], clients: Clients, injector: Injector) -> None:
+    def __init__(
+        self, world: World, scenario: Scenario, hooks: ScenarioHooks[Any], clients: Clients, injector: Injector, status: SessionStatus
+    ) -> None:
         self._world = world
         self._scenario = scenario
         self._hooks = hooks
         self._clients = clients
         self._injector = injector
+        self._status = status
         self.began = 0.0
         self.calmed: float | None = None
         self.promise = hangs.Recovery.OWED
@@ -78,7 +80,7 @@ class RecoveryPhase:
             self.calmed = world.now
         for number in failovers:
             self._strike_after_read_back(number, header)
-            if world.stopped:
+            if self._status.stopped:
                 return
         self.mark_start()
         self._let_recover(header)
@@ -97,12 +99,12 @@ class RecoveryPhase:
 
     def read_back(self, *, is_last: bool = True) -> None:
         """Read the written keys, unless the run has stopped.  Only the last read-back of a run has to reach them all."""
-        if not self._world.stopped:
+        if not self._status.stopped:
             first = self._clients.started + 1
             calm = self._scenario.calm if is_last else 0.0
             expects_all = is_last and self.promise is hangs.Recovery.OWED
             self.unread = read_keys_back(
-                self._world, self._clients.operations, self._clients.list_idle, self._clients.call, calm, expects_all=expects_all
+                self._world, self._clients.operations, self._status.list_idle, self._clients.call, calm, expects_all=expects_all
             )
             self.read_back_ids += range(first, self._clients.started + 1)
 
@@ -118,7 +120,7 @@ class RecoveryPhase:
         self._end_faults(header)
         self._world.advance(self._scenario.calm)
         self.read_back(is_last=False)
-        if not self._world.stopped:
+        if not self._status.stopped:
             action = self._injector.waiting.pop(number)
             self._injector.strike(number, action)
             self._world.advance(action.fault.duration or LINGER)
@@ -160,11 +162,11 @@ class RecoveryPhase:
             # The final operations run on this client, so wait until it is idle.
             self._world.run_until(lambda: client.open is None, within=max(spec.timeout for spec in operations))
         for spec in operations:
-            if spec.final and not self._world.stopped:
+            if spec.final and not self._status.stopped:
                 self._clients.call_final(spec)
                 self._check_deadlocks()
 
     def _check_deadlocks(self) -> None:
         for machine in self._world.machines.values():
-            if machine.engine is not None and not self._world.stopped:
+            if machine.engine is not None and not self._status.stopped:
                 machine.engine.check_deadlocks()
