@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import cache
 from itertools import pairwise
 from typing import ClassVar
 
@@ -35,9 +36,16 @@ from killpoint.sim.schedule import Boundary, Call, Inject, Noise, Schedule
 from killpoint.sim.session import run
 
 POINT = InjectionPoint("election", "follower", "killpoint", "raft-after-send")
-WHOLE = next(s for number in range(50) if len((s := generate(CivicTrust, 1, number)).actions) > 60 and s.noise)
-CALLS = tuple(action for action in WHOLE.actions if isinstance(action, Call))
-BLOWS = tuple(InjectedFault(action, "n1", (POINT,)) for action in WHOLE.actions if isinstance(action, Inject))
+
+
+@cache
+def draw_whole() -> Schedule:
+    schedules = (generate(CivicTrust, 1, number) for number in range(50))
+    return next(schedule for schedule in schedules if len(schedule.actions) > 60 and schedule.noise)
+
+
+def list_calls() -> tuple[Call, ...]:
+    return tuple(action for action in draw_whole().actions if isinstance(action, Call))
 
 
 async def counter(host: Host) -> None:
@@ -60,13 +68,16 @@ async def echo(host: Host) -> None:
         message.reply(message.body)
 
 
-def clues(count: int = len(WHOLE.actions), *, named: tuple[Call, ...] = (), injected: tuple[InjectedFault, ...] = BLOWS) -> Clues:
-    return Clues(WHOLE.replace(actions=WHOLE.actions[:count]), named, injected, CALLS, 7)
+def clues(count: int | None = None, *, named: tuple[Call, ...] = ()) -> Clues:
+    whole = draw_whole()
+    injected = tuple(InjectedFault(action, "n1", (POINT,)) for action in whole.actions if isinstance(action, Inject))
+    return Clues(whole.replace(actions=whole.actions[:count]), named, injected, list_calls(), 7)
 
 
 @pytest.mark.parametrize("count", [2, 5, 60])
-@pytest.mark.parametrize("named", [(), CALLS[-3:]], ids=["nothing named", "calls named"])
-def test_a_resampled_schedule_is_small_valid_and_deterministic(count: int, named: tuple[Call, ...]) -> None:
+@pytest.mark.parametrize("has_named", [False, True], ids=["nothing named", "calls named"])
+def test_a_resampled_schedule_is_small_valid_and_deterministic(count: int, has_named: bool) -> None:
+    named = list_calls()[-3:] if has_named else ()
     told = clues(count, named=named)
     aimed, quiet, sizes = 0, 0, set()
     for number in range(200):
@@ -122,7 +133,7 @@ def test_the_train_template_repeats_the_decisive_call_and_sometimes_a_fault() ->
     decisive = Call(3.0, "c1", "audit")
     lengths = set()
     for number in range(30):
-        drawn = probe(clues(named=(CALLS[0], decisive)), CivicTrust, number)
+        drawn = probe(clues(named=(list_calls()[0], decisive)), CivicTrust, number)
         train = [action for action in drawn.actions if isinstance(action, Call) and action.operation == "audit"]
         struck = [action for action in drawn.actions if isinstance(action, Inject)]
         assert {call.client for call in train} == set(CivicTrust.client_names())
@@ -138,7 +149,7 @@ def documents(schedule: Schedule) -> list[object]:
 
 def test_repeated_resampling_keeps_unique_arguments_unique() -> None:
     """Otherwise the shrinker itself could cause a duplicate."""
-    issues = tuple(call for call in CALLS if call.operation == "issue")
+    issues = tuple(call for call in list_calls() if call.operation == "issue")
     told = clues(named=issues[-3:])
     for number in range(100):
         drawn = probe(told, CivicTrust, number)
@@ -196,7 +207,7 @@ def test_an_aimed_fault_targets_the_role() -> None:
     assert alone == Inject(0.3, PowerLoss(target="n1", keep="all"), Boundary("n1", "send"))
     theft = in_situation(InjectedFault(Inject(0.3, CompromiseKey(issuer="court")), "n1", ()), POINT)
     assert theft.fault == CompromiseKey(issuer="court")
-    twice = Clues(WHOLE, (), (injection, injection, InjectedFault(Inject(0.4, Kill(target="n1")), "n1", (POINT,))), (), 1)
+    twice = Clues(draw_whole(), (), (injection, injection, InjectedFault(Inject(0.4, Kill(target="n1")), "n1", (POINT,))), (), 1)
     assert [type(action.fault) for action in twice.situations()] == [Kill, PowerLoss]
 
 

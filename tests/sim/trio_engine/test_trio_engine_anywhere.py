@@ -25,9 +25,6 @@ def digest_of_gossip():
         return world.event_log.digest.hexdigest()
 
 
-EXPECTED = digest_of_gossip()
-
-
 def test_inside_an_asyncio_loop():
     async def main():
         before = sys.get_asyncgen_hooks()
@@ -37,7 +34,7 @@ def test_inside_an_asyncio_loop():
         await asyncio.sleep(0)
         return found
 
-    assert asyncio.run(main()) == EXPECTED
+    assert asyncio.run(main()) == digest_of_gossip()
 
 
 def test_inside_a_trio_run_which_continues_afterwards():
@@ -52,7 +49,7 @@ def test_inside_a_trio_run_which_continues_afterwards():
             await trio.sleep_forever()
         return found
 
-    assert trio.run(main) == EXPECTED
+    assert trio.run(main) == digest_of_gossip()
 
 
 def test_inside_a_host_of_another_world():
@@ -70,7 +67,7 @@ def test_inside_a_host_of_another_world():
     with open_world(nested, gossip, gossip) as world:
         world.advance(2)
         assert [event.kind for event in world.event_log.history if getattr(event, "kind", "") == "crash"] == []
-    assert found == [EXPECTED, 1.0]
+    assert found == [digest_of_gossip(), 1.0]
 
 
 def test_an_async_generator_of_the_outer_loop_is_not_taken_over():
