@@ -14,7 +14,7 @@ from ..properties._support.phrases import join_first
 from ..properties.history import History, Operation, Value
 from ..properties.verdict import Status
 from ..sim.fault import Fault
-from ..sim.faults import Cancellation, Partition, PowerLoss
+from ..sim.faults import Cancellation, Partition, PowerLoss, RollingRestart
 from ..sim.record import Record, Strike
 from ..sim.recording.trace import TraceEvent
 from ..sim.schedule import (
@@ -387,6 +387,9 @@ def _describe_fault(fault: Fault) -> str:
         return f"power-loss {target}, {_KEPT.get(fault.keep) or _KEPT[form + colon].format(which)}"
     if isinstance(fault, Partition):
         return _describe_partition(fault)
+    if type(fault) is RollingRestart:  # a subclass may describe itself
+        name = f"{fault.kind()} {fault.version}".rstrip()
+        return f"{name}, gap {fault.gap:g} s, down {fault.downtime:g} s, grace {fault.grace:g} s"
     return fault.describe()
 
 

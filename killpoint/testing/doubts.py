@@ -59,4 +59,7 @@ def list_failing(
 def make_doubt_error(failing: Sequence[Doubt], details: Iterable[str] = (), *, place: str = "scenario") -> AssertionError:
     """Return the error that lists the doubts.  The first one decides its type.  `place` is what takes `waive`."""
     kind = _ERRORS.get(failing[0].code, UntestedError)
-    return kind("\n".join([*map(format_doubt, failing), advise_waiver(failing, place), *details]))
+    lines = [format_doubt(doubt) for doubt in failing]
+    if not any(doubt.prevents_pass(strict=False) for doubt in failing):
+        lines.append("The test fails only because an option, such as --killpoint-strict, forbids such doubts.")
+    return kind("\n".join([*lines, advise_waiver(failing, place), *details]))
