@@ -17,7 +17,7 @@ A single counter of insertions would also be repeatable.  But ties would then de
 shrinker needs a run to change little when it deletes an action.  The order of the kinds means that a fault which ends at some instant is
 over for a message that arrives then, and that the message is delivered before its host's wake-up.
 
-An event usually runs a **slice** of one host: all its runnable tasks, until each waits for time or a message.  The clock stands still
+An event usually runs a **slice** of one host: all its runnable tasks, until each waits for time or a message.  The clock is fixed
 during a slice and then jumps to the next event, so waiting costs no real time.  Slices never nest, because the replaced standard library
 finds its host in the single attribute `running`.
 
