@@ -115,11 +115,16 @@ def _check_file(model: str, options: Namespace) -> Verdict:
     """Check the file.  A user's specification runs in a child process, so that it can be killed if it hangs."""
     if not any(is_user_model(name.strip()) for name in model.split(",")):
         return _within_limits(model, options)
-    verdict = run_in_child(lambda: _within_limits(model, options), options.timeout + GRACE)
+    verdict = run_in_child(lambda: _within_limits(model, options), _sum_timeouts(model, options) + GRACE)
     if verdict is None:
         why = f"not decided within {options.timeout:g} s, before the deadline, and the specification had to be killed"
         verdict = Verdict(model, Status.UNKNOWN, why)
     return verdict
+
+
+def _sum_timeouts(model: str, options: Namespace) -> float:
+    """Return the seconds that the comma-separated models may take together."""
+    return len(model.split(",")) * float(options.timeout)
 
 
 def run_in_child(work: Callable[[], Verdict], seconds: float) -> Verdict | None:
@@ -166,7 +171,7 @@ def _within_limits(model: str, options: Namespace) -> Verdict:
         memory = None if available is None else available * _MEMORY_SHARE
     try:
         # Each model has its own timeout.  This outer limit covers the rest, such as reading the file.
-        with Limits(options.timeout, memory, grace=(len(options.model) - 1) * options.timeout + _OUTER_GRACE):
+        with Limits(options.timeout, memory, grace=_sum_timeouts(model, options) - options.timeout + _OUTER_GRACE):
             question = Question.of(model, options.isolation, options.consistency, _parse_options(options.option))
             with ReadProgress(quiet=options.json) as told:
                 examined = examine(options.file, question, options.timeout, gaps=options.gaps, ignored=options.ignore, told=told)

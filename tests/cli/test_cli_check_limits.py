@@ -249,6 +249,14 @@ def test_a_check_that_ignores_signals_is_killed(name: str) -> None:
     assert out == (f"own.py:{name} is undecided: not decided within 0.3 s, before the deadline, and the specification had to be killed.\n")
 
 
+@pytest.mark.real_processes
+def test_models_that_time_out_leave_the_next_one_its_time() -> None:
+    Path("own.py").write_text(OWN + "\nclass SleepsToo(Sleeps): pass\n")
+    Path("h.edn").write_text(HISTORY.replace(":read, :value 1", ":read, :value 2"))
+    code, out, _err = in_a_process_of_its_own("check", "h.edn", "--model", "own.py:Sleeps,own.py:SleepsToo,own.py:Mine", "--timeout", "2")
+    assert code == 1, out
+
+
 @pytest.mark.parametrize(
     ("death", "how"), [("os._exit(0)", "ended with exit code 0"), ("os.kill(os.getpid(), 9)", "was ended by signal 9")]
 )
