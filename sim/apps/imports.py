@@ -158,8 +158,13 @@ class HostModules:
 
     def _is_own(self, name: str, module: object) -> bool:
         top = name.partition(".")[0]
-        if top in _SHARED or top in self._packages:
-            return top not in _SHARED
+        if top in _SHARED:
+            return False
+        # During a probe, the second test searches all of `sys.path`.  A large test suite has hundreds of modules that the first one settles.
+        return self._is_user_module(module) or top in self._packages
+
+    @staticmethod
+    def _is_user_module(module: object) -> bool:
         names = globals_of(module)
         if isinstance(file := names.get("__file__"), str):
             return os.path.isabs(file) and is_user_path(file)  # noqa: PTH117

@@ -82,6 +82,7 @@ platform.uname()  # `platform` caches this, so fill the cache with real values
 _FOR_HOSTS = _prepare_hosts()
 _IMPORTED = Replacements(_FOR_HOSTS.attributes)
 _seen: set[str] = set()
+_last_scanned: list[str] = []
 
 
 def rebind_imported_names() -> None:
@@ -89,8 +90,12 @@ def rebind_imported_names() -> None:
     search_modules()
     if len(sys.modules) == len(_seen) and next(reversed(sys.modules)) in _seen:  # the count alone misses a module that replaces another
         return
+    # Once a module has been removed, the counts never agree again.  Comparing two lists is still much cheaper than looking each name up.
+    imported = list(sys.modules)
+    if imported == _last_scanned:
+        return
     dated = has_programs = False
-    for name in [name for name in sys.modules if name not in _seen]:
+    for name in [name for name in imported if name not in _seen]:
         _seen.add(name)
         top = name.partition(".")[0]
         if top in sys.stdlib_module_names or top in ("killpoint", "trio"):
@@ -105,6 +110,7 @@ def rebind_imported_names() -> None:
         times.rebind()
     if has_programs:
         shared_generators.redirect_unseeded()
+    _last_scanned[:] = imported
 
 
 class Interposition:
