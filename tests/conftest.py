@@ -106,11 +106,11 @@ def without_director(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture(autouse=True)
 def only_slow_tests_run_long(request: pytest.FixtureRequest) -> Iterator[None]:
-    """Keep long runs out of the default searches of quick tests.  One takes up to several seconds."""
+    """Keep long runs out of the default searches of quick and medium tests.  One takes up to several seconds."""
     from killpoint.explore.nemeses.default import LONG, find_share
 
     with pytest.MonkeyPatch.context() as patch:
-        if request.node.get_closest_marker("slow") is None:
+        if request.node.get_closest_marker("medium") or not request.node.get_closest_marker("slow"):
             patch.setattr(find_share(LONG), "one_in", 0)
         yield
 
@@ -127,11 +127,14 @@ def pytest_collection() -> Generator[None, object, object]:
 
 @pytest.hookimpl(tryfirst=True)  # before `-m` selects by marker
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Mark the `real_processes` tests as slow.  Run the explorations first, so that no worker is left with a long test at the end."""
+    """Add the implied markers.  Run the explorations first, so that no worker is left with a long test at the end."""
     for item in items:
         if item.get_closest_marker("real_processes") is not None:
             item.add_marker(pytest.mark.slow)
     _mark_nightly(items)
+    for item in items:
+        if item.get_closest_marker("medium") is not None:  # last, because these tests are never left to the nightly run
+            item.add_marker(pytest.mark.slow)
     items.sort(key=lambda item: "invariants" not in item.nodeid.lower())
 
 

@@ -62,6 +62,7 @@ async def standby(host: Host) -> None:
 
 class Standby(Volatile):
     hosts: ClassVar = {"n1": primary, "n2": standby, "n3": memory}
+    check_hangs = False  # the primary serves no clients
     roles: ClassVar = ("leader",)
     properties: ClassVar = []
 

@@ -13,6 +13,7 @@ from killpoint.properties.graph import graph_of, write_graphml
 from killpoint.run.failovers import failover_table
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(
     ("fault", "end"),
     [
@@ -42,6 +43,7 @@ def test_a_fault_at_an_injection_point_lasts_from_when_it_is_injected() -> None:
     assert (waiting["effect"], waiting["start"], waiting["end"]) == ("never-reached", None, None)
 
 
+@pytest.mark.medium
 def test_a_scripted_fault_ends_when_the_script_ends_it() -> None:
     cluster = Cluster(Standby)
     cluster.kill("n3")
@@ -60,6 +62,7 @@ def test_a_fault_that_outlasts_a_violation_has_no_end() -> None:
     assert [row["end"] for row in run.faults] == [None, pytest.approx(0.3)]
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("fault", [faults.Kill(target="n1"), faults.Pause(target="n1"), faults.Partition(target="n1")])
 def test_a_failover_lasts_from_the_fault_to_the_next_leader(fault: faults.Fault) -> None:
     (row,) = failover_table(scripted(Standby, Inject(0.5, fault)).history, "leader", Standby.hosts)
@@ -67,6 +70,7 @@ def test_a_failover_lasts_from_the_fault_to_the_next_leader(fault: faults.Fault)
     assert row["seconds"] == pytest.approx(ELECTION, abs=0.015)
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("fault", [faults.Pause(target="n1", duration=0.1), faults.Partition(target="n3"), faults.Kill(target="n2")])
 def test_a_leader_that_stays_has_no_failover(fault: faults.Fault) -> None:
     assert not failover_table(scripted(Standby, Inject(0.5, fault)).history, "leader", Standby.hosts)

@@ -61,6 +61,7 @@ def assert_all_ended(pids: list[int], count: int) -> None:
             os.kill(pid, 0)
 
 
+@pytest.mark.medium
 def test_workers_give_the_same_tables_for_a_scenario_that_cannot_be_imported(sampled: Sample, forked: list[int]) -> None:
     local = type("Volatile", (Volatile,), {"__module__": "a notebook cell"})
     parallel = sample(local, runs=20, seed=3, jobs=2, progress=False)

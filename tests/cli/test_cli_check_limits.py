@@ -132,6 +132,7 @@ def test_a_custom_specification_is_found_by_its_path(killpoint: Killpoint, name:
     assert "cannot be placed: it holds 1" in ended.out
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("model", ["register", "own.py:Mine"])
 def test_an_error_in_standard_input_does_not_name_the_temporary_copy(killpoint: Killpoint, model: str) -> None:
     command = [sys.executable, "-m", "killpoint", "check", "-", "--model", model]

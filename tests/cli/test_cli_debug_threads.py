@@ -99,6 +99,7 @@ def test_pdb_stops_in_the_handler_that_sends_the_wrong_answer(debug):
     assert all(part in out for part in ("b'000'", "thread timer", "1005", "identical run"))
 
 
+@pytest.mark.medium
 def test_pdb_stops_at_the_rows_of_threads_and_tasks(debug):
     rows = [(number, row) for number, row in enumerate(api.load(save()).explain().story.rows, 1) if row.stack and row.host == "srv"]
     assert rows
@@ -112,12 +113,14 @@ def test_break_at_stops_in_a_thread_that_was_waiting(debug):
     assert all(part in out for part in ("srv at 0.113", "b'111'", "identical run"))
 
 
+@pytest.mark.medium
 def test_a_wait_at_a_breakpoint_does_not_change_the_run(debug):
     out = debug("p threading.Event().wait(0.01); next; p self.path; continue", save(2))
     assert "'/x/2'" in out
     assert re.findall(r"digest \w+", out) == re.findall(r"digest \w+", debug("continue", "s.json")) != []
 
 
+@pytest.mark.medium
 def test_explain_and_the_diagram_name_requests_and_responses():
     run = api.load(save())
     assert "GET /x/1" in str(run.explain())

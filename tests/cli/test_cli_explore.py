@@ -390,6 +390,7 @@ def test_progress_without_a_final_operation_gets_a_warning_before_the_run(killpo
     assert "Progress cannot fail: " not in killpoint("explore", "hopeful.py:Asked", "--examples", 1).err
 
 
+@pytest.mark.medium
 def test_the_summary_names_background_faults_and_the_options_that_turn_them_off(killpoint: Killpoint) -> None:
     arguments = "explore", "explore_scenarios.py:OneServer", "--seed", 0, "--examples", 24, "--verbose"
     out = " ".join(killpoint(*arguments).out.split())

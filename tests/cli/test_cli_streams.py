@@ -41,6 +41,7 @@ def test_unwritable_output_gets_a_short_error(command: str, tmp_path: Path) -> N
     assert shell(tmp_path, f"killpoint {command} >&- 2>&-") == (3, "")
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("command", COMMANDS)
 def test_a_broken_pipe_is_silent_and_has_its_own_exit_code(command: str, tmp_path: Path) -> None:
     read, write = os.pipe()

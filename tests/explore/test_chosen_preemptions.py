@@ -133,6 +133,7 @@ def test_a_race_is_found_within_few_runs(program: Callable[[Guard], None]) -> No
     assert all(fails(mark(program), seed, RUNS_NEEDED[program]) for seed in range(3))
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("program", RUNS_NEEDED)
 def test_a_lock_removes_the_failure(program: Callable[[Guard], None]) -> None:
     assert not fails(mark(program, lambda: threading.Lock()), 0, 60)  # noqa: PLW0108  # a run replaces `threading.Lock`

@@ -39,6 +39,7 @@ def documents() -> list[str]:
     return [codec.encode(schedule, failure=failure, code="0123456789abcdef") for schedule in schedules]
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("scenario", [Rough, ReplicatedRegister, CivicTrust])
 def test_schedules_are_read_back_as_they_were_written(scenario: type[Scenario]) -> None:
     for drawn in draw_many(scenario, 11, 60):

@@ -207,6 +207,7 @@ def test_a_test_resumes_interrupted_shrinking(tmp_path: Path) -> None:
     assert list(tmp_path.glob("*.json")) == [caught.value.path]
 
 
+@pytest.mark.medium
 def test_with_shrinking_off_no_step_is_called_shrinking(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("KILLPOINT_SHRINKING", "0")
     steps: list[str] = []

@@ -29,6 +29,7 @@ def test_a_schedule_depends_on_its_seed_and_number_only() -> None:
     assert generate(Rough, 8, 0) != generate(Rough, 7, 0)
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("scenario", [OneServer, Rough, ReplicatedRegister, CivicTrust])
 def test_schedules_use_only_what_the_scenario_declares(scenario: type[Scenario]) -> None:
     for schedule in draw_many(scenario, 1, MANY // 3):
@@ -42,6 +43,7 @@ def test_times_rise_and_actions_are_bounded() -> None:
         assert len(times) <= MAX_ACTIONS
 
 
+@pytest.mark.medium
 def test_every_kind_of_fault_is_used_by_some_schedules_and_switched_off_in_others() -> None:
     with_kind: Counter[str] = Counter()
     for number in range(MANY):
@@ -53,11 +55,13 @@ def test_every_kind_of_fault_is_used_by_some_schedules_and_switched_off_in_other
     assert all(MANY * 0.1 < times < MANY * 0.9 for times in with_kind.values())
 
 
+@pytest.mark.medium
 def test_a_good_part_of_schedules_has_no_noise_at_all() -> None:
     quiet = sum(not generate(Rough, 4, number).noise for number in range(MANY))
     assert MANY * 0.1 < quiet < MANY * 0.5
 
 
+@pytest.mark.medium
 def test_faults_wait_for_times_in_some_schedules_and_for_boundaries_in_others() -> None:
     faults = [a for number in range(MANY) for a in generate(Rough, 5, number).actions if isinstance(a, Inject)]
     waiting = [a for a in faults if a.boundary is not None]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from itertools import pairwise
 from random import Random
 
+import pytest
 from explore_scenarios import OneServer
 
 from killpoint import faults, operation, unique
@@ -71,11 +72,13 @@ class Trusting(OneServer):
 ROUNDS = [number for number in range(500) if Traits.of(1, number).relapses]
 
 
+@pytest.mark.medium
 def test_double_crashes_often_expose_a_recovery_that_does_not_sync() -> None:
     failures = [run(generate(Trusting, 1, number), Trusting).failure for number in ROUNDS]
     assert sum(failure is not None and failure.name == "Linearizable(Register)" for failure in failures) > len(ROUNDS) / 10
 
 
+@pytest.mark.medium
 def test_double_crashes_need_both_kills_and_power_losses() -> None:
     outside = faults.FaultMix([("power-loss", lambda random, cast: PowerLoss(target="log"))])
     for mix in (faults.kills(), faults.kills() | outside):

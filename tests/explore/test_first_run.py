@@ -70,6 +70,7 @@ def test_a_launchers_shutdown_does_not_hide_the_exception(tmp_path, prefix):
         search(make_scenario(tmp_path, start, "False"), seed=0, examples=1)
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("restart", ["no", "always"])
 @pytest.mark.parametrize("source", ["import absent", "open('absent')", "print('absent'); raise SystemExit(2)"])
 def test_an_app_without_clients_fails_its_start_before_any_fault(tmp_path, source, restart):

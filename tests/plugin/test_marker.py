@@ -80,6 +80,7 @@ def test_a_race_is_shown_as_an_assertion_and_is_shrunk_saved_replayed_drawn_and_
     debugged.stdout.fnmatch_lines(["Stopped in test at *", "*{'balance': 1}"])
 
 
+@pytest.mark.medium
 def test_fixtures_are_fresh_in_each_run_and_time_is_virtual(run_tests):
     result = run_tests("""
         pytestmark = pytest.mark.killpoint(examples=3)
@@ -148,6 +149,7 @@ def test_fixtures_are_fresh_in_each_run_and_time_is_virtual(run_tests):
     result.stdout.fnmatch_lines(["*test_plain: 3 runs", "warning ?no-overlap?: *test_output: It starts no thread and no event loop*"])
 
 
+@pytest.mark.medium
 def test_each_kind_of_failure_fails_a_marked_test(run_tests):
     result = run_tests(
         """
@@ -211,6 +213,7 @@ def test_each_kind_of_failure_fails_a_marked_test(run_tests):
     assert "It cannot be simulated" in output
 
 
+@pytest.mark.medium
 def test_a_test_that_fails_or_hangs_still_tears_its_fixtures_down(run_tests):
     result = run_tests("""
         ENDED = []
@@ -242,6 +245,7 @@ def test_a_test_that_fails_or_hangs_still_tears_its_fixtures_down(run_tests):
     result.assert_outcomes(failed=4, passed=1)
 
 
+@pytest.mark.medium
 def test_state_that_outlives_a_run_is_named(run_tests):
     result = run_tests("""
         pytestmark = pytest.mark.killpoint(examples=3)
@@ -262,6 +266,7 @@ def test_state_that_outlives_a_run_is_named(run_tests):
     result.stdout.fnmatch_lines(["depends on earlier runs: *", "It changes `seen`*", "*test_harmless changes `test_it.CACHE`*"])
 
 
+@pytest.mark.medium
 def test_state_in_the_modules_of_the_application_is_named(run_tests, pytester):
     pytester.makepyfile(early="client = None", late="instances = {}")
     result = run_tests("""
@@ -276,6 +281,7 @@ def test_state_in_the_modules_of_the_application_is_named(run_tests, pytester):
     result.stdout.fnmatch_lines(["*test_singletons changes `early.client`, `late.instances`*"])
 
 
+@pytest.mark.medium
 def test_a_marked_test_keeps_its_log_level_and_reads_its_project(run_tests, pytester):
     pytester.makefile(".json", data="1")
     result = run_tests("""
@@ -290,6 +296,7 @@ def test_a_marked_test_keeps_its_log_level_and_reads_its_project(run_tests, pyte
     result.assert_outcomes(passed=1)
 
 
+@pytest.mark.medium
 def test_a_failure_after_a_caught_refusal_names_the_call(run_tests):
     result = run_tests("""
         @pytest.mark.killpoint
@@ -301,6 +308,7 @@ def test_a_failure_after_a_caught_refusal_names_the_call(run_tests):
     result.stdout.fnmatch_lines(["cannot be simulated: os.fork is not simulated*"])
 
 
+@pytest.mark.medium
 def test_mistakes_in_the_marker_get_one_line_each(run_tests):
     result = run_tests("""
         @pytest.mark.killpoint(100)
@@ -416,6 +424,7 @@ def test_a_command_names_the_reason_why_it_cannot_load_a_test(run_tests, pyteste
     assert "No module named 'no_such_module'" in command("explore", "test_broken.py::test_it").stderr
 
 
+@pytest.mark.medium
 def test_sleeps_of_whole_milliseconds_add_up_exactly_in_the_usual_order(run_tests):
     source = """
     @pytest.mark.killpoint(examples=1)
@@ -428,6 +437,7 @@ def test_sleeps_of_whole_milliseconds_add_up_exactly_in_the_usual_order(run_test
     run_tests(source).assert_outcomes(passed=1)
 
 
+@pytest.mark.medium
 def test_a_quiet_session_says_what_a_pass_has_not_checked(run_tests):
     source = """
     from concurrent.futures import ThreadPoolExecutor

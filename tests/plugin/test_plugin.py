@@ -234,6 +234,7 @@ def test_properties_of_the_report_hold_schedule_and_command(project: pytest.Pyte
     assert re.search(r"failed: killpoint_summary = \d+ schedules?, ", text)
 
 
+@pytest.mark.medium
 def test_a_passing_test_shows_vacuity_warnings(project: pytest.Pytester) -> None:
     project.makepyfile(
         test_example="""

@@ -57,6 +57,7 @@ def test_the_seed_is_in_quiet_output_and_junit_and_the_replay_line_works_from_ot
     paste(from_subfolder, project.mkdir("elsewhere"))
 
 
+@pytest.mark.medium
 def test_a_cluster_that_a_test_leaves_open_is_checked_and_saved(project):
     write_test(
         project,

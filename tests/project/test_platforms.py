@@ -186,6 +186,7 @@ def test_on_windows_a_command_that_cannot_work_says_so_in_one_sentence(run_on, l
     assert done.stderr.count("\n") == 1
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("line", ["civictrust status", "shardex verify index", "statehoused"])
 def test_on_windows_the_bundled_systems_say_so_in_one_sentence(run_on, line):
     done = run_on(WINDOWS, line)
@@ -193,6 +194,7 @@ def test_on_windows_the_bundled_systems_say_so_in_one_sentence(run_on, line):
     assert "WSL" in done.stderr
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(
     ("line", "code"),
     [("check history.edn --model register --html o.html", 1), ("convert history.edn o.jsonl --to jsonl", 0), ("check no --model kv", 3)],
@@ -202,6 +204,7 @@ def test_on_windows_recorded_histories_are_checked(run_on, line, code):
     assert (done.returncode, "Traceback" in done.stderr, "WSL" in done.stderr) == (code, False, False), done.stderr
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("python", UNKNOWN_PYTHONS)
 def test_an_unknown_python_is_refused_in_one_sentence(run_on, python):
     done = run_on(UNKNOWN_PYTHONS[python], "killpoint explore civictrust")

@@ -212,6 +212,7 @@ def unique_writes(history: list[Operation]) -> list[Operation]:
     return result
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("make", [Register, CasRegister])
 def test_zones_agree_with_the_search(make: Callable[[], Register | CasRegister]) -> None:
     """The zone checker and the search agree on registers with unique values."""

@@ -50,6 +50,7 @@ def marks(found):
     return [arrow.irregular for arrow in arrows(found.trace) if arrow.irregular]
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(
     ("found", "mark"),
     [

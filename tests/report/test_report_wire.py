@@ -191,6 +191,7 @@ def test_passwords_are_hidden_even_if_an_error_quotes_them(request_):
     assert "hunter2" not in str([wire.rows(), wire.labels()])
 
 
+@pytest.mark.medium
 def test_damaged_streams_give_bounded_printable_text():
     source = random.Random(0)
     prepare = pack("P", "s", "SELECT $1", ONE, struct.pack("!I", 1700))

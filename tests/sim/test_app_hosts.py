@@ -30,6 +30,7 @@ def load(write, body):
     return importlib.import_module("system").System
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("body", [BY_HOST, "globals()['NODES']['a'](host)", f"time.sleep(3); {BY_HOST}"])
 def test_a_search_finds_a_wrapped_app(write, body):
     scenario = load(write, body)

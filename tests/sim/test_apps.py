@@ -67,6 +67,7 @@ def test_hosts_can_wait_and_be_killed_in_the_middle_of_an_import(write):
     assert play({"a": program, "b": program}, restart_at=0.5) == {"a": ["True", "True"], "b": ["True", "True"]}
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("target", ["tool", "tool.__main__", "tool/__main__.py"])
 def test_arguments_and_environment_belong_to_one_incarnation(write, target, tmp_path, monkeypatch):
     write("tool/__init__.py", "")
@@ -128,6 +129,7 @@ def test_an_installed_service_is_executed_again(write):
     assert lines == {"a": ["1", "1", "2"], "b": ["1", "2"]}
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("loop", ["trio", "asyncio"])
 def test_an_async_entry_point_runs_on_the_loop_of_the_scenario(write, loop):
     write("state.py", "count = 0")
@@ -175,6 +177,7 @@ def test_bad_arguments_are_rejected(target, options, message):
 IMPORTS = "import asyncio, concurrent.futures, multiprocessing, os, subprocess, sys\n"
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(
     "call",
     [
@@ -197,6 +200,7 @@ def test_starting_a_process_is_refused_with_the_line_and_advice(write, call):
     assert crash.endswith(f"({script}:2)")
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(
     "call",
     [
@@ -434,6 +438,7 @@ def test_trio_run_returns_raises_and_can_be_killed(write):
     assert play({"a": program, "b": program}, restart_at=0.5) == {"a": ["shop! 1.6", *end], "b": ["shop! 1.1", *end]}
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(
     ("call", "reason"),
     [
@@ -458,6 +463,7 @@ server, _ = listener.accept()
 """
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(
     ("source", "line"),
     [

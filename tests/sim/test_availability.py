@@ -176,6 +176,7 @@ def test_a_failover_of_minutes_passes_unless_the_limit_is_shorter(within, status
     assert keep(Slow, Kill(target="n1")).status is status
 
 
+@pytest.mark.medium
 def test_a_script_can_ask_for_the_check():
     with pytest.raises(PropertyFailedError, match="Available"), Cluster(Stubborn) as cluster:  # noqa: PT012
         cluster.call("read")

@@ -63,6 +63,7 @@ CACHES = {
 }
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("kind", [*STATE, *CACHES])
 def test_a_package_is_reloaded_for_state_but_not_for_a_cache(write, kind):
     write("site-packages/vendor/__init__.py", (STATE | CACHES)[kind])

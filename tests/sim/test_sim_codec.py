@@ -283,6 +283,7 @@ def likely(random):
     return item
 
 
+@pytest.mark.medium
 def test_any_input_is_decoded_or_rejected_with_a_message():
     random = Random(5)
     read = 0

@@ -105,6 +105,7 @@ def test_development_mode(expected):
     assert in_another_process(options=("-X", "dev")) == expected
 
 
+@pytest.mark.medium
 def test_earlier_runs_in_the_process_do_not_matter(expected):
     for number in range(4):
         run(generate(Register, 9, number), Register)
@@ -113,6 +114,7 @@ def test_earlier_runs_in_the_process_do_not_matter(expected):
         assert digests() == expected
 
 
+@pytest.mark.medium
 def test_the_order_of_runs():
     schedules = [generate(CivicTrust, 5, number) for number in range(5)]
     forwards = [run(schedule, CivicTrust).digest for schedule in schedules]
@@ -121,6 +123,7 @@ def test_the_order_of_runs():
     assert len(set(forwards)) == 5
 
 
+@pytest.mark.medium
 def test_the_driving_context_does_not_matter(expected):
     found = []
 
@@ -145,6 +148,7 @@ def test_stack_depth_does_not_matter(expected):
     assert deep(300) == expected
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("collecting", [True, False])
 def test_garbage_collection_and_garbage(expected, collecting):
     garbage = []

@@ -161,6 +161,7 @@ def test_the_correct_store_passes_with_hand_overs_and_both_kinds_of_keys_and_its
         assert Cluster.from_schedule(Store, record.schedule)._finish().digest == record.digest
 
 
+@pytest.mark.medium
 def test_drawn_faults_obey_the_budget(records):
     class Safe(Steps):
         scenario = type("Fragile", (Store,), {"tolerates": 0})
@@ -173,6 +174,7 @@ def test_drawn_faults_obey_the_budget(records):
     assert "struck" not in effects
 
 
+@pytest.mark.medium
 def test_the_nemeses_do_not_bypass_an_overridden_or_removed_rule(records):
     class Gentle(ClusterMachine):
         scenario = type("OnlyRead", (Correct,), {"waive": ["never-written"]})
@@ -213,6 +215,7 @@ def list_kinds(records):
     return {action.fault.kind() for action in list_faults(*(record.schedule for record in records))}
 
 
+@pytest.mark.medium
 def test_background_faults_and_held_messages_join_the_mix_and_the_summary_names_their_switch(records):
     class Disturbed(ClusterMachine):
         scenario = Correct
@@ -223,6 +226,7 @@ def test_background_faults_and_held_messages_join_the_mix_and_the_summary_names_
     assert "hold" in notes["background"]
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(
     "body", [{"inject_background": None}, {"scenario": type("Chosen", (Correct,), {"nemesis": nemeses.poisson})}], ids=["rule", "nemesis"]
 )
@@ -272,6 +276,7 @@ def test_a_late_duplicate_exposes_a_write_that_is_not_idempotent():
         explore(Quiet, 300, steps=50)
 
 
+@pytest.mark.medium
 def test_a_noise_variant_gives_the_noise_of_generated_schedules_and_the_run_replays():
     noises = []
     for seed in range(60):

@@ -76,6 +76,7 @@ class InterruptedTestError(BaseException):
     pass
 
 
+@pytest.mark.medium
 def test_a_violation_is_saved_before_hypothesis_shrinks_it_and_the_next_test_replays_it():
     def interrupt(line):
         assert "while it is being shrunk" in line
@@ -89,6 +90,7 @@ def test_a_violation_is_saved_before_hypothesis_shrinks_it_and_the_next_test_rep
     assert not path.exists()
 
 
+@pytest.mark.medium
 def test_the_shrinker_of_hypothesis_stops_at_the_default_limit_and_the_first_file_is_removed(monkeypatch, capsys):
     monkeypatch.delenv("KILLPOINT_SHRINKING")
     monkeypatch.setattr("killpoint.explore.findings.finding.LIMIT", 1e-9)
@@ -130,6 +132,7 @@ def spy(digests):
     return lambda self, record: (digests.append(record.digest), add(self, record))
 
 
+@pytest.mark.medium
 def test_a_seed_gives_the_schedules_that_explore_gives(monkeypatch):
     digests = []
     monkeypatch.setattr("killpoint.testing.progress.Progress.add", spy(digests))
@@ -234,6 +237,7 @@ def test_invariants_wait_for_the_initializers_also_in_a_shrunk_example():
     assert "state.set_up()" in text_of(failure(Initialized, AssertionError, seed=1))
 
 
+@pytest.mark.medium
 def test_rules_and_invariants_that_never_ran_are_named():
     class Idle(Steps):
         @precondition(lambda self: self.cluster.find(role="leadr"))
@@ -269,6 +273,7 @@ def test_a_property_that_names_a_missing_operation_is_refused(prop):
     machine(type("Superset", (Correct,), {"properties": [Linearizable(Register(), functions=("write", "read", "cas"))]}))
 
 
+@pytest.mark.medium
 def test_a_violated_property_is_shrunk_by_killpoint_in_a_subclass_too():
     class Reading(machine(StaleReads)):
         @rule()
@@ -313,6 +318,7 @@ def test_cluster_machine_prints_shrunk_steps_that_can_be_pasted_and_saves_their_
     assert "state.kill(host='n1')" in str(failure(Planted, seed=2, examples=1)), "the saved steps run first"
 
 
+@pytest.mark.medium
 def test_bundles_preconditions_and_initializers_work_beside_the_standard_rules():
     seen = set()
 
@@ -337,6 +343,7 @@ def rules_of(kind):
     return {each.function.__name__ for each in kind().rules}
 
 
+@pytest.mark.medium
 def test_the_rules_follow_the_scenario_and_can_be_removed():
     class Other(Steps):
         scenario = type("Clocks", (Forgetful,), {"faults": faults.kills() | faults.clocks(), "waive": ["never-written"]})
@@ -349,6 +356,7 @@ def test_the_rules_follow_the_scenario_and_can_be_removed():
     assert "clock-" in run_test(Other, examples=10)["struck"]
 
 
+@pytest.mark.medium
 def test_an_argument_named_like_a_keyword_of_rule_is_drawn_too():
     class Reading(ClusterMachine):
         scenario = StaleReads
@@ -363,6 +371,7 @@ def test_hypothesis_can_run_a_machine_by_itself():
         run_state_machine_as_test(seed(1)(machine(StaleReads)), settings=own(phases=[Phase.generate], deadline=None))
 
 
+@pytest.mark.medium
 def test_a_machine_that_targets_gets_its_scores_into_the_statistics():
     class Targeting(Steps):
         def teardown(self):
@@ -460,6 +469,7 @@ def test_a_setting_that_cannot_apply_gets_a_warning(kind):
         run_test(own(max_examples=2, deadline=50)(kind))
 
 
+@pytest.mark.medium
 def test_conditions_that_never_held_are_listed_and_can_fail_the_test():
     assert 'The condition "a negative write arrives" never held.' in run_test(machine(Correct), examples=5)["vacuous"]
     for kind, options in ((machine(Correct, require_sometimes=True), {}), (Steps, {"require_sometimes": True})):

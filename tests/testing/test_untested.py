@@ -91,6 +91,7 @@ def with_members(**members):
     return type("Changed", (Store,), members)
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(
     ("scenario", "message"),
     [
@@ -123,6 +124,7 @@ def test_liveness_that_no_run_checked_is_named():
     assert "Progress judged nothing: liveness" in explore(with_members(liveness=[Progress()]), budget="unlimited")["vacuous"]
 
 
+@pytest.mark.medium
 def test_the_summary_lists_logged_exceptions():
     assert explore(with_members(verb="gett"))["errors"].startswith(f"Logged: KeyError at {__file__}:")
 
@@ -229,6 +231,7 @@ def test_a_property_on_the_test_case_is_refused():
         case().runTest()
 
 
+@pytest.mark.medium
 def test_a_failure_shows_the_output_of_the_hosts_and_the_number_of_schedules():
     with pytest.raises(PropertyFailedError, match=r"Output of the hosts:\n +0\.000 s +db +ready\nTried: +1 schedule\n"):
         explore(with_members(properties=[graph_property(lambda graph: False)]))

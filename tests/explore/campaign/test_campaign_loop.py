@@ -67,6 +67,7 @@ def test_a_campaign_that_is_asked_to_stop_runs_nothing_more() -> None:
     assert seen == [0, 1, 2]
 
 
+@pytest.mark.medium
 def test_a_campaign_leaves_the_garbage_collector_as_it_was() -> None:
     assert gc.isenabled()
     gc.unfreeze()
@@ -97,6 +98,7 @@ def test_a_stale_read_shrinks_to_a_write_a_read_and_at_most_one_cause(seed: int)
     assert shrunk.record.failure.signature == found.failure.signature
 
 
+@pytest.mark.medium
 def test_a_shrunk_schedule_replays_to_the_record_it_came_with() -> None:
     shrunk = first_shrunk(1)
     assert run(shrunk.schedule, ReplicatedRegister).digest == shrunk.record.digest

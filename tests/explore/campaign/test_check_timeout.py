@@ -90,6 +90,7 @@ def test_a_quick_check_reports_no_progress(told):
     assert told == []
 
 
+@pytest.mark.medium
 def test_a_sequential_consistency_search_names_its_model(told):
     SequentiallyConsistent(Notes(), budget=30_000).judge(crashed_writes(14).operations)
     assert any("operations by Notes, in any order that each process allows; " in line for line in told)

@@ -60,6 +60,7 @@ def test_a_minority_that_does_not_report_its_mode_fails_the_partition_drill() ->
     assert failed["the minority answers PARTITION_MINORITY"].startswith("not seen; instead ")
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("interrupted", [False, True])
 def test_a_stolen_key_is_replaced_even_if_the_operator_is_interrupted(interrupted: bool) -> None:
     drill = KeyCompromiseRunbook().start_issuance(20).steal_key("registry").notice(after=0.8)

@@ -33,6 +33,7 @@ def drilled(capsys: pytest.CaptureFixture[str], *arguments: object) -> tuple[int
     return code, *capsys.readouterr()
 
 
+@pytest.mark.medium
 def test_a_leader_is_killed_and_nothing_is_lost(capsys: pytest.CaptureFixture[str]) -> None:
     code, out, _ = drilled(capsys, *CIVIC, "--json")
     (drill,) = json.loads(out)["drills"]

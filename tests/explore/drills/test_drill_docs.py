@@ -33,6 +33,7 @@ def rows(output: str) -> list[tuple[str, ...]]:
     return [(*line.split()[:2], line.partition(": ")[2]) for line in lines]
 
 
+@pytest.mark.medium
 def test_the_register_is_drilled_as_the_guide_says(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

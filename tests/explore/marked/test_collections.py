@@ -101,12 +101,14 @@ LEASES = [{"drop": drop} for drop in (Lease, drop_with_finalize, drop_with_a_cal
 LEASES += [{"start": start} for start in (in_two_threads, in_a_task, before_its_own_collection)]
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("variant", LEASES, ids=lambda variant: next(iter(variant.values())).__name__)
 @pytest.mark.parametrize(("lock", "runs", "failure"), [("Lock", 5, "crash:Deadlock"), ("RLock", 30, None)])
 def test_a_finalizer_deadlocks_under_a_lock_that_is_not_reentrant(variant, lock, runs, failure):
     assert find_failure(mark(take_leases, lock=lock, **variant), runs) == failure
 
 
+@pytest.mark.medium
 def test_the_failure_is_one_collection_that_is_saved_replayed_and_shown(tmp_path):
     scenario = mark(take_leases, start=in_two_threads)
     record = Shrinker(scenario, search(scenario, 5)[0]).shrink().record
@@ -132,6 +134,7 @@ def change_a_registry_during_a_loop(copy):
         str(key)
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(("copy", "failure"), [(iter, "crash:RuntimeError"), (dict.copy, None)])
 def test_a_finalizer_interrupts_code_without_a_lock(copy, failure):
     assert find_failure(mark(change_a_registry_during_a_loop, copy=copy), 100) == failure
@@ -212,6 +215,7 @@ def raise_in_a_finalizer():
 CORRECT = [wait_for_another_threads_lock, turn_collection_off, assert_garbage_until_its_own_collection, keep_live_objects]
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("test", [*CORRECT, raise_in_a_finalizer])
 def test_a_correct_program_passes(test):
     assert find_failure(mark(test), 50) is None

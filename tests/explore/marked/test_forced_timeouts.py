@@ -111,6 +111,7 @@ def test_a_guard_does_not_hide_a_hang(test):
     assert find_failure(mark_on_its_loop(test, leaks=True), 100) in ("crash:TimeoutError", "crash:TooSlowError")
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("test", GUARDED)
 def test_a_guard_without_a_hang_passes(test):
     assert find_failure(mark_on_its_loop(test, leaks=False), 50) is None
@@ -210,6 +211,7 @@ FORCED = [slow_cleanup, error_is_retrieved_late, another_call_is_meant_to_time_o
 FORCED += [silent_timeout_is_checked, guard_loses_most_of_its_time, tasks_on_trio, job_on_trio, job_on_asyncio, futures_in_a_pool]
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("test", FORCED)
 def test_the_error_of_a_forced_timeout_is_excused_and_counted(test):
     failed, gaps = search(mark_on_its_loop(test), 100)

@@ -123,6 +123,7 @@ def drive_without_a_loop():
         AsyncMock()().send(None)
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(
     "test", [give_a_task_one_turn, replace_sleep, cancel_a_wrapped_call, wait_until_blocked_on_trio, drive_without_a_loop]
 )

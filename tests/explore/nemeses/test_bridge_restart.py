@@ -136,11 +136,13 @@ def test_in_some_plans_a_write_contends_with_writes_and_in_others_with_reads():
     assert {tuple(pair) for pair in first_two} == {(True, True), (True, False)}
 
 
+@pytest.mark.medium
 def test_messages_are_not_delayed_where_the_faults_were_chosen():
     chosen = bridged(with_faults(Paxos, "partition,kill"), 100)
     assert {type(fault) for schedule in chosen for fault in faults_of(schedule.actions)} == {Partition, Kill}
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("scenario", [OneServer, with_faults(Paxos, "partition"), with_faults(Paxos, "kill")])
 @pytest.mark.usefixtures("without_director")
 def test_without_three_hosts_partitions_and_crashes_no_schedule_changes(scenario, monkeypatch):

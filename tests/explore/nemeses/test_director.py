@@ -91,6 +91,7 @@ def test_the_summary_gives_the_failover_time_or_says_that_there_is_none():
     assert describe_failover(leaderless.failover).startswith("No failover was measured")
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("scenario", [Paxos, Leaderless])
 @pytest.mark.parametrize("nemesis", ["hand-overs", "chains", "hand-overs,late-messages"])
 def test_a_directed_run_replays_from_its_ordinary_actions_and_depends_only_on_its_number(scenario, nemesis):
@@ -108,6 +109,7 @@ def test_a_directed_schedule_needs_no_injection_points():
     assert "points" not in vars(calibrate(fresh))
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("nemesis", ["hand-overs", "chains"])
 def test_only_the_kinds_and_hosts_of_the_mix_are_hit(nemesis):
     class Narrow(Paxos):
@@ -150,6 +152,7 @@ def test_no_action_comes_after_run_for():
     assert record.schedule.actions[-1].at <= 2.0
 
 
+@pytest.mark.medium
 def test_thefts_are_noticed_between_hand_overs():
     class Robbed(Paxos):
         keys = ("signer",)

@@ -139,6 +139,7 @@ def test_a_nemesis_that_does_not_apply_is_refused_by_name_and_reported_otherwise
     ]
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("scenario", [CivicTrust, type("Custom", (CivicTrust,), {"nemesis": nemeses.leader_churn})])
 @pytest.mark.usefixtures("without_director")
 def test_a_third_of_the_schedules_steal_a_key_if_the_scenario_declares_that(scenario):

@@ -114,6 +114,7 @@ def test_a_share_of_the_schedules_has_partial_broadcasts():
     assert all(LEAST <= fault.seconds <= MOST for fault in found)
 
 
+@pytest.mark.medium
 @pytest.mark.usefixtures("without_director")
 def test_no_broadcast_is_partial_with_one_server_or_where_other_faults_or_none_were_chosen():
     assert partial_faults(OneServer) == []

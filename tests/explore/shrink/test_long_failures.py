@@ -50,6 +50,7 @@ def pause(at, seconds):
     return Inject(at, Pause(target="db", duration=seconds))
 
 
+@pytest.mark.medium
 def test_several_loads_become_one_with_the_count_of_the_threshold():
     [action] = shrink_threshold(pause(0.1, 0.2), load(1.0, 50), load(5.0, 50), load(9.0, 50), writes=70, pause=0).actions
     assert (action.operation, action.count, action.others) == ("write", 70, ())

@@ -12,7 +12,7 @@ class Correct(CivicTrustMachine):
     examples = 25
 
 
-TestCivicTrustMachineInvariants = Correct.TestCase
+TestCivicTrustMachineInvariants = pytest.mark.medium(Correct.TestCase)
 
 FAULT_RULES = ("kill", "kill_at", "power_loss", "pause", "partition", "compromise_key", "inject", "inject_at", "hand_over")
 

@@ -235,6 +235,7 @@ def views(ledger: Ledger) -> tuple[object, ...]:
     )
 
 
+@pytest.mark.medium
 @seed(7)
 @settings(max_examples=300, deadline=None, database=None)
 @given(st.lists(commands, max_size=12), st.lists(commands, max_size=8))

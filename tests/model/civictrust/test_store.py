@@ -100,6 +100,7 @@ def test_one_document_of_several_can_be_removed_and_put_again(disk):
     assert opened(disk, all_of_them) == signed
 
 
+@pytest.mark.medium
 def test_every_flipped_byte_of_a_shared_file_is_noticed_or_harmless(disk, tmp_path):
     signed = documents(2)
     put_together(disk, signed)

@@ -115,6 +115,7 @@ async def die_everywhere(storage_class=RaftStorage):
     raise AssertionError("it never ends")
 
 
+@pytest.mark.medium
 def test_a_host_may_die_before_any_operation_of_a_compaction_and_of_its_recovery():
     assert trio.run(die_everywhere) > 500
 

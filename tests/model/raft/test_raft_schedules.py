@@ -63,6 +63,7 @@ def test_five_hosts_are_safe_under_200_schedules():
     assert sum(run(seed, n=5, steps=400).commit for seed in range(effort(200, 5_000))) > 200 * 4
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("n", [1, 2, 3, 5])
 def test_when_faults_end_one_leader_commits_everything_and_all_logs_agree(n):
     for seed in range(40):
@@ -219,6 +220,7 @@ class KeepsAnOldSnapshot(Storage):
         super().save(replace(persist, snapshot=snapshot))
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(
     ("bug", "world"),
     [

@@ -55,6 +55,7 @@ class TrustsAnOldRound(Raft):
             self._round_due = True
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(
     ("core", "wrong"),
     [

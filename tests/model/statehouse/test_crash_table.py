@@ -63,6 +63,7 @@ def test_a_transaction_that_was_not_committed_is_gone_whole(crash: Fault, storag
         assert (outcome(record, 2), kept(record)) == (Outcome.FAIL, {1})
 
 
+@pytest.mark.medium
 @BOTH
 def test_a_crash_during_a_commit_leaves_all_or_nothing(storage: str) -> None:
     found = Counter[bool]()

@@ -138,6 +138,7 @@ def test_a_damaged_file_is_refused_or_repaired(damages, closed):
     assert count["repaired"] > 100 // STEP
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("closed", [True, False], ids=["closed", "killed"])
 @pytest.mark.parametrize("damages", [cuts, flips])
 def test_a_damaged_database_is_refused(damages, closed):

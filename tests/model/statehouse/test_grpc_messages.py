@@ -43,6 +43,7 @@ def test_a_write_request_matches_the_library(txn: str, namespace: str, agent: st
     assert public.WriteRequest.FromString(m.encode(ours)) == theirs
 
 
+@pytest.mark.medium
 @quick
 @given(texts, numbers, st.lists(st.tuples(texts, st.none() | objects, numbers), max_size=3))
 def test_a_replay_event_matches_the_library(txn: str, commit_ts: int, rows: list[tuple[str, dict[str, Any] | None, int]]) -> None:

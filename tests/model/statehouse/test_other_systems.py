@@ -14,6 +14,7 @@ NO_LOCKS = "sys.modules['fcntl'] = None"
 NO_EPOLL = "import select; del select.epoll"
 
 
+@pytest.mark.medium
 @pytest.mark.skipif(sys.platform != "linux", reason="it removes names of Linux")
 @pytest.mark.parametrize(
     ("module", "arguments", "removal", "reason"),

@@ -119,6 +119,7 @@ def test_logged_digests_get_valid_receipts() -> None:
 BOUNDARIES = (*KILLPOINTS, "disk:write", "disk:fsync", "send")
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("event", BOUNDARIES)
 def test_a_crash_anywhere_loses_nothing_published(event: str) -> None:
     struck = 0
@@ -136,6 +137,7 @@ def crashes() -> tuple[Fault, ...]:
     return (Kill(target="log", duration=0.05), *(PowerLoss(target="log", duration=0.05, keep=keep) for keep in keeps))
 
 
+@pytest.mark.medium
 def test_crashes_on_a_lossy_network_lose_nothing_published() -> None:
     noise = Noise(latency=3.0, loss=0.05, duplicate=0.1, reorder=0.1, tasks=0.3, disk=5.0)
     struck = 0

@@ -73,6 +73,7 @@ def test_each_list_edge_cites_a_real_read() -> None:
     assert min(told[kind] for kind in LISTS) > 100, told
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("assumption", ["sequential_keys", "linearizable_keys"])
 def test_each_assumed_version_order_cites_two_transactions(assumption: str) -> None:
     source, told = random.Random(assumption), 0

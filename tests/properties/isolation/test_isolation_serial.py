@@ -82,6 +82,7 @@ def test_an_order_is_found_however_many_are_in_flight(clients: int, keys: int, c
         check(history, order)
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("kind", DATABASES)
 def test_an_order_is_found_if_and_only_if_there_is_one(kind: str) -> None:
     tally: Counter[bool] = Counter()

@@ -41,6 +41,7 @@ def test_elles_example_is_read_unchanged(tmp_path) -> None:
         assert "no invocation is recorded" in told
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("workload", ["list-append", "rw-register"])
 def test_levels_without_real_time_are_those_of_the_whole_history(workload: str) -> None:
     source = random.Random(5)

@@ -82,6 +82,7 @@ def test_the_order_check_agrees_with_a_pairwise_oracle() -> None:
     assert min(found.values()) > 200, found
 
 
+@pytest.mark.medium
 def test_delayed_threads_with_one_clock_are_accepted() -> None:
     """Each thread takes a timestamp and logs it on its next turn."""
     source = random.Random("late threads")

@@ -193,6 +193,7 @@ def registers(source: random.Random) -> History:
     return History([msgspec.structs.replace(event, index=place) for place, event in enumerate(events)])
 
 
+@pytest.mark.medium
 def test_registers_are_written_as_porcupine_reads_them() -> None:
     source = random.Random("registers")
     left_out = 0

@@ -1,5 +1,6 @@
 """Compare the disk with an oracle that keeps a plain list of all operations."""
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from sim_worlds import STEADY
@@ -162,6 +163,7 @@ def files_of(disk):
     return {path: disk.read(path) for path in disk.files()}
 
 
+@pytest.mark.medium
 @settings(STEADY, max_examples=400)
 @given(st.lists(STEPS, max_size=14), KEEPS)
 def test_the_disk_agrees_with_the_oracle(steps, keep):

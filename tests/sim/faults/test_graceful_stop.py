@@ -144,6 +144,7 @@ def test_a_handler_finishes_its_job_and_the_host_restarts(program, event_loop):
     assert record.failure is None
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(("program", "event_loop"), [*CORRECT, (with_blocked_signal, "trio")])
 def test_a_correct_shutdown_holds_under_drawn_faults(program, event_loop):
     scenario = scenario_of(program, event_loop, names=("n1", "n2"))

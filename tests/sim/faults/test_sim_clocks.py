@@ -322,6 +322,7 @@ class Leased(Clocked):
     hosts: ClassVar = {"n1": leases, "n2": leases}
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(
     ("kind", "scenario", "error"),
     [

@@ -220,6 +220,7 @@ def test_bad_parameters_are_refused(bad):
         bad()
 
 
+@pytest.mark.medium
 def test_every_kind_is_drawn_injected_and_round_trips_through_a_file():
     random, cast = Random(1), Cast(("n1", "n2", "n3"))
     for _, draw in MIXES:

@@ -110,6 +110,7 @@ world.advance(1.0)
 """
 
 
+@pytest.mark.medium
 def test_a_finalizer_at_exit_still_sees_the_globals_of_its_module():
     done = subprocess.run([sys.executable, "-c", FINALIZED_AT_EXIT], capture_output=True, text=True, check=True)
     assert (done.stdout, done.stderr) == ("closed", "")

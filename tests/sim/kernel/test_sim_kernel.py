@@ -11,6 +11,7 @@ from functools import partial
 from pathlib import Path
 from random import Random
 
+import pytest
 from sim_worlds import open_world
 
 RECORDED = Path(__file__).with_name("linux_sockets.txt")
@@ -147,6 +148,7 @@ def asked():
     yield lambda: list(listeners())
 
 
+@pytest.mark.medium
 def test_sockets_behave_as_on_linux():
     lines = RECORDED.read_text(encoding="utf-8").splitlines()
     for number, (line, call) in enumerate(zip(lines, asked(), strict=True)):

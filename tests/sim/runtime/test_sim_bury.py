@@ -190,6 +190,7 @@ def test_teardown_does_not_affect_the_next_world():
     assert digest() == digest(bury_after=5)
 
 
+@pytest.mark.medium
 def test_five_hundred_kills_leave_nothing_behind():
     async def program(host):
         payload = bytes(10_000)

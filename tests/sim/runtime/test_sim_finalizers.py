@@ -137,6 +137,7 @@ else:
 """
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("what", ["run", "open world"])
 def test_no_finalizer_escapes_at_interpreter_exit(tmp_path, what):
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(map(str, Path(__file__).parents[:2]))}

@@ -365,6 +365,7 @@ print(broken, calls[0])
 """
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("what", ["slice", "call"])
 def test_an_interrupt_leaves_no_pending_exception_that_hangs_a_tracer(what):
     """Coverage and debuggers use tracers.  The test runs in a subprocess, which can be killed if it hangs."""
@@ -381,6 +382,7 @@ CLOCKS = {
 }
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("name", CLOCKS)
 def test_a_busy_loop_over_a_patched_function_is_reported(impatient, name):
     call = CLOCKS[name]

@@ -105,6 +105,7 @@ def test_a_forced_timeout_is_always_recorded_with_its_line(on):
     assert {(decision.what, decision.where.partition(":")[0]) for decision in decisions} == {("timeout", "timing_programs.py")}
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("on", LOOPS)
 def test_a_generous_timeout_outlasts_many_jobs_and_timers(on):
     async def work():

@@ -109,6 +109,7 @@ async def echo(reader, writer):
             await writer.drain()
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("seed", range(4))
 def test_streams_behave_the_same_with_back_pressure_resets_and_faults(seed):
     async def talk(random, note):

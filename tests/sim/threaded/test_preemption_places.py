@@ -144,6 +144,7 @@ def test_shrinking_moves_a_preemption_to_where_the_gil_switches():
     assert (fault.line, fault.free_threaded) == (line_of(pass_on), False)
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("add", [add_in_place, add_around_call])
 def test_a_lock_prevents_the_race_inside_a_line(add):
     records = [run(schedule, counter(add, locked=True)) for schedule in NOISY]
@@ -164,6 +165,7 @@ def test_a_noisy_run_equals_the_quiet_run_with_its_decisions():
         assert run(explicit, scenario).digest == noisy.digest
 
 
+@pytest.mark.medium
 def test_the_threads_of_an_operation_are_preempted():
     racy, locked = counting_client(locked=False), counting_client(locked=True)
     client = racy.client_names()[0]

@@ -341,6 +341,7 @@ print(world.event_log.digest.hexdigest())
 needs_extensions = pytest.mark.skipif(not hasattr(sqlite3.Connection, "load_extension"), reason="this Python cannot load extensions")
 
 
+@pytest.mark.medium
 @needs_extensions
 def test_processes_agree_without_apsw_with_either_carrier_and_with_hidden_symbols():
     def play(carrier):

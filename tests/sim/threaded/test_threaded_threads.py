@@ -223,6 +223,7 @@ def test_a_long_busy_wait_takes_fewer_polls_and_a_real_wait_restores_their_speed
     assert simulate(program).machines["n1"].observed == {"polls": (20 * 1000 + 80 * 50, 2000)}
 
 
+@pytest.mark.medium
 def test_the_watchdog_stops_a_thread_that_never_waits(simulate, monkeypatch):
     def spin():
         while True:
