@@ -100,7 +100,7 @@ class Scope:
     def __init__(self, code: CodeType, layouts: Layouts) -> None:
         names = *dict.fromkeys((*code.co_varnames, *code.co_cellvars)), *code.co_freevars
         self._slots = {name: slot for slot, name in enumerate(names)}
-        self._mangled = {name[name.index("__", 1) :]: name for name in code.co_names if name[0] == "_" and "__" in name[2:-2]}
+        self._mangled = {name[name.index("__", 1) :]: name for name in code.co_names if name.startswith("_") and "__" in name[2:-2]}
         self._locals = {(name,) for name in code.co_varnames if name not in code.co_cellvars}
         self._layouts = layouts
 
