@@ -67,6 +67,8 @@ def is_code(path: object, machine: Machine | None = None) -> bool:
     name = os.fsdecode(path)
     if name.startswith(_CODE) or "/site-packages/" in name:
         return True
+    if name.startswith("/") and (".dist-info/" in name or ".egg-info/" in name):  # `pip install --target` puts metadata anywhere
+        return True
     files = machine.files if machine is not None else None
     if files is not None and files.project is not None and files.project.has_file(name):
         return True
