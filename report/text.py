@@ -258,9 +258,14 @@ def list_decisive_reads(record: Record) -> list[Operation]:
     return [operation for operation in record.history.operations if operation.id in named]
 
 
-def read_back_text(read: Operation) -> str:
+def read_back_text(read: Operation, schedule: Schedule) -> str:
     """Describe a read of the read-back like a call: `c1 get k1`."""
-    values = read.argument if isinstance(read.argument, tuple) else (read.argument,)
+    # A history stores several arguments as one tuple.  Only another call shows whether a tuple is a single argument.
+    calls = (action for action in schedule.actions if isinstance(action, Call) and action.operation == read.function)
+    takes_one = any(len(call.arguments) == 1 for call in calls)
+    values: Sequence[Value] = (read.argument,)
+    if isinstance(read.argument, tuple) and len(read.argument) > 1 and not takes_one:
+        values = read.argument
     return clean(" ".join([read.process.partition(".")[0], read.function, *(value_text(value, 40) for value in values)]), 100)
 
 
@@ -312,7 +317,8 @@ def _list_rows(
         else:
             rows.append(ScheduleRow(times[place], cells))
     rows += [ScheduleRow(calmed, (seconds(calmed), RECOVERY_LABEL, "", ""))] if calmed is not None else []
-    rows += [ScheduleRow(read.invoked_at, (seconds(read.invoked_at), read_back_text(read), "in the read-back", "")) for read in reads]
+    for read in reads:
+        rows.append(ScheduleRow(read.invoked_at, (seconds(read.invoked_at), read_back_text(read, schedule), "in the read-back", "")))
     timed = [override for override in schedule.overrides if not isinstance(override, DiskNoise | TaskNoise)]
     rows += [ScheduleRow(override.time, (seconds(override.time), override_text(override), "", "")) for override in timed]
     rows.sort(key=lambda row: row.time)

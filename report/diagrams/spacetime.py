@@ -232,7 +232,7 @@ def _schedule_html(record: Record) -> str:
         calm = next((f' data-event="{event.index}"' for event in record.trace or () if event.kind == "calm"), "")
         rows.append(f"<tr{calm}><td>{seconds(record.calmed)}</td><td>{RECOVERY_LABEL}</td></tr>")
     for read in list_decisive_reads(record):
-        what = f'{escape_html(read_back_text(read))}<br><span class="became">in the read-back</span>'
+        what = f'{escape_html(read_back_text(read, record.schedule))}<br><span class="became">in the read-back</span>'
         rows.append(f'<tr data-event="{read.invoked}"><td>{seconds(read.invoked_at)}</td><td>{what}</td></tr>')
     overrides = [override_text(override, record.statistics.servers) for override in record.schedule.overrides]
     rows += [f"<tr><td></td><td>{escape_html(text)}</td></tr>" for text in overrides]
