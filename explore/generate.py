@@ -32,6 +32,7 @@ from weakref import WeakKeyDictionary, ref
 import msgspec
 
 from ..sim.execution import number_in_order
+from ..sim.fault import vary_fault
 from ..sim.faults import Flap, Partition, Swizzle
 from ..sim.noise import keyed_integer
 from ..sim.record import Record
@@ -346,7 +347,7 @@ def _for_calibration(schedule: Schedule, scenario: type[Scenario]) -> Schedule:
     actions: list[Action] = []
     for action in schedule.actions:
         if has_links and isinstance(action, Inject) and isinstance(action.fault, Partition | Flap | Swizzle):
-            fault = msgspec.structs.replace(action.fault, system=True, outsiders=False, clients=False)
+            fault = vary_fault(action.fault, system=True, outsiders=False, clients=False)
             actions.append(Inject(action.at, fault, action.boundary) if contract.allows(fault) else action)
         else:
             actions.append(action)

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from .world import World
 
 __all__ = ["ANY", "AT_ONCE", "EFFECTS", "Cast", "Draw", "Fault", "FaultError", "FaultMix", "FaultOutcome"]
-__all__ += ["LimitedDraw", "downtime_of", "draw_from_mix", "duration_of", "log_uniform", "target_of"]
+__all__ += ["LimitedDraw", "downtime_of", "draw_from_mix", "duration_of", "log_uniform", "target_of", "vary_fault"]
 
 EFFECTS = ("struck", "nothing", "over-budget")
 """The possible values of `FaultOutcome.effect`."""
@@ -183,6 +183,14 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 _Kind = TypeVar("_Kind", bound=Fault)
+
+
+def vary_fault(fault: _Kind, /, **changes: object) -> _Kind:
+    """Return the fault with other values in some fields.  Return it unchanged if its `__post_init__` rejects them."""
+    try:
+        return msgspec.structs.replace(fault, **changes)
+    except (ValueError, AssertionError):
+        return fault
 
 
 def _draw_with_defaults(kind: type[_Kind], random: Random, cast: Cast) -> _Kind:

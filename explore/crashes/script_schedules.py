@@ -11,10 +11,8 @@ from random import Random
 from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
 
-import msgspec
-
 from ...sim.base.doubts import Doubt, Severity
-from ...sim.fault import AT_ONCE, Fault, draw_from_mix
+from ...sim.fault import AT_ONCE, Fault, draw_from_mix, vary_fault
 from ...sim.faults import Kill, PowerLoss
 from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario
@@ -78,4 +76,4 @@ def draw_schedule(script: type[Scenario], seed: int, number: int, budget: str | 
 
 def _draw_fault(script: type[Scenario], random: Random) -> Fault:
     fault = draw_from_mix(random.choice(script.faults), random, script.cast())
-    return msgspec.structs.replace(fault, duration=AT_ONCE) if isinstance(fault, Kill | PowerLoss) else fault
+    return vary_fault(fault, duration=AT_ONCE) if isinstance(fault, Kill | PowerLoss) else fault

@@ -11,9 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from random import Random
 
-import msgspec
-
-from ...sim.fault import AT_ONCE, Fault, draw_from_mix
+from ...sim.fault import AT_ONCE, Fault, draw_from_mix, vary_fault
 from ...sim.faults import Delay, Partition
 from ...sim.noise import LATENCY
 from ...sim.schedule import Action, Inject
@@ -50,7 +48,7 @@ def plan_bridge_restarts(start: float, bridge: str, crash: Fault, clients: Seque
     """
     delay = round(log_uniform(random, LEAST, MOST), 3) if slow else 0.0
     hop = LATENCY + delay
-    restart = msgspec.structs.replace(crash, target=bridge, duration=AT_ONCE)
+    restart = vary_fault(crash, target=bridge, duration=AT_ONCE)
     restarts, all_change = random.randint(1, 4), random.random() < 0.5
     plan: Plan = []
     at = start

@@ -13,9 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Iterator, Sequence
 from random import Random
 
-import msgspec
-
-from ...sim.fault import AT_ONCE, draw_from_mix
+from ...sim.fault import AT_ONCE, draw_from_mix, vary_fault
 from ...sim.faults import Kill, PowerLoss
 from ...sim.schedule import UNSYNCED, Action, Boundary, Call, Inject
 from ..calibration import log_uniform
@@ -63,7 +61,7 @@ def pair_crashes(actions: Sequence[Action], hosts: Sequence[str], outsiders: Con
         others = [other for other in hosts if other != host]
         if others and random.random() < 0.5:
             yield Inject(action.at, PowerLoss(target=host, keep="none", duration=AT_ONCE), Boundary(host, UNSYNCED, first))
-            yield Inject(action.at, msgspec.structs.replace(fault, target=random.choice(others)), Boundary(host, "deliver", first + later))
+            yield Inject(action.at, vary_fault(fault, target=random.choice(others)), Boundary(host, "deliver", first + later))
         else:
             yield Inject(action.at, Kill(target=host, duration=AT_ONCE), Boundary(host, UNSYNCED, first))
             yield Inject(action.at, PowerLoss(target=host, keep=keep, duration=fault.duration), Boundary(host, UNSYNCED, first + later))

@@ -18,9 +18,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from random import Random
 
-import msgspec
-
-from ...sim.fault import AT_ONCE, Cast, Fault, draw_from_mix, target_of
+from ...sim.fault import AT_ONCE, Cast, Fault, draw_from_mix, target_of, vary_fault
 from ...sim.schedule import Action, Call, Inject
 from ..calibration import log_uniform
 from .base import built_in
@@ -101,10 +99,10 @@ class FaultPairs:
         for name in random.choice(self._patterns):
             fault = self._draw_fault(name, random)
             if self._can_retarget(fault) and (together or random.random() < 0.5):
-                fault = msgspec.structs.replace(fault, target=victim)
+                fault = vary_fault(fault, target=victim)
             if actions and random.random() < 0.7:  # outlast the previous fault
                 longer = max(end - start, 0.0) + failover * random.choice([0.5, 1.5, 3.0])
-                fault = msgspec.structs.replace(fault, duration=round(longer, 4))
+                fault = vary_fault(fault, duration=round(longer, 4))
             actions.append(self._place(round(start, 4), fault, random))
             end = start + fault.duration
             moments += [start + failover * random.uniform(0.5, 1.5), end]
@@ -125,7 +123,7 @@ class FaultPairs:
             duration = AT_ONCE
         else:
             duration = self._failover * random.choice([0.3, 1.3, 1.3, 3.0]) * random.uniform(0.8, 1.2)
-        return msgspec.structs.replace(fault, duration=max(round(duration, 4), AT_ONCE))
+        return vary_fault(fault, duration=max(round(duration, 4), AT_ONCE))
 
 
 def _rank(kind: Kind) -> int:

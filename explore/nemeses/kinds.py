@@ -6,9 +6,7 @@ from collections.abc import Callable, Sequence
 from random import Random
 from typing import TypeAlias
 
-import msgspec
-
-from ...sim.fault import Cast, Draw, Fault, draw_from_mix
+from ...sim.fault import Cast, Draw, Fault, draw_from_mix, vary_fault
 from ...sim.faults import Partition
 
 __all__ = ["Kind", "aim", "cut_from_peers", "tags_of", "with_tag"]
@@ -37,7 +35,7 @@ def with_tag(kinds: Sequence[Kind], cast: Cast, *tags: str) -> list[Kind]:
 def aim(fault: Fault, target: str, duration: float, can_retarget: Callable[[Fault], bool]) -> Fault:
     """Return the fault with a new duration in seconds, and with a new target if `can_retarget` allows that."""
     changes = {"target": target} if can_retarget(fault) else {}
-    return msgspec.structs.replace(fault, duration=duration, **changes)
+    return vary_fault(fault, duration=duration, **changes)
 
 
 def cut_from_peers(fault: Fault, cast: Cast) -> Fault:
@@ -46,5 +44,5 @@ def cut_from_peers(fault: Fault, cast: Cast) -> Fault:
     A nemesis that replaces a leader needs this: the peers must miss the old leader, and clients must see what it still answers.
     """
     if isinstance(fault, Partition) and len(cast.hosts) > 1:
-        return msgspec.structs.replace(fault, system=True, clients=False)
+        return vary_fault(fault, system=True, clients=False)
     return fault

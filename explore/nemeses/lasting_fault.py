@@ -8,10 +8,8 @@ from __future__ import annotations
 from math import inf
 from random import Random
 
-from msgspec.structs import replace
-
 from ...sim.execution import can_last, find_patience, list_promises
-from ...sim.fault import Fault, draw_from_mix
+from ...sim.fault import Fault, draw_from_mix, vary_fault
 from ...sim.faults import Partition
 from ...sim.schedule import QUORUM_SAFE, Action, Call, Inject, Load, Noise
 from ...sim.session import LINGER
@@ -83,7 +81,7 @@ def _draw_lasting(ctx: Context, random: Random, patience: float) -> Fault | None
     for kind in ctx.with_tag(*_TAGS) * _SAMPLES:
         drawn = aim(draw_from_mix(kind, random, ctx.cast), _draw_target(ctx, random), 0.0, ctx.place.can_retarget)
         if isinstance(drawn, Partition) and not can_last(drawn, ctx.clients):
-            drawn = replace(drawn, system=True, outsiders=False, clients=False)
+            drawn = vary_fault(drawn, system=True, outsiders=False, clients=False)
         fitted = ctx.contract.fit(Inject(0.0, drawn))
         if fitted is None or not can_last(fitted.fault, ctx.clients):
             continue

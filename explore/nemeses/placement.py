@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from random import Random
 
-import msgspec
-
-from ...sim.fault import ANY, Cast, Fault
+from ...sim.fault import ANY, Cast, Fault, vary_fault
 from ...sim.faults import KillChild, Pause, PowerLoss
 from ...sim.schedule import CHILD_POINT, UNSYNCED, Boundary, Inject
 from ..calibration import choose, log_uniform
@@ -60,7 +58,7 @@ class Placement:
         host = self.host_of(fault)
         if host != ANY and self.can_retarget(fault) and random.random() < 0.5:
             host = ANY
-            fault = msgspec.structs.replace(fault, target=ANY)
+            fault = vary_fault(fault, target=ANY)
         return Inject(at, fault, Boundary(host, UNSYNCED, 1 + min(int(random.expovariate(0.3)), 40)))
 
     def _at_scheduling_point(self, at: float, fault: KillChild, random: Random) -> Inject:
@@ -70,14 +68,14 @@ class Placement:
         if events and random.random() < 0.7:
             event, most = random.choice(sorted(events)), 5
         boundary = Boundary(self.host_of(fault), event, int(log_uniform(random, 1, most)))
-        return Inject(at, msgspec.structs.replace(fault, running=True), boundary)
+        return Inject(at, vary_fault(fault, running=True), boundary)
 
     def _at_point(self, at: float, fault: Fault, random: Random) -> Inject:
         point = choose(random, self._swarm.points)
         host = point.role or ANY
         # The fault usually hits the host at the injection point, and sometimes another host at that moment.
         if self.can_retarget(fault) and random.random() < 0.75:
-            fault = msgspec.structs.replace(fault, target=host)
+            fault = vary_fault(fault, target=host)
         phase = point.phase if random.random() < 0.8 else ""
         ordinal = 1 + min(int(random.expovariate(self._swarm.ordinal_rate)), 40)
         return Inject(at, fault, Boundary(host, point.event, ordinal, phase))

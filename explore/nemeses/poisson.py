@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from ...sim.fault import AT_ONCE, Fault, draw_from_mix
+from ...sim.fault import AT_ONCE, Fault, draw_from_mix, vary_fault
 from ...sim.faults import CompromiseKey
 from ...sim.schedule import Action
 from ..calibration import choose, log_uniform
@@ -52,7 +52,7 @@ def _draw_fault(ctx: Context, stolen: set[str]) -> Fault:
     if "crash" in fault.tagged() and random.random() < swarm.restarts_at_once:
         duration = AT_ONCE
     if swarm.role is None:
-        return msgspec.structs.replace(fault, duration=duration)
+        return vary_fault(fault, duration=duration)
     return aim(fault, swarm.role, duration, ctx.place.can_retarget)
 
 

@@ -17,9 +17,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from random import Random
 
-import msgspec
-
-from ...sim.fault import ANY, Cast, Fault, draw_from_mix
+from ...sim.fault import ANY, Cast, Fault, draw_from_mix, vary_fault
 from ...sim.faults import Partition
 from ...sim.schedule import Action, Boundary, Inject
 from ..calibration import FailoverMeasurement, log_uniform
@@ -129,5 +127,5 @@ class StaleLeader:
         kinds = [kind for kind in self._kinds if kind[0] == preferred]
         fault = draw_from_mix(random.choice(kinds if kinds and random.random() < 0.8 else self._kinds), random, self._cast)
         if isinstance(fault, Partition) and random.random() < 0.8:
-            fault = msgspec.structs.replace(fault, shape="isolate")
+            fault = vary_fault(fault, shape="isolate")
         return aim(cut_from_peers(fault, self._cast), target, round(lasting * self._failover, 4), self._can_retarget)

@@ -20,9 +20,7 @@ from itertools import chain
 from math import floor
 from random import Random
 
-import msgspec
-
-from ...sim.fault import ANY, AT_ONCE, Fault, draw_from_mix
+from ...sim.fault import ANY, AT_ONCE, Fault, draw_from_mix, vary_fault
 from ...sim.faults import Delay, Duplicate, Kill, Loss, Partition, Pause, Reorder, SlowDisk
 from ...sim.noise import LATENCY, keyed_integer
 from ...sim.scenario import Scenario
@@ -185,7 +183,7 @@ def _disturb_hosts(at: float, alike: Fault | None, gap: float, scenario: type[Sc
     hosts, kinds = list(scenario.hosts), set(scenario.faults.names())
     begins = round(at + random.choice([0.0, random.randint(1, MESSAGES) - 0.5]) * LATENCY, 5)
     for host in random.sample(hosts, min(random.choice([1, 2]), len(hosts))):
-        yield Inject(begins, msgspec.structs.replace(alike or _draw_disturbance(gap, kinds, random), target=host))
+        yield Inject(begins, vary_fault(alike or _draw_disturbance(gap, kinds, random), target=host))
 
 
 def _draw_crash(at: float, point: InjectionPoint, random: Random) -> Inject:

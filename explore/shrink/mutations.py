@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from ...properties.history import Value
 from ...sim.execution import count_unused, share_arguments
-from ...sim.fault import ANY, AT_ONCE, draw_from_mix
+from ...sim.fault import ANY, AT_ONCE, draw_from_mix, vary_fault
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule
@@ -162,7 +162,7 @@ class _Editor:
             fault = random.choice([fault for fault in faults if fault.kind() == kind])
             seconds = round(log_uniform(random, 0.01, LONGEST), 2)
             at = max(round(random.choice(times) - seconds * random.uniform(-0.5, 1.0), 3), 0.0)
-            self._actions.insert(0, random.choice([Inject(times[0], fault), Inject(at, replace(fault, duration=seconds))]))
+            self._actions.insert(0, random.choice([Inject(times[0], fault), Inject(at, vary_fault(fault, duration=seconds))]))
         self._actions.sort(key=time_of)
 
     # -- variations -------------------------------------------------------------------------------
@@ -212,7 +212,7 @@ class _Editor:
         def change(action: Inject) -> Inject:
             doubled = min(round(2 * action.fault.duration, 4), LONGEST)
             seconds = self._random.choice([AT_ONCE, doubled, round(log_uniform(self._random, 0.05, LONGEST), 2)])
-            return replace(action, fault=replace(action.fault, duration=seconds))
+            return replace(action, fault=vary_fault(action.fault, duration=seconds))
 
         self._change_fault(change)
 
@@ -225,7 +225,7 @@ class _Editor:
                 return action
             point = choose(self._random, [one for one in self._points if one.role == target] or self._points)
             actor = point.role or ANY
-            return Inject(action.at, replace(action.fault, target=actor), Boundary(actor, point.event))
+            return Inject(action.at, vary_fault(action.fault, target=actor), Boundary(actor, point.event))
 
         self._change_fault(change)
 
@@ -294,4 +294,4 @@ class _Editor:
         if not self._is_movable(action):
             return action
         boundary = None if action.boundary is None else replace(action.boundary, host=target)
-        return Inject(action.at, replace(action.fault, target=target), boundary)
+        return Inject(action.at, vary_fault(action.fault, target=target), boundary)

@@ -15,7 +15,7 @@ from random import Random
 
 from msgspec.structs import replace
 
-from ...sim.fault import ANY, draw_from_mix
+from ...sim.fault import ANY, draw_from_mix, vary_fault
 from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario
 from ...sim.schedule import UNSYNCED, Action, Boundary, Call, Inject, Schedule
@@ -64,12 +64,12 @@ def outage(clues: Clues, scenario: type[Scenario], asked: Mapping[str, Sequence[
         in_flight = add_call(start, clients[turn % len(clients)])
         others = [client for client in clients if client != in_flight.client] or clients
         fault = draw_from_mix(random.choice(fault_mix(scenario, clues.schedule.mutant)), random, cast)
-        fault = replace(fault, duration=round(log_uniform(random, SHORTEST, LONGEST), 2))
+        fault = vary_fault(fault, duration=round(log_uniform(random, SHORTEST, LONGEST), 2))
         boundary = None
         if getattr(fault, "target", None) in (ANY, *cast.hosts, *cast.roles):
             servers = asked.get(in_flight.operation) if random.random() < 0.7 else None
             target = random.choice(servers or [*cast.hosts, *cast.roles])
-            fault = replace(fault, target=target)
+            fault = vary_fault(fault, target=target)
             boundary = random.choice([None, None, Boundary(target, "send"), Boundary(target, UNSYNCED)])
         actions.insert(-1, Inject(start, fault, boundary))
         for _ in range(random.choice([2, 4, 8])):

@@ -25,7 +25,7 @@ from random import Random
 import msgspec
 
 from ...sim.execution import share_arguments
-from ...sim.fault import AT_ONCE, Fault, draw_from_mix
+from ...sim.fault import AT_ONCE, Fault, draw_from_mix, vary_fault
 from ...sim.faults import Kill, PowerLoss
 from ...sim.noise import keyed_integer
 from ...sim.record import Record
@@ -117,7 +117,7 @@ def in_situation(injection: InjectedFault, point: InjectionPoint) -> Inject:
 
 def retarget(fault: Fault, target: str) -> Fault:
     """Return the fault aimed at `target`, or unchanged if it has no target."""
-    return msgspec.structs.replace(fault, target=target) if hasattr(fault, "target") else fault
+    return vary_fault(fault, target=target) if hasattr(fault, "target") else fault
 
 
 def named_calls(record: Record) -> tuple[Call, ...]:
@@ -253,7 +253,7 @@ class _Resampler:
                 fault = draw_from_mix(random.choice(self._kinds), random, self._cast)
                 target = getattr(fault, "target", target)
             duration = random.choice(LASTING) if fault.duration else 0.0
-            timed.append(Inject(round(at, 3), msgspec.structs.replace(retarget(fault, target), duration=duration)))
+            timed.append(Inject(round(at, 3), vary_fault(retarget(fault, target), duration=duration)))
             at += random.uniform(0.1, FARTHEST)
         calls = self._related_calls()
         for place in range(int(at / EVERY) * bool(calls)):
@@ -363,7 +363,7 @@ class _Resampler:
         if random.random() >= likely:
             return action
         durations = [AT_ONCE, AT_ONCE, 0.1, 1.0] if isinstance(action.fault, Kill | PowerLoss) else [0.3, 1.0, 2.0, 2.0]
-        return msgspec.structs.replace(action, fault=msgspec.structs.replace(action.fault, duration=random.choice(durations)))
+        return msgspec.structs.replace(action, fault=vary_fault(action.fault, duration=random.choice(durations)))
 
     def _assign_times(self, actions: Sequence[Action], first: float) -> list[Action]:
         """Give the actions new times in order, starting at `first`, with random gaps from a millisecond to a second."""

@@ -12,10 +12,8 @@ from __future__ import annotations
 
 from random import Random
 
-import msgspec
-
 from ...properties.history import Incident, Observe
-from ...sim.fault import ANY
+from ...sim.fault import ANY, vary_fault
 from ...sim.noise import keyed_integer
 from ...sim.record import Record
 from ...sim.schedule import Action, Inject, Noise, Schedule
@@ -69,7 +67,7 @@ def _with_actual_times(record: Record, *, by_role: bool) -> list[Action]:
         fault, role = action.fault, roles.get((strike.hosts[0], strike.index))
         target = getattr(fault, "target", None)
         aimed = strike.hosts[0] if target == ANY else target  # "any" is only valid with a boundary
-        return Inject(strike.time, fault if target is None else msgspec.structs.replace(fault, target=role or aimed))
+        return Inject(strike.time, fault if target is None else vary_fault(fault, target=role or aimed))
 
     return sorted((plain(place, action) for place, action in enumerate(record.schedule.actions)), key=time_of)
 

@@ -14,7 +14,7 @@ from random import Random
 
 from msgspec.structs import replace
 
-from ...sim.fault import ANY, AT_ONCE, Fault, draw_from_mix
+from ...sim.fault import ANY, AT_ONCE, Fault, draw_from_mix, vary_fault
 from ...sim.noise import keyed_integer
 from ...sim.record import Record
 from ...sim.scenario import Scenario
@@ -92,7 +92,9 @@ def leader_crashes(record: Record, scenario: type[Scenario], points: Sequence[In
     downtimes = [AT_ONCE, AT_ONCE, round(known.seconds / 2, 4), round(known.seconds * 2, 4)]
     # Crashes that are armed together hit successive leaders.  The last is armed later, so that the run lasts until the others have fired.
     times = [0.0] * (READABLE - 1) + [round(known.seconds * READABLE * random.uniform(0.4, 1.2), 3)]
-    actions = tuple(Inject(at, replace(crash, duration=random.choice(downtimes)), Boundary(leader, random.choice(events))) for at in times)
+    actions = tuple(
+        Inject(at, vary_fault(crash, duration=random.choice(downtimes)), Boundary(leader, random.choice(events))) for at in times
+    )
     return without_noise(record.schedule).replace(seed=random.getrandbits(32), actions=actions)
 
 
@@ -118,7 +120,7 @@ def quick_failovers(record: Record, scenario: type[Scenario], points: Sequence[I
     places = [point for point in calibrate(scenario).points if point.role == leader]
     serving = [point for point in places if point.sort == "killpoint"] or places
     for number in range(READABLE - len(calls)):
-        fault = replace(crash, duration=AT_ONCE)
+        fault = vary_fault(crash, duration=AT_ONCE)
         if serving and random.random() < (0.2 if number else 0.7):
             actions.insert(0, Inject(random.choice(times) if number else times[0], fault, Boundary(leader, random.choice(serving).event)))
         else:
@@ -143,7 +145,7 @@ def _draw_leader_crash(record: Record, scenario: type[Scenario], random: Random)
     crash = draw_from_mix(random.choice(kinds), random, cast) if kinds else None
     if crash is None or getattr(crash, "target", None) not in (ANY, *cast.hosts, *cast.roles):
         return None
-    return replace(crash, target=cast.roles[0])
+    return vary_fault(crash, target=cast.roles[0])
 
 
 def one_round(record: Record, scenario: type[Scenario], points: Sequence[InjectionPoint], random: Random) -> Schedule:

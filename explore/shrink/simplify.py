@@ -9,7 +9,7 @@ import msgspec
 
 from ...properties.history import Value
 from ...sim.execution import count_unused, find_keys, map_unique, number_in_order, replace_keys
-from ...sim.fault import ANY, Fault
+from ...sim.fault import ANY, Fault, vary_fault
 from ...sim.faults import Cancellation, Delay, Duplicate, Flap, Kill, Loss, PartialBroadcast, Partition, PowerLoss, Reorder, Swizzle
 from ...sim.record import Strike
 from ...sim.scenario import OperationSpec, Scenario, Unique
@@ -55,7 +55,7 @@ def arm_at_injection(action: Action, strike: Strike | None) -> Action:
         return action
     fault, boundary = action.fault, msgspec.structs.replace(action.boundary, ordinal=1)
     if boundary.host == ANY == getattr(fault, "target", None) and strike.hosts:
-        fault = msgspec.structs.replace(fault, target=strike.hosts[0])
+        fault = vary_fault(fault, target=strike.hosts[0])
         boundary = msgspec.structs.replace(boundary, host=strike.hosts[0])
     return Inject(strike.time, fault, boundary)
 
@@ -164,7 +164,7 @@ def scale_duration(action: Action, factor: float) -> Action:
     if isinstance(action, Call):
         return action
     duration = round(action.fault.duration * factor, 4)
-    return Inject(action.at, msgspec.structs.replace(action.fault, duration=duration), action.boundary)
+    return Inject(action.at, vary_fault(action.fault, duration=duration), action.boundary)
 
 
 def replace_action(schedule: Schedule, index: int, action: Action) -> Schedule:
@@ -194,37 +194,42 @@ def time_of(action: Action) -> float:
 
 def simpler_faults(fault: Fault) -> Iterator[Fault]:
     """Yield simpler forms of a fault: a milder kind, simpler parameters, or a shorter duration."""
+    return (simpler for simpler in _propose_faults(fault) if simpler is not fault)
+
+
+def _propose_faults(fault: Fault) -> Iterator[Fault]:
+    """Yield the candidates of `simpler_faults`, and the fault itself in place of each candidate that its kind rejects."""
     if isinstance(fault, PowerLoss):
         yield Kill(target=fault.target, duration=fault.duration)
         if fault.keep != "none":
-            yield msgspec.structs.replace(fault, keep="none")
+            yield vary_fault(fault, keep="none")
         if fault.keep not in ("none", "all"):
-            yield msgspec.structs.replace(fault, keep="all")
+            yield vary_fault(fault, keep="all")
     if isinstance(fault, Partition) and fault.shape != "isolate":
-        yield msgspec.structs.replace(fault, shape="isolate")
+        yield vary_fault(fault, shape="isolate")
     if isinstance(fault, Partition):
         for field in ("lost_clients", "companions"):
             names = getattr(fault, field)
             for name in reversed(names):
-                yield msgspec.structs.replace(fault, **{field: tuple(other for other in names if other != name)})
+                yield vary_fault(fault, **{field: tuple(other for other in names if other != name)})
     if isinstance(fault, Partition | Flap | Swizzle) and len(fault.groups()) > 1:
         for group in reversed(fault.groups()):
-            yield msgspec.structs.replace(fault, **{group: False})
+            yield vary_fault(fault, **{group: False})
     if isinstance(fault, Delay) and fault.jitter:
-        yield msgspec.structs.replace(fault, jitter=0.0)
+        yield vary_fault(fault, jitter=0.0)
     if isinstance(fault, Duplicate | Reorder | PartialBroadcast) and fault.seconds:
-        yield msgspec.structs.replace(fault, seconds=0.0)
+        yield vary_fault(fault, seconds=0.0)
     if isinstance(fault, Loss | Duplicate | Reorder | PartialBroadcast) and fault.rate != 1.0:
-        yield msgspec.structs.replace(fault, rate=1.0)  # removes the randomness
+        yield vary_fault(fault, rate=1.0)  # removes the randomness
     if isinstance(fault, Cancellation) and fault.after:
-        yield msgspec.structs.replace(fault, after=0.0)
+        yield vary_fault(fault, after=0.0)
     if isinstance(fault, Cancellation) and fault.awaits > 1:
-        yield msgspec.structs.replace(fault, awaits=1)
+        yield vary_fault(fault, awaits=1)
     for duration in (0.0, 0.1, 0.2, 0.5, 1.0, 2.0):
         if duration < fault.duration or (duration == 0.0 and fault.duration):
-            yield msgspec.structs.replace(fault, duration=duration)
+            yield vary_fault(fault, duration=duration)
     for name in fault.__struct_fields__:
         value = getattr(fault, name)
         if isinstance(value, float):
             plain = dict.fromkeys(float(f"{value:.{digits}g}") for digits in (1, 2))
-            yield from (msgspec.structs.replace(fault, **{name: each}) for each in plain if each != value)
+            yield from (vary_fault(fault, **{name: each}) for each in plain if each != value)

@@ -13,7 +13,7 @@ import msgspec
 
 from ...properties.history import Value
 from ...sim.execution import count_unused, fill
-from ...sim.fault import draw_from_mix
+from ...sim.fault import draw_from_mix, vary_fault
 from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario, Unique
 from ...sim.schedule import Action, Call, Inject, Schedule
@@ -49,7 +49,7 @@ def recurrences(schedule: Schedule) -> Iterator[Schedule]:
     actions = schedule.actions
     for place, action in enumerate(actions):
         if isinstance(action, Inject):
-            first = msgspec.structs.replace(action, fault=msgspec.structs.replace(action.fault, duration=SHORT))
+            first = msgspec.structs.replace(action, fault=vary_fault(action.fault, duration=SHORT))
             for gap in GAPS:
                 later = (move_action(one, round(one.at + gap, DIGITS)) for one in actions[place:])
                 yield schedule.replace(actions=(*actions[:place], first, *later))
@@ -78,7 +78,7 @@ def redraw_action(action: Action, schedule: Schedule, scenario: type[Scenario], 
     if type(fresh) is not type(fault):
         return action
     same = {name: getattr(fault, name) for name in ("target", "duration") if hasattr(fault, name)}
-    return msgspec.structs.replace(action, fault=msgspec.structs.replace(fresh, **same))
+    return msgspec.structs.replace(action, fault=vary_fault(fresh, **same))
 
 
 def _pick_last_value(description: object, value: Value) -> Value:

@@ -14,7 +14,7 @@ from random import Random
 from msgspec.structs import replace
 
 from ..base.limits import Limits
-from ..fault import ANY, Cast, Fault, FaultError, FaultMix
+from ..fault import ANY, Cast, Fault, FaultError, FaultMix, vary_fault
 from ..noise import keyed_integer
 from ..schedule import Action, Inject, Trigger
 from .allowances import Allowance, list_allowances
@@ -118,7 +118,7 @@ class Contract:
         if not allowance.has_parameters_of(action.fault):
             sample = _create_random(action, "parameters").choice(allowance.samples)
             kept = {name: getattr(action.fault, name) for name in ("target", "duration") if name in sample.__struct_fields__}
-            action = replace(action, fault=replace(sample, **kept))
+            action = replace(action, fault=vary_fault(sample, **kept))
         if not self._covers(allowance, action):
             action = self._move(action, allowance.limits.hosts or ())
         # A function of the user's has chosen its own shapes of partition, so only stated hosts restrict those.

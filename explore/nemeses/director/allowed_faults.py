@@ -11,9 +11,7 @@ from functools import lru_cache
 from random import Random
 from typing import NamedTuple
 
-from msgspec.structs import replace
-
-from ....sim.fault import Cast, Fault, draw_from_mix
+from ....sim.fault import Cast, Fault, draw_from_mix, vary_fault
 from ....sim.faults import Partition
 from ..kinds import Kind, tags_of
 from . import tuning
@@ -72,7 +70,7 @@ class AllowedFaults:
         fault = self._draw(kinds)
         if fault is None or not hasattr(fault, "target"):
             return None
-        return replace(fault, target=host, duration=duration)
+        return vary_fault(fault, target=host, duration=duration)
 
     def draw_theft(self) -> Fault | None:
         """Draw the theft of a key, if the mix has one."""
@@ -86,7 +84,7 @@ class AllowedFaults:
         kind, limits = self._random.choice(others)
         fault = draw_from_mix(kind, self._random, self._cast)
         if preferred in limits.hosts and hasattr(fault, "target") and self._random.random() < tuning.AIM_OTHER_FAULT_CHANCE:
-            return replace(fault, target=preferred)
+            return vary_fault(fault, target=preferred)
         return fault
 
     def _draw(self, kinds: Sequence[Kind]) -> Fault | None:

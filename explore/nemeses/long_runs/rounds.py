@@ -9,10 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from itertools import cycle, islice
 
-from msgspec.structs import replace
-
 from ....sim.budget import affords
-from ....sim.fault import Fault, draw_from_mix
+from ....sim.fault import Fault, draw_from_mix, vary_fault
 from ....sim.faults import Partition, Pause, PowerLoss, RemoveHost
 from ....sim.faults.disk import Scar
 from ....sim.schedule import Inject
@@ -187,7 +185,7 @@ class LongRun:
             candidates = _MANY_CANDIDATES if plan.tag else self._random.choice(_CANDIDATES)
             kinds = self._random.choices(self._outage_kinds, k=candidates)
             drawn = [draw_from_mix(kind, self._random, self._ctx.cast) for kind in kinds]
-            faults = [replace(fault, duration=duration) for fault in drawn if _is_outage(fault)]
+            faults = [vary_fault(fault, duration=duration) for fault in drawn if _is_outage(fault)]
             if not faults:
                 continue
             if plan.tag:  # a paused host finds its messages waiting

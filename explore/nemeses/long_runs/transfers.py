@@ -8,8 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable
 
-from msgspec.structs import replace
-
+from ....sim.fault import vary_fault
 from ....sim.schedule import Boundary
 from ..rehearsed.rehearsal import CLIENT, Rehearsal, Site
 
@@ -49,9 +48,9 @@ def _aim_at_next_stage(rehearsal: Rehearsal, host: str, seen: set[Hashable], dow
             has_begun = True
         if not has_begun or remaining:
             return False
-        faults = [replace(crash, target=host) for crash in crashes] or rehearsal.list_cuts(site)
+        faults = [vary_fault(crash, target=host) for crash in crashes] or rehearsal.list_cuts(site)
         if faults:
-            rehearsal.run.inject_here(replace(random.choice(faults), duration=downtime), boundary)
+            rehearsal.run.inject_here(vary_fault(random.choice(faults), duration=downtime), boundary)
         return True
 
     rehearsal.aim(on_site)

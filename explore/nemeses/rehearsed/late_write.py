@@ -13,9 +13,7 @@ from collections.abc import Callable
 from functools import partial
 from inspect import iscoroutinefunction
 
-from msgspec.structs import replace
-
-from ....sim.fault import Fault
+from ....sim.fault import Fault, vary_fault
 from ....sim.faults import Cancellation, Delay, Hold, Loss, Partition, Pause, Reorder
 from ....sim.noise import LATENCY
 from ....sim.schedule import Boundary, Inject
@@ -117,7 +115,7 @@ class _Round:
             faults = [fault for fault in faults if fault.handler]
         if not faults or random.random() >= _CANCELLED:
             return False
-        self._run.inject(replace(random.choice(faults), awaits=1, after=seconds))
+        self._run.inject(vary_fault(random.choice(faults), awaits=1, after=seconds))
         return True
 
     def _arm(self, ordinal: int, hold: Callable[[Site], Fault | None]) -> None:
@@ -161,10 +159,10 @@ class _Round:
             return None
         for fault in faults:
             if isinstance(fault, Delay):
-                return replace(fault, seconds=seconds, jitter=0.0, duration=_INSTANT)
+                return vary_fault(fault, seconds=seconds, jitter=0.0, duration=_INSTANT)
         for fault in faults:
             if isinstance(fault, Reorder):
-                return replace(fault, seconds=seconds, rate=1.0, duration=_INSTANT)
+                return vary_fault(fault, seconds=seconds, rate=1.0, duration=_INSTANT)
         target = request.peer if request.peer in ctx.hosts else request.host
         if target not in ctx.hosts or not _may_add_delay(ctx):
             return None
@@ -174,17 +172,17 @@ class _Round:
         """Return the seconds for which these faults may stall a message.  If none does that, return the limit of `late_messages`."""
         ctx = self._ctx
         stalls = {type(fault): fault for fault in faults if isinstance(fault, Delay | Reorder | Loss | Hold | Partition | Pause)}
-        fitted = [ctx.contract.fit(Inject(0.0, replace(fault, duration=wanted))) for fault in stalls.values()]
+        fitted = [ctx.contract.fit(Inject(0.0, vary_fault(fault, duration=wanted))) for fault in stalls.values()]
         undeclared = min(MOST * ctx.time_scale, ctx.scenario.calm / 3)
         return max((action.fault.duration for action in fitted if action is not None), default=undeclared)
 
     def _draw_loss(self, request: Site, seconds: float) -> Fault | None:
         """Return a fault that drops a request for `seconds`, or None if the mix has none."""
         faults = self._rehearsal.list_cuts(request)
-        faults += [replace(fault, rate=1.0) for fault in self._list_faults(request) if isinstance(fault, Loss)]
+        faults += [vary_fault(fault, rate=1.0) for fault in self._list_faults(request) if isinstance(fault, Loss)]
         if not faults:
             return None
-        return replace(self._ctx.random.choice(faults), duration=round(seconds, 5))
+        return vary_fault(self._ctx.random.choice(faults), duration=round(seconds, 5))
 
     def _list_faults(self, request: Site) -> list[Fault]:
         return self._rehearsal.list_faults(request.peer) + self._rehearsal.list_faults(request.host)

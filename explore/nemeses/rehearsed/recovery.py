@@ -11,9 +11,7 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
-from msgspec.structs import replace
-
-from ....sim.fault import Fault
+from ....sim.fault import Fault, vary_fault
 from ....sim.noise import LATENCY
 from ....sim.schedule import Boundary
 from ...calibration import log_uniform
@@ -172,7 +170,7 @@ class _Recoveries:
     def _draw_crashes(self, host: str, faults: Sequence[Fault]) -> list[_Crash]:
         """Draw at least one crash, each at another point.  Rare sites tend to come first, because frequent ones are polls."""
         random = self._random
-        fault = replace(random.choice(faults), duration=round(log_uniform(random, *_DOWNTIMES), 3))
+        fault = vary_fault(random.choice(faults), duration=round(log_uniform(random, *_DOWNTIMES), 3))
         writes = random.choice(_WRITES)
         points = [(site, is_after) for site in self._usual if site.host == host for is_after in (False, True)]
         points.sort(key=lambda point: random.expovariate(1.0) * self._usual[point[0]])
@@ -247,7 +245,7 @@ class _Recoveries:
             return None
         fault = self._random.choice(candidates)
         if fault in outages:
-            return replace(fault, duration=round(log_uniform(self._random, *_OUTAGES), 3))
+            return vary_fault(fault, duration=round(log_uniform(self._random, *_OUTAGES), 3))
         return fault
 
     def _interrupt(self, crash: _Crash, aim: _Aim) -> bool:

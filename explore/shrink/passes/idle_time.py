@@ -7,6 +7,7 @@ from math import floor
 
 from msgspec.structs import replace
 
+from ....sim.fault import vary_fault
 from ....sim.schedule import MAX_COUNT, Action, Call, DiskNoise, Inject, Load, Schedule, TaskNoise, find_last_time
 from ..runner import CandidateRunner
 
@@ -55,7 +56,7 @@ def cut_wait(schedule: Schedule, end: float, length: float) -> Schedule:
         if isinstance(action, Call) or not action.at < end <= action.at + action.fault.duration:
             return replace(action, at=move(action.at))
         duration = max(round(action.fault.duration - length, _DECIMALS), 0.0)
-        return replace(action, fault=replace(action.fault, duration=duration))
+        return replace(action, fault=vary_fault(action.fault, duration=duration))
 
     overrides = (each if isinstance(each, DiskNoise | TaskNoise) else replace(each, time=move(each.time)) for each in schedule.overrides)
     return schedule.replace(actions=tuple(map(move_action, schedule.actions)), overrides=tuple(overrides), calm_at=move(schedule.calm_at))

@@ -13,6 +13,7 @@ from math import ceil, floor, inf
 
 from msgspec.structs import replace
 
+from ....sim.fault import vary_fault
 from ....sim.record import Record
 from ....sim.schedule import MAX_COUNT, Action, Call, Inject, Load, Schedule, find_last_time
 from ....sim.session import LINGER
@@ -212,7 +213,7 @@ def bisect_durations(runner: CandidateRunner) -> None:
 
 
 def _with_duration(schedule: Schedule, place: int, action: Inject, seconds: int) -> Schedule:
-    return replace_action(schedule, place, replace(action, fault=replace(action.fault, duration=float(seconds))))
+    return replace_action(schedule, place, replace(action, fault=vary_fault(action.fault, duration=float(seconds))))
 
 
 # -- simplifying loads ------------------------------------------------------------------------------
