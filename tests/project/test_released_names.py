@@ -1,10 +1,10 @@
 """Every module path of version 0.1.0 still imports, with the names in its `__all__` and the public names that it defined.
 
 `released_names.txt` has one line per module.  It is frozen: add nothing to it, and remove nothing from it.  A later name is public only if
-the manual documents it (see docs/reference/compatibility.md).
+`docs/api.toml` lists it (see docs/reference/compatibility.md).
 
 `released_members.txt` has one line per class that a package exported or the manual documented in any release, with its public members.
-Each release adds to it.
+Each release adds the members that `docs/api.toml` has gained.
 """
 
 import hashlib
