@@ -128,6 +128,7 @@ _HOMES = {
 _HOME = {name: module for module, names in _HOMES.items() for name in names}
 # `plots` is not in __all__, because `from killpoint import *` must work without matplotlib.
 _MODULES = {"faults": "sim.faults", "nemeses": "nemeses", "servers": "servers", "strategies": "strategies", "plots": "plots"}
+_MODULES["loading"] = "run.loading"  # the released path of `SearchResults`, which programs use without importing it
 
 _unpatched.install()
 _finder.install()

@@ -229,9 +229,9 @@ class Machine:
 
     def _start_trio(self, main: Callable[[], Any]) -> None:
         if self._app_state is None:
-            self._use(TrioEngine(self, self.world.trap, main, self.trio_variables))
+            self._use(TrioEngine(self, main, self.trio_variables))
         else:
-            self._use(TrioAppEngine(self, self.world.trap, main, self.trio_variables, self._app_state))
+            self._use(TrioAppEngine(self, main, self.trio_variables, self._app_state))
 
     def switch_engine(self) -> bool:
         """Replace the finished engine with its successor.  Return False if it has none, because the program has ended.

@@ -971,6 +971,7 @@ UNLISTED: Mapping[str, Mapping[str, object]] = {
     "real.world": {"SAY_AGAIN": "FLUSH_INTERVAL"},
     "run": {"HALF_A_MICROSECOND": "run.times:HALF_A_MICROSECOND"},
     "sim.machine": {"GROWING": "sim.host_disk:GROWING"},
+    "sim.runtime": {"TrioEngine": "sim.trio_engine.engine:TrioEngine"},
     "sim.sqlite.vfs": {"sync_directory": "sim.sqlite.files:_sync_directory"},
     "sim.trio_driver": {
         "Batch": "sim.trio_engine.batches:Batch",

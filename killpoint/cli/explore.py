@@ -18,7 +18,7 @@ same path with any number of workers.  The wall clock decides how far a search g
 Without `--jobs`, a search starts in this process, because each worker must import and calibrate the scenario again, and most failures
 appear sooner than that pays off.  `cores.py` decides when to move.
 
-Ctrl-C only sets a flag (see `interrupt.py`), which every stage polls.  An interrupted command thus still prints its counts, or the
+From stage 2 on, the first Ctrl-C only sets a flag (see `interrupt.py`).  An interrupted command thus still prints its counts, or the
 smallest failure so far.
 """
 

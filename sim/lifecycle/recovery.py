@@ -2,7 +2,8 @@
 
 While faults are active, a lost write looks like one that is only out of reach, and a stuck system like one that waits for a peer.  So all
 faults end, dead hosts restart and noise stops.  The system then gets `Scenario.calm` virtual seconds before the keys are read back and the
-final operations run.  That time is fixed, because a system with heartbeats never becomes idle.
+final operations run.  That time is fixed, because a system with heartbeats never becomes idle.  Only long runs, and programs that
+have not returned, get longer.
 
 The phase is not made of actions.  If it were, the shrinker could delete a restart, and turn a real failure into a run that fails because its
 hosts are down.

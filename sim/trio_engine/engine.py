@@ -61,7 +61,6 @@ class TrioEngine:
 
     Args:
         machine: The host.
-        trap: The world's source of task order.
         program: The main task.
         variables: The initial values of trio's run variables.
     """
@@ -71,9 +70,9 @@ class TrioEngine:
         *("clock", "deadlocked", "finished", "halted", "hands_over", "poisoned", "started", "timeout_type"),
     )
 
-    def __init__(
-        self, machine: EngineHost, trap: TaskTrap, program: Callable[[], Awaitable[None]], variables: Mapping[RunVar[Any], Any]
-    ) -> None:
+    def __init__(self, machine: EngineHost, program: Callable[[], Awaitable[None]], variables: Mapping[RunVar[Any], Any]) -> None:
+        trap = machine.world.trap
+        assert isinstance(trap, TaskTrap)  # the protocol of a world cannot name a class of this package
         self._machine, self._trap = machine, trap
         self._unused: list[TrioWaiter] = []
         self.hands_over = True
@@ -383,12 +382,11 @@ class TrioAppEngine(TrioEngine):
     def __init__(
         self,
         machine: EngineHost,
-        trap: TaskTrap,
         program: Callable[[], Awaitable[None]],
         variables: Mapping[RunVar[Any], Any],
         app_state: AppState,
     ) -> None:
-        super().__init__(machine, trap, program, variables)
+        super().__init__(machine, program, variables)
         self._app_state = app_state
 
     def slice(self) -> float | None:

@@ -41,7 +41,7 @@ def explored(capsys: pytest.CaptureFixture[str], *arguments: str) -> tuple[int, 
 def test_the_default_campaign_is_timed_and_prints_a_resume_command(capsys: pytest.CaptureFixture[str], jobs: int) -> None:
     began = time.monotonic()
     code, out = explored(capsys, ONE_SERVER, "--seed", "2", "--jobs", str(jobs))
-    assert code == 0
+    assert code == 0, out
     assert time.monotonic() - began >= 0.5
     assert "verdict valid" in out
     (ran,) = re.findall(r"OneServer +(\d+) schedules?,", out)

@@ -58,6 +58,12 @@ def test_an_old_path_works_as_the_first_import_and_raises_no_warning():
     assert subprocess.run([sys.executable, "-W", "error", "-c", code], check=False).returncode == 0
 
 
+def test_the_results_of_a_search_keep_their_path_without_an_import(monkeypatch):
+    package = import_module("killpoint")
+    monkeypatch.delitem(vars(package), "loading", raising=False)
+    assert package.loading.SearchResults is resolve_name("killpoint.run:SearchResults")
+
+
 def has_member(kind, name):
     """Return True for a member of the class, a declared field, or an attribute that a method assigns."""
     ours = [base for base in kind.__mro__ if base.__module__.startswith("killpoint.")]
