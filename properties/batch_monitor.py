@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from typing import Protocol
 
 from .history import OK, Complete, Event, Invoke, Operation, operation_of
@@ -111,6 +112,10 @@ class BatchMonitor:
             need = Need.for_operation(name, met=True) if name in names else Need.for_failures(name, calls)
             needs[need.what] = need
         needs[decisive.what] = decisive
+        if self._revealing.list_further_needs is not None:
+            operations = [operation_of(invoke, self._completed.get(invoke.operation)) for invoke in called]
+            with suppress(SpecificationError):  # as in `so_far`
+                needs |= {need.what: need for need in self._revealing.list_further_needs(operations)}
         count = len(succeeded) if decisive.met else 0
         return Judged(count, "operation", tuple(needs.values()), self._revealing.count_writes(called), self._revealing.is_preset)
 
@@ -128,6 +133,6 @@ def add_scenario_advice(prop: BatchProperty, error: SpecificationError) -> Speci
     if isinstance(error, UnknownFunctionError):
         known = ", ".join(f'"{function}"' for function in error.functions)
         leave_out = f"let the property judge only those, {type(prop).__name__}(..., functions=frozenset({{{known}}}))"
-        return SpecificationError(f"{error}: {leave_out}, or give it another specification")
+        return SpecificationError(f"{error}: rename your operation, {leave_out}, or give it another specification")
     advice = "the argument consists of all values that `@operation(...)` draws, so draw any others inside the method, with `client.random`"
     return SpecificationError(f"{error}: {advice}")

@@ -16,7 +16,7 @@ import msgspec
 from .history import Event, Observe
 from .verdict import Monitor, kinds_of, observations_of
 
-__all__ = ["EventCounts", "Judged", "Need", "collect_judged"]
+__all__ = ["EventCounts", "Judged", "Need", "collect_judged", "list_attempted_need"]
 
 _SIMILAR = 0.75
 """The difflib ratio from which two names count as a typo of each other."""
@@ -33,7 +33,7 @@ class Need(msgspec.Struct, frozen=True):
         met: Whether it happened in this run.
         operations: The names of the operations that it refers to.  A summary suggests similar names.
         observations: The names of the observations that it refers to.
-        failures: For a need from `for_failures`, the number of calls, none of which succeeded.
+        failures: The number of calls that could have met it, if none did.  The need counts as met until a search has 10 of them.
     """
 
     what: str
@@ -60,8 +60,21 @@ class Need(msgspec.Struct, frozen=True):
     def add(self, other: Need) -> Need:
         """Combine this need with the same need of another run."""
         if self.failures and other.failures:
-            return Need.for_failures(self.operations[0], self.failures + other.failures)
+            failures = self.failures + other.failures
+            return msgspec.structs.replace(self, met=failures < FAILURE_LIMIT, failures=failures)
         return other if other.met and not other.failures else self
+
+
+def list_attempted_need(what: str, *, met: bool, failures: int) -> list[Need]:
+    """Return a need that only `FAILURE_LIMIT` failed attempts leave unmet, so that a short script does not lack it by chance.
+
+    A run that has neither met nor attempted the need says nothing about it, and gets an empty list.
+    """
+    if met:
+        return [Need(what, met=True)]
+    if not failures:
+        return []
+    return [Need(what, failures < FAILURE_LIMIT, failures=failures)]
 
 
 class Judged(msgspec.Struct, frozen=True):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from ..history import Invoke, Operation, Value
@@ -10,6 +10,7 @@ from ..judged import Need
 from ..specification import Call, Specification, UnknownFunctionError
 from .independent import Independent
 from .registers import UNKNOWN, MultiRegister
+from .seen_writes import READS, list_seen_write_need
 from .sets import Set, answer_of
 from .versioned_register import VersionedRegister
 
@@ -30,8 +31,6 @@ BLIND_WRITES = frozenset({"append", "delete", "enqueue", "insert", "push", "put"
 UPDATES = frozenset({"add", "dec", "decr", "decrement", "inc", "incr", "increment", "remove"})
 """Updates that reveal nothing either, except on a set, where the result may say whether the set changed."""
 
-READS = frozenset({"r", "read"})
-
 _QUERIES = frozenset({"assign", "audit", "contains", "get", "lookup", "read", "revoked", "subscribe"})
 """The functions of the built-in models and workloads that change no data."""
 
@@ -49,6 +48,7 @@ class RevealingOperations:
         description: A noun phrase for messages.  By default it lists `functions`.
         needs_writes: Whether the results are compared with the clients' writes.
         is_preset: Whether the object may hold data from the start.
+        list_further_needs: Returns the needs that no single operation decides, given all operations of a run.
     """
 
     functions: tuple[str, ...] = ()
@@ -56,6 +56,7 @@ class RevealingOperations:
     description: str = ""
     needs_writes: bool = True
     is_preset: bool = False
+    list_further_needs: Callable[[Sequence[Operation]], list[Need]] | None = None
 
     def count_writes(self, calls: Iterable[Invoke]) -> int | None:
         """Count the calls that may have changed the initial state, whatever their outcome.  Return None if none is needed."""
@@ -98,7 +99,9 @@ def _has_version(operation: Operation) -> bool:
 
 
 ANY_OPERATION = RevealingOperations(needs_writes=False)
-READING_TRANSACTIONS = RevealingOperations(condition=_has_read, description="transaction that reads")
+READING_TRANSACTIONS = RevealingOperations(
+    condition=_has_read, description="transaction that reads", list_further_needs=list_seen_write_need
+)
 
 _BY_MODEL: dict[type, RevealingOperations] = {
     MultiRegister: READING_TRANSACTIONS,

@@ -20,10 +20,11 @@ For locks with tokens but no expiry, use `FencedMutex`.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from heapq import heappop, heappush
 from itertools import islice
+from math import inf
 from operator import attrgetter
 from typing import ClassVar, NamedTuple
 
@@ -31,6 +32,8 @@ from .._support.gc_control import gc_disabled
 from .._support.time_format import format_timestamp
 from ..batch_monitor import BatchMonitor
 from ..history import OK, Operation, Value, clients_of, render
+from ..judged import Need, list_attempted_need
+from ..models.revealing import RevealingOperations
 from ..specification import SpecificationError
 from ..verdict import Monitor, Verdict
 from .findings import Findings, count_noun, describe_completion
@@ -46,6 +49,9 @@ LEASE = ("lease", "key", "name")
 COMPARED = 4
 """The maximum number of current holders with which a new holder is compared."""
 
+_UNIX_TIME = 1e9
+"""The seconds above which a time is probably a reading of `time.time()`.  It is the year 2001, and no run lasts 31 years."""
+
 KINDS = ("overlapping-leases", "stale-token", "token-reused", "token-not-rising")
 
 
@@ -56,13 +62,17 @@ class Lease(Workload):
     The argument of `acquire`, `renew` and `release` is the client, or a map with `client`, `lease` and `duration`.  The client defaults to
     the process.  The result is a token, a pair (token, expires), or a map with `token`, `expires` and `duration`.  The argument of `write`
     is a token, a tuple that starts with one, or a map with `token` and `lease`.  A `write` can instead return its token, as the map
-    `(("token", token),)`.  The verdict is `unknown` if grants have tokens and writes have none.  Times are seconds on the history's clock.
+    `(("token", token),)`.  The verdict is `unknown` if grants have tokens and writes have none.
+
+    Times are seconds on the history's clock, which starts at 0 in a run.  A host's `time.time()` is not on that clock.  In a scenario,
+    return only the token and set `duration`.
 
     Evidence kinds: `overlapping-leases`, `stale-token`, `token-reused`, `token-not-rising`.  Cost: O(n log n).
 
     Args:
         duration: The duration in seconds of leases whose operations give none.
-        bound: The maximum clock skew in seconds.  This much of the end of each lease is ignored.
+        bound: The most seconds by which two clock readings can disagree.  This much of the end of each lease is ignored.  Under
+            `faults.clocks`, it is twice `max_offset`.
         strict: Also reject a write that began after a greater token was granted.
 
     Raises:
@@ -84,6 +94,28 @@ class Lease(Workload):
     def start(self) -> Monitor:
         """Return a new monitor that checks the history each time its length doubles."""
         return BatchMonitor(self, growth=2, for_good=self._is_permanent, whole=True, revealing=self._find_revealing())
+
+    def _find_revealing(self) -> RevealingOperations:
+        return replace(super()._find_revealing(), list_further_needs=self._list_contention_need)
+
+    def _list_contention_need(self, operations: Sequence[Operation]) -> list[Need]:
+        """Return the need that a call competes with a lease, because only then can two overlap.  A test of fencing needs no such call."""
+        is_met = any(one.function == "write" and one.outcome is OK for one in operations)
+        requests = [one for one in operations if one.function in ("acquire", "renew") and one.completed_at is not None]
+        held_until = -inf
+        grants = 0
+        for one in sorted(requests, key=attrgetter("completed_at")):
+            if one.invoked_at < held_until:
+                is_met = True
+            if one.outcome is not OK:
+                continue
+            until = self._held_until(one, self._parse_call(one, one.process))
+            if until is None:  # the verdict reports such grants
+                continue
+            grants += 1
+            if until > (one.completed_at or 0.0):
+                held_until = max(held_until, until)
+        return list_attempted_need("an acquire or renew more than `bound` seconds before a lease expires", met=is_met, failures=grants)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
         """Check `operations` and return the verdict.  Other functions' operations only help to match processes to clients.
@@ -315,7 +347,10 @@ def _first_present_field(fields: Mapping[Value, Value], names: Sequence[str]) ->
 
 
 def _describe_overlap(other: Operation, client: Value, end: float, one: Operation, holder: Value) -> str:
-    return (
+    text = (
         f"{describe_completion(one)} gave the lease to {holder}, while {client} has it from "
         f"{describe_completion(other)} at least until {format_timestamp(end)}"
     )
+    if end > _UNIX_TIME > one.invoked_at:
+        text += ".  That expiry is not on the history's clock: return only the token, and set `duration`"
+    return text

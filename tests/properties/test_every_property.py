@@ -263,6 +263,72 @@ def test_a_write_that_returns_its_version_is_judged():
     assert (judged.count, list_unmet(judged)) == (1, [])
 
 
+SEEN_WRITE = "a read that returns another transaction's write"
+APPEND = ("append", "x", 1)
+
+
+@pytest.mark.parametrize(
+    ("prop", "steps"),
+    [
+        (p.Isolation(), [Call("txn", (APPEND,), outcome=FAIL), txn(("r", "x", ()))]),
+        (p.Isolation(), [Call("txn", (APPEND,), outcome=INFO), txn(("r", "x", ()))]),
+        (p.Isolation("read-committed"), [txn(APPEND), txn(("r", "x", None))]),
+        (p.Isolation("read-committed"), [txn(APPEND, ("r", "x", (1,)))]),
+        (p.Isolation("serializable", "rw-register"), [txn(("w", "x", 1)), txn(("r", "x", None))]),
+        (p.Linearizable(p.MultiRegister()), [Call("txn", (("write", "x", 1),), outcome=FAIL), txn(("read", "x", None))]),
+        (p.LongFork(), [Call("txn", (("w", "x", 1),), outcome=FAIL), read_pair(None, None)]),
+    ],
+)
+def test_transactions_are_untested_if_many_reads_never_see_a_write(prop, steps):
+    blind = count(prop, steps)
+    assert list_unmet(reduce(Judged.add, [blind] * (FAILURE_LIMIT - 1))) == []
+    assert list_unmet(reduce(Judged.add, [blind] * FAILURE_LIMIT)) == [SEEN_WRITE]
+
+
+@pytest.mark.parametrize(
+    ("prop", "steps"),
+    [
+        (p.Isolation(), [txn(APPEND), txn(("r", "x", (1,)))]),
+        (p.Isolation(), [Call("txn", (APPEND,), outcome=INFO), txn(("r", "x", (1,)))]),
+        (p.Isolation("serializable", "rw-register"), [txn(("w", "x", (1, 2))), txn(("r", "x", (1, 2)))]),
+        (
+            workloads.ByKey(p.Isolation()),
+            [Call("txn", ("k", (APPEND,))), Call("txn", ("k", (("r", "x", None),)), ("k", (("r", "x", (1,)),)))],
+        ),
+    ],
+)
+def test_one_read_of_a_write_is_enough_for_a_search(prop, steps):
+    blind = count(p.Isolation(), [txn(APPEND), *[txn(("r", "x", ()))] * FAILURE_LIMIT])
+    assert list_unmet(blind) == [SEEN_WRITE]
+    seeing = count(prop, steps)
+    assert list_unmet(blind.add(seeing)) == list_unmet(seeing.add(blind)) == []
+    assert list_unmet(blind.add(count(prop, []))) == [SEEN_WRITE]
+
+
+GRANTS = [Call("acquire", None, token) for token in range(FAILURE_LIMIT)]
+
+
+@pytest.mark.parametrize(
+    ("prop", "steps", "is_tested"),
+    [
+        (p.Lease(duration=1.0), GRANTS, True),
+        (p.Lease(duration=1.0, bound=1.0), GRANTS, False),
+        (p.Lease(duration=1.0, bound=1.0), GRANTS[1:], True),
+        (p.Lease(duration=1.0, bound=1.0), [*GRANTS, Call("write", (FAILURE_LIMIT, "x"))], True),
+        (p.Lease(), [Call("acquire", None, (token, 0.15)) for token in range(FAILURE_LIMIT)], False),  # a duration in place of a time
+    ],
+)
+def test_many_leases_that_nothing_competes_with_are_untested(prop, steps, is_tested):
+    assert (not list_unmet(count(prop, steps))) is is_tested
+
+
+@pytest.mark.parametrize(("expires", "has_advice"), [(60.0, False), (1_767_225_601.0, True)])
+def test_a_lease_that_expires_by_the_wall_clock_gets_advice(expires, has_advice):
+    verdict = verdict_of(p.Lease(), build([Call("acquire", "a", (1, expires)), Call("acquire", "b", (2, expires))]))
+    assert verdict.status is Status.INVALID
+    assert ("not on the history's clock" in verdict.reason) is has_advice
+
+
 def test_a_function_is_untested_only_after_many_failures_and_no_success():
     prop = p.Linearizable(p.Register())
     unlucky = count(prop, [Call("write", 1, outcome=FAIL), Read("read")])

@@ -132,7 +132,9 @@ def test_a_value_written_later_does_not_stop_the_run() -> None:
 
 def test_other_operations_can_be_left_out() -> None:
     mixed = [*events(WRITE_SKEW), Invoke(10, 1, "c", 9, "ping"), Complete(11, 1.1, "c", 9, Outcome.OK)]
-    with pytest.raises(SpecificationError, match=r'no operation .ping.; it has txn: let the property judge only those.*\{"txn"\}'):
+    with pytest.raises(
+        SpecificationError, match=r'no operation .ping.; it has txn: rename your operation, let the property judge.*\{"txn"\}'
+    ):
         verdict_of(Isolation(), mixed)
     assert verdict_of(Isolation(functions=frozenset({"txn"})), mixed).status is Status.INVALID
 

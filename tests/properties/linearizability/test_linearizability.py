@@ -245,7 +245,7 @@ def test_an_unknown_function_error_suggests_a_filter() -> None:
     row(events, "c1", "put", ("k", "a"))
     row(events, "c1", "audit", None, (("k", "a"),))
     advice = (
-        "KeyValue has no operation 'audit'; it has get, put, append and delete: let the property judge only those, "
+        "KeyValue has no operation 'audit'; it has get, put, append and delete: rename your operation, let the property judge only those, "
         'Linearizable(..., functions=frozenset({"get", "put", "append", "delete"})), or give it another specification'
     )
     with pytest.raises(SpecificationError, match=re.escape(advice)):
