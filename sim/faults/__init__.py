@@ -19,6 +19,7 @@ from __future__ import annotations
 from ..fault import Cast, Fault, FaultError, FaultMix, FaultOutcome, LimitedDraw
 from .cancellation import Cancellation, cancellations
 from .clock import ClockDrift, ClockFreeze, ClockJump, ClockSkew, ClockStrobe, clocks
+from .contract import select_entries
 from .crash import Kill, KillChild, PowerLoss, child_kills, kills, outages, power_losses
 from .disk import (
     BitRot,
@@ -122,7 +123,7 @@ def chosen(names: str, cast: Cast, own: FaultMix | None = None) -> FaultMix:
     """
     mix = every(cast)
     if names == "all":
-        return _keep_limits(mix, own or FaultMix())
+        return _keep_limits(mix, own or FaultMix(), cast)
     # The scenario's own mix says whether its handlers may be cancelled.
     mix |= FaultMix([kind for kind in own or () if kind[0] == Cancellation.kind()]) or cancellations()
     mix |= child_kills()
@@ -133,10 +134,10 @@ def chosen(names: str, cast: Cast, own: FaultMix | None = None) -> FaultMix:
         if name not in mix.names():
             there_are = ", ".join(dict.fromkeys([*mix.names(), *INSTALLED.names()]))
             raise FaultError(f"no faults of the kind {name!r} can be drawn for this scenario; choose from all, {there_are}")
-    return _keep_limits(FaultMix([kind for kind in mix if kind[0] in wanted]), own or FaultMix())
+    return _keep_limits(FaultMix([kind for kind in mix if kind[0] in wanted]), own or FaultMix(), cast)
 
 
-def _keep_limits(mix: FaultMix, own: FaultMix) -> FaultMix:
+def _keep_limits(mix: FaultMix, own: FaultMix, cast: Cast) -> FaultMix:
     """Return `mix` with the entries of `own` for each kind that has limits there."""
     limited = {name for name, draw in own if isinstance(draw, LimitedDraw) and name in mix.names()}
-    return FaultMix([kind for kind in mix if kind[0] not in limited] + [kind for kind in own if kind[0] in limited])
+    return FaultMix([kind for kind in mix if kind[0] not in limited]) | select_entries(own, limited, cast)

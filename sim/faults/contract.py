@@ -7,14 +7,14 @@ schedule is allowed too.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from math import inf
 from random import Random
 
 from msgspec.structs import replace
 
 from ..base.limits import Limits
-from ..fault import ANY, Cast, Fault, FaultError, FaultMix, vary_fault
+from ..fault import ANY, Cast, Draw, Fault, FaultError, FaultMix, LimitedDraw, vary_fault
 from ..noise import keyed_integer
 from ..schedule import Action, Inject, Trigger
 from .allowances import Allowance, list_allowances
@@ -26,7 +26,7 @@ from .partition import Partition
 from .pause import Pause
 from .process import SlowCpu
 
-__all__ = ["Contract"]
+__all__ = ["Contract", "select_entries"]
 
 _STAYS_ARMED = 0.3
 """The share of armed faults that keep their boundary although later faults must go for it.  A schedule then has a few faults before one."""
@@ -41,6 +41,39 @@ _KINDS_OF_LIMIT: dict[str, tuple[type[Fault], ...]] = {
 }
 
 
+def _find_unused_limits(allowances: Sequence[Allowance]) -> dict[str, type[Fault]]:
+    """Return each limit that applies to none of the kinds that state it, with the first of those kinds."""
+    unused = {}
+    for name, kinds in _KINDS_OF_LIMIT.items():
+        limited = [each.kind for each in allowances if name in each.stated.list_stated()]
+        if limited and not any(issubclass(kind, kinds) for kind in limited):
+            unused[name] = limited[0]
+    return unused
+
+
+def select_entries(mix: FaultMix, names: Collection[str], cast: Cast) -> FaultMix:
+    """Return the entries with these names, without the limits that applied only to the other entries.
+
+    `clocks(max_drift=...)` puts its limit on every kind of clock fault.  Among jumps alone, `Contract` would take it for a mistake.
+    """
+
+    def find_unused(entries: FaultMix) -> set[str]:
+        return set(_find_unused_limits([allowance for entry in entries for allowance in list_allowances(entry, cast)]))
+
+    selected = FaultMix([entry for entry in mix if entry[0] in names])
+    unused = find_unused(selected)
+    if not unused:
+        return selected
+    dropped = dict.fromkeys(sorted(unused - find_unused(mix)))
+    entries: list[tuple[str, Draw]] = []
+    for name, draw in selected:
+        if isinstance(draw, LimitedDraw):
+            entries.append((name, LimitedDraw(draw.draw, replace(draw.limits, **dropped))))
+        else:
+            entries.append((name, draw))
+    return FaultMix(entries)
+
+
 class Contract:
     """The faults that a mix allows.  A fault is allowed if any entry of its kind allows it, or if the mix has no such entry.
 
@@ -53,10 +86,9 @@ class Contract:
         self._system = frozenset((*cast.hosts, *cast.spares))
         self._allowances = [allowance for entry in mix for allowance in list_allowances(entry, cast)]
         self._is_limited = any(allowance.is_limited for allowance in self._allowances)
-        for name, kinds in _KINDS_OF_LIMIT.items():
-            limited = [each.kind for each in self._allowances if name in each.stated.list_stated()]
-            if limited and not any(issubclass(kind, kinds) for kind in limited):
-                raise FaultError(f"`{name}` does not apply to faults of the kind {limited[0].kind()!r}; use `longest` for their duration")
+        if unused := _find_unused_limits(self._allowances):
+            name, kind = next(iter(unused.items()))
+            raise FaultError(f"`{name}` does not apply to faults of the kind {kind.kind()!r}; use `longest` for their duration")
 
     def allows(self, fault: Fault) -> bool:
         """Return True if this fault may be injected as it is, in a run without other faults."""

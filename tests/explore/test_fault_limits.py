@@ -252,6 +252,18 @@ def test_a_fault_is_fitted_to_its_mix(mix, fault, fitted):
     assert Contract(mix, CAST).fit(Inject(0.0, fault)) == Inject(0.0, fitted)
 
 
+def test_a_chosen_kind_keeps_only_the_limits_that_apply_to_it():
+    mix = faults.chosen("clock-jump", CAST, faults.clocks(max_offset=0.2, max_drift=0.1))
+    jump = Inject(0.0, faults.ClockJump(target="n1", seconds=5.0))
+    assert Contract(mix, CAST).fit(jump) == Inject(0.0, faults.ClockJump(target="n1", seconds=0.2))
+
+
+def test_a_limit_that_never_applied_is_refused_for_a_chosen_kind_too():
+    mix = faults.chosen("pause", CAST, faults.pauses().limit(max_drift=0.1))
+    with pytest.raises(FaultError, match="`max_drift` does not apply"):
+        Contract(mix, CAST)
+
+
 def test_a_moved_fault_waits_for_its_new_target():
     action = Inject(0.0, faults.Kill(target="any"), Boundary("any", "send"))
     assert Contract(faults.kills(hosts="n2"), CAST).fit(action) == Inject(0.0, faults.Kill(target="n2"), Boundary("n2", "send"))
