@@ -77,7 +77,7 @@ class ObservedDiskOperation:
 class Output(NamedTuple):
     """A message, printed line, completion or observation that may acknowledge a write.
 
-    It is `external` unless it is an observation or a message to another of the system's hosts.
+    It is `external` unless it is an observation, a message to another of the system's hosts, or a print in a scenario with clients.
     """
 
     position: int
@@ -284,7 +284,7 @@ def _classify_output(world: World, event: TraceEvent) -> tuple[str, bool] | None
     if event.kind == "send":
         return f"the message to {event.detail['to']}", event.detail["to"] not in world.system
     if event.kind == "log" and event.detail["level"] == "print":
-        return "the print", True
+        return "the print", not world.clients  # a script promises by printing, but no client sees a server's log
     if event.kind == "complete":
         return "the end of the operation", True
     return ("the observation", False) if event.kind == "observe" else None

@@ -235,6 +235,24 @@ class Stores(Scenario):
         return await client.request("n2", "read", timeout=1.0)
 
 
+def test_a_server_acknowledges_with_its_reply_and_not_with_its_log():
+    async def log_and_store(host):
+        while True:
+            message = await host.receive()
+            if message.body != "read":
+                await host.disk.write("value", b"")
+                print("stored")
+            message.reply(1 if await host.disk.exists("value") else None)
+
+    class Logging(Stores):
+        hosts = {"n2": log_and_store}  # noqa: RUF012
+
+    actions = (Call(0.0, "c1", "write", {"value": 1}), Inject(0.5, PowerLoss(target="n2", keep="none", duration=0.1)))
+    record = run(Schedule("logging", 0, actions), Logging)
+    assert [log.text for log in record.logs] == ["stored"]
+    assert "before the message to c1" in explain_crashes(record, Logging).suggestions[0].problem
+
+
 def test_of_several_hosts_only_the_one_whose_loss_matters_is_blamed():
     actions = (Call(0.0, "c1", "write", {"value": 1}), Inject(0.5, PowerLoss(target="all", keep="none", duration=0.1)))
     schedule = Schedule("stores", 0, actions, settings={"careful": False})
