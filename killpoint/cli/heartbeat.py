@@ -39,10 +39,11 @@ class Heartbeat:
 
     def begin(self, what: str) -> None:
         """Start a step with a name such as `schedule 3`.  An empty name turns the reports off."""
-        self._what = what
+        self._what = ""  # the timer's signal can come between any two lines, and must not pair this name with the previous times
         self._samples.clear()
         self._since = self._clock()
         self._due = self._since + SILENCE
+        self._what = what
 
     def _report_if_due(self, place: str) -> None:
         self._samples[place] += 1

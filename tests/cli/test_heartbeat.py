@@ -36,6 +36,20 @@ def beats(times: list[float], **options: object) -> tuple[Heartbeat, list[str]]:
     return Heartbeat(told.append, clock=lambda: next(clock), **options), told
 
 
+def test_a_sample_during_the_start_of_a_step_reports_nothing() -> None:
+    told: list[str] = []
+    pending = ["the search"]
+
+    def clock() -> float:
+        if pending:  # the timer's signal arrives while `begin` reads the clock
+            heartbeat._report_if_due(pending.pop())
+        return 1000.0
+
+    heartbeat = Heartbeat(told.append, clock=clock)
+    heartbeat.begin("schedule 0")
+    assert (pending, told) == ([], [])
+
+
 def test_a_long_step_is_reported_after_five_seconds_and_then_every_ten() -> None:
     heartbeat, told = beats([0.0, 4.0, 5.0, 14.0, 15.5, 24.0, 26.0])
     heartbeat.begin("schedule 3")
