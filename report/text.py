@@ -167,7 +167,7 @@ def verdict_summary_lines(record: Record) -> list[str]:
             lines += verdict_lines(verdict, record.history)
     elif unknown:
         # The first violation stops a run, so the other properties' reasons add nothing.
-        lines += [f"Undecided, because the run ends with the violation: {', '.join(unknown)}."]
+        lines += [f"Undecided: {', '.join(unknown)}.  The violation ended the run."]
     return lines
 
 
@@ -216,6 +216,8 @@ def settings_text(record: Record) -> str:
     return f"settings {changed}; " if changed else ""
 
 
+_LONG_TUPLE = 300
+"""The characters of a tuple in a schedule's row.  The longest transaction that `transactions()` draws fits."""
 _FEW_LATER = 3
 _PATTERN = 2
 """The calls of a load's pattern that fit into its row."""
@@ -348,17 +350,30 @@ def action_text(action: Action, *, at_length: bool = False, cut_short: bool = Fa
     if isinstance(action, Load):
         return _describe_load(action)
     if isinstance(action, Call):
-        arguments = "".join(f" {value_text(value, 40)}" for value in action.arguments.values())
-        return clean(f"{action.client} {action.operation}{arguments}", 100), ""
+        return _describe_call(action, at_length=at_length), ""
     length = f"for {duration(action.fault.duration)}" if action.fault.duration else ""
     length = "until all faults end" if cut_short else length
-    length = "" if isinstance(action.fault, Cancellation) else length
+    if action.fault._length_field is None:  # such a fault never ends, and ignores its duration
+        length = ""
     what = clean(_describe_fault(action.fault) if at_length else action.fault.describe(), 100)
     if action.boundary is None:
         return what, length
     if follows_read_back(action):
         return what, ", ".join(filter(None, ("after a read-back", length)))
     return what, clean(", ".join(filter(None, (_describe_boundary(action.boundary), length))), 120)
+
+
+def _describe_call(call: Call, *, at_length: bool) -> str:
+    """Describe a call: `c1 put k1 3`.  `at_length` leaves room for a tuple, such as the micro-operations of a transaction."""
+    words = [call.client, call.operation]
+    room = 100
+    for value in call.arguments.values():
+        if at_length and isinstance(value, tuple):
+            words.append(value_text(value, _LONG_TUPLE))
+            room = 100 + _LONG_TUPLE
+        else:
+            words.append(value_text(value, 40))
+    return clean(" ".join(words), room)
 
 
 def _describe_load(load: Load) -> tuple[str, str]:

@@ -42,7 +42,7 @@ def test_a_replay_prints_story_schedule_verdict_and_comparison(killpoint: Killpo
     assert lines[0] == "Schedule (noise 0; seed 1):"
     assert "kill n1, restarts at 0.300 s" in ended.out.partition("Story, from")[2]
     assert any(re.fullmatch(r" +0\.200 s  kill n1 +for 0\.1 s +injected on n1, at \w+\.py:\d+ in \w+", line) for line in lines)
-    assert "Undecided, because the run ends with the violation: NoCrash." in lines
+    assert "Undecided: NoCrash.  The violation ended the run." in lines
     assert any(line.startswith("Linearizable(Register) fails: a read returned None") for line in lines)
     assert re.fullmatch(r"Fails; digest [0-9a-f]{32}\.", lines[-1])
 

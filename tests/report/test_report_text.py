@@ -9,7 +9,7 @@ from killpoint.properties.verdict import Evidence, Status, Verdict
 from killpoint.report import text
 from killpoint.report.formatting import call_text, clean, duration, event_text, format_count, short, value_text
 from killpoint.sim.fault import Fault
-from killpoint.sim.faults import Kill, Partition, PowerLoss
+from killpoint.sim.faults import ClockJump, Kill, Partition, PowerLoss
 from killpoint.sim.faults.partition import SHAPES
 from killpoint.sim.host import Host
 from killpoint.sim.record import Record, Statistics, Strike
@@ -305,3 +305,14 @@ def test_at_most_three_recipients_of_a_call_are_named() -> None:
     lines = text.run_lines(Record(SCHEDULE, "ab", 2.0, HISTORY, (), STRIKES, Statistics(), asked=asked))
     assert lines[0].endswith(" asked n3 n1 n2")
     assert next(line for line in lines if "c2 read" in line).endswith(" asked n5 n1 n2 and 2 more")
+
+
+def test_a_schedule_shows_the_longest_transaction_whole():
+    transaction = tuple(("append", f"k{number}", number) for number in range(1000, 1010))
+    (line,) = text.schedule_lines(Schedule("s", 0, (Call(0.0, "c1", "txn", {"transaction": transaction}),)))
+    assert line.endswith(f"c1 txn {transaction}")
+
+
+def test_a_fault_that_never_ends_is_shown_without_its_duration():
+    jump = Inject(0.0, ClockJump(target="n1", seconds=0.4, duration=0.5))
+    assert text.action_text(jump, cut_short=True) == text.action_text(jump) == ("clock-jump n1, 0.4 s ahead", "")
