@@ -17,8 +17,8 @@ READ = "SELECT items FROM lists WHERE key = %s"
 APPEND = "INSERT INTO lists VALUES (%s, ARRAY[%s]) ON CONFLICT (key) DO UPDATE SET items = lists.items || excluded.items"
 
 
-def execute_step(db: psycopg.Connection, kind: str, key: str, value: int | None) -> tuple:
-    """Execute one step, and return it with the list that it has read."""
+def execute(db: psycopg.Connection, kind: str, key: str, value: int | None) -> tuple:
+    """Execute one micro-operation, and return it with the list that it has read."""
     if kind == "append":
         db.execute(APPEND, [key, value])
         return kind, key, value
@@ -37,14 +37,14 @@ class RepeatableRead(Scenario):
     properties = [Isolation("serializable")]
     level = psycopg.IsolationLevel.REPEATABLE_READ
 
-    @operation(steps=transactions())
-    def txn(self, client: Client, steps: tuple) -> tuple:
+    @operation(transaction=transactions())
+    def txn(self, client: Client, transaction: tuple) -> tuple:
         try:
             # A connection is used again unless it has failed or still hangs.
             db = client.memory.pop("db", None) or psycopg.connect("host=db")
             db.isolation_level = self.level
             with db.transaction():
-                result = tuple(execute_step(db, *step) for step in steps)
+                result = tuple(execute(db, *micro) for micro in transaction)
         except (SerializationFailure, DeadlockDetected) as error:
             client.memory["db"] = db
             raise Failed(type(error).__name__) from error

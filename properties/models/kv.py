@@ -25,7 +25,8 @@ class KeyValue(Specification):
 
     Attributes:
         missing: The value of an absent key.  A `get` of such a key may also return None.  The default is the empty string, so that `append`
-            works on new keys, as in MIT 6.824's key-value service and Porcupine's model of it.
+            works on new keys, as in MIT 6.824's key-value service and Porcupine's model of it.  An empty value then passes for an absent
+            key.  If a crash could leave one, as in a file, use `KeyValue(missing=None)`.
     """
 
     missing: Value = ""

@@ -40,6 +40,9 @@ class Stats(Workload):
     A compare-and-set or lock attempt that returned false counts as `fail`, whatever was recorded.  A function that never succeeded makes
     the verdict `invalid`.
 
+    It is meant for long recorded histories.  In a scenario it judges each run alone, so one call during an outage can fail a correct
+    system.  A search reports an operation that never succeeds without this property.
+
     Evidence kind: `never-ok`.  Cost: linear.
 
     Args:

@@ -42,7 +42,7 @@ class Scenario:
         hosts: The program of each system host, by host name.
         faults: The mix from which faults are drawn.  See `killpoint.faults`.
         properties: The properties that must hold in every run.
-        tolerates: How many system hosts may be impaired at once.  The default is a minority.
+        tolerates: How many system hosts may be impaired at once.  The default is a minority, so set it for a single server.
         clients: The number of client hosts, which are named c1, c2, ...
         loop: The event loop of `async def` programs and operations, `"trio"` (the default) or `"asyncio"`.
         run_for: The virtual seconds within which faults and calls are drawn.  The recovery phase does not begin earlier.  With None, the

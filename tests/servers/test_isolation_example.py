@@ -42,7 +42,7 @@ def test_the_page_quotes_the_example():
 
 
 @pytest.mark.slow
-def test_the_search_shrinks_write_skew_to_two_transactions_of_two_steps(folder):
+def test_the_search_shrinks_write_skew_to_two_transactions_of_two_micro_operations(folder):
     done = run_command(find_blocks("console")[0], folder)
     assert done.returncode == 1, done.stdout + done.stderr
     assert "G2-item" in done.stdout
@@ -60,8 +60,8 @@ def test_the_search_passes_at_serializable(folder):
 @pytest.mark.slow
 @pytest.mark.usefixtures("folder")
 def test_serializable_aborts_one_transaction_of_a_write_skew():
-    first = Call(0.0, "c1", "txn", {"steps": (("r", "k1", None), ("append", "k2", 1))})
-    second = Call(0.0, "c2", "txn", {"steps": (("r", "k2", None), ("append", "k1", 2))})
+    first = Call(0.0, "c1", "txn", {"transaction": (("r", "k1", None), ("append", "k2", 1))})
+    second = Call(0.0, "c2", "txn", {"transaction": (("r", "k2", None), ("append", "k1", 2))})
     record = run(Schedule("Serializable", seed=1, actions=(first, second)), runpy.run_path(str(EXAMPLE))["Serializable"])
     assert record.failure is None
     assert sorted(str(operation.outcome) for operation in record.history.operations[:2]) == ["fail", "ok"]
