@@ -12,7 +12,9 @@ from benchmarks import ROOT
 
 _PROTOCOLS = ROOT / "benchmarks" / "protocols"
 _PRODUCTION = ROOT / "benchmarks" / "production"
-_TESTS = [ROOT / "tests" / name for name in ("", "explore", "explore/shrink", "explore/nemeses", "explore/campaign", "sim/threaded")]
+_TESTS = [
+    ROOT / "tests" / name for name in ("", "explore", "explore/shrink", "explore/nemeses", "explore/campaign", "sim/threaded", "detection")
+]
 
 PROTOCOLS = tuple(sorted(path.stem for path in _PROTOCOLS.glob("*.py")))
 PRODUCTION = tuple(sorted(path.stem for path in _PRODUCTION.glob("[!_]*.py")))
