@@ -109,6 +109,7 @@ def test_the_length_of_a_spin_does_not_depend_on_cached_bytecode(script):
     source = """
         import importlib, os, sys, time
         sys.dont_write_bytecode = False
+        sys.pycache_prefix = None  # the host inherits it, and may not write there
         sys.path.insert(0, "/run")
         with open("/run/fresh.py", "w") as file:
             file.write("pass")

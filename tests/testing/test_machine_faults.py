@@ -148,7 +148,8 @@ def test_faults_between_steps_miss_the_crash_during_recovery():
 def test_the_correct_store_passes_with_hand_overs_and_both_kinds_of_keys_and_its_runs_replay(records):
     explore(Steps, 30)
     injected = list_faults(*(record.schedule for record in records))
-    assert {action.fault.kind() for action in injected} == {"kill", "duplicate", "reorder", "slow-disk"}
+    background = {"duplicate", "reorder", "slow-disk", "delay"}  # `late-writes` adds the delay
+    assert {action.fault.kind() for action in injected} == {"kill", *background}
     assert any("hand-overs" in record.nemeses for record in records)
     assert any(map(follows_read_back, injected))
     written = [[call.arguments["key"] for call in record.schedule.actions if getattr(call, "operation", "") == "put"] for record in records]
