@@ -56,7 +56,7 @@ TUNED = {
         *("log-cut-before-snapshot", "no-request-dedup", "prior-term-commit", "rename-without-fsync", "revocation-off-by-one"),
         *("revocation-on-leader-only", "second-leaf-after-crash", "sessions-not-in-snapshot", "signer-time-trusted", "store-after-log"),
         *("vote-not-persisted", "recovered-not-synced", "forged-stays-valid", "copies-not-fetched", "receipt-over-later-tree"),
-        *("minority-for-ever", "lower-term-ignored", "full-log-ignored"),
+        *("minority-for-ever", "lower-term-ignored", "full-log-ignored", "deaf-leader-stays"),
     ),
     "shardex": (
         "damage-taken-for-torn-tail",
