@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from dataclasses import dataclass
 
 from .._support.differences import describe_difference, list_differing
@@ -19,6 +20,9 @@ class Agreement:
     A host reports each decision with `host.observe(decided=(slot, value))` for `Agreement("decided")`, or with
     `host.observe(slot=slot, decided=value)` for `Agreement("decided", key="slot")`.  A host that changes its own decision also fails.
     The check does not depend on clients, so it finds a disagreement that no read happens to reveal.
+
+    A key may be reported only once, as a term is by its leader.  Such a decision counts as judged if several hosts report decisions in
+    the run, because they could have chosen the same key.  A key that contains its host's name is not open to other hosts.
 
     Cost: one dictionary entry per key.  The evidence's kind is `disagreement`.
 
@@ -54,6 +58,8 @@ class _AgreementMonitor:
         self._property = prop
         self._first: dict[Value, tuple[Value, Observe]] = {}
         self._compared = 0
+        self._claims: Counter[str] = Counter()
+        """For each host, the number of keys that it reported first, and that another host could have reported."""
 
     def feed(self, event: Event) -> Verdict | None:
         if not isinstance(event, Observe) or self._property.observed not in event.values:
@@ -61,6 +67,8 @@ class _AgreementMonitor:
         key, value = self._read_decision(event)
         agreed, first = self._first.setdefault(key, (value, event))
         if first is event:
+            if not _contains(key, event.host):
+                self._claims[event.host] += 1
             return None
         self._compared += 1
         if value == agreed:
@@ -98,10 +106,20 @@ class _AgreementMonitor:
         return Verdict(self._property.name, Status.INVALID, reason, evidence)
 
     def finish(self) -> Verdict:
+        if not self._compared and self._count_contested():
+            return Verdict(self._property.name, Status.VALID, f"{len(self._claims)} hosts decided {len(self._first)} keys, each only once")
         if not self._compared:
             return Verdict(self._property.name, Status.VALID, "no key was observed twice, so nothing was compared")
         return Verdict(self._property.name, Status.VALID, f"all {self._compared} repeated decisions agree")
 
     def count_judged(self) -> Judged:
         need = Need.for_observation(self._property.observed, met=bool(self._first))
-        return Judged(self._compared, "repeated decision", (need,))
+        return Judged(self._compared + self._count_contested(), "decision", (need,))
+
+    def _count_contested(self) -> int:
+        """Return the number of first decisions that could have conflicted with another host's."""
+        return self._claims.total() if len(self._claims) > 1 else 0
+
+
+def _contains(key: Value, host: str) -> bool:
+    return key == host or (isinstance(key, tuple) and host in key)

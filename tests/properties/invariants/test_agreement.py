@@ -31,3 +31,22 @@ def test_equal_values_hold_and_none_is_a_value():
 def test_an_observation_of_another_shape_is_an_error(prop, message):
     with pytest.raises(HistoryError, match=message):
         verdict_of(prop, observations(("n1", 1, {"chosen": 5})))
+
+
+@pytest.mark.parametrize(
+    ("reports", "count"),
+    [
+        ([("n1", 1), ("n2", 2), ("n1", 3)], 3),
+        ([("n1", 1), ("n2", 1)], 1),
+        ([("n1", 1), ("n1", 2)], 0),
+        ([("n1", ("n1", 1)), ("n2", ("n2", 1))], 0),
+        ([], 0),
+    ],
+    ids=["several hosts", "one key twice", "one host", "private keys", "nothing"],
+)
+def test_a_decision_counts_only_if_it_could_have_conflicted(reports, count):
+    monitor = Agreement("owner", key="epoch").start()
+    for event in observations(*((host, 1, {"epoch": key, "owner": "x"}) for host, key in reports)):
+        assert monitor.feed(event) is None
+    judged = monitor.count_judged()
+    assert (judged.count, judged.needs[0].met) == (count, bool(reports))
