@@ -105,8 +105,8 @@ class ClientRunner:
             self.dead = True
             self.idle.set()
             return
-        for redirect in calls.login_redirects.values():
-            self._diary.add_doubt(redirect.to_doubt())
+        for doubt in calls.doubts.values():
+            self._diary.add_doubt(doubt)
         complete = Complete(0, 0.0, self._process, invoke.operation, outcome, result, error)
         detail = {"process": self._process, "operation": invoke.operation, "outcome": str(outcome), "result": result, "error": error}
         self._diary.write(self._now(), "complete", self.client.name, detail, cause, complete)

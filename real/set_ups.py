@@ -43,8 +43,8 @@ async def run_set_up(program: Callable[[Any], Any], client: RealClient, calls: H
             await trio.to_thread.run_sync(program, client, abandon_on_cancel=True)
     if scope.cancelled_caught:
         raise SetUpError(f"the set-up did not return within {calls.timeout:g} seconds; if it needs longer, use set_up(timeout=...)")
-    for redirect in calls.login_redirects.values():
-        log.add_doubt(redirect.to_doubt())
+    for doubt in calls.doubts.values():
+        log.add_doubt(doubt)
     return client.http.export_login()
 
 

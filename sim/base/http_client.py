@@ -19,9 +19,10 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import trio
 
 from ...properties._secrets.masking import note_variable
+from .doubts import Doubt
 from .frames import ADVICE
-from .login_pages import LoginRedirect, find_login_redirect
 from .outcomes import Failed, Unknown
+from .redirects import find_answer, find_redirect_doubt, is_relocation
 
 if TYPE_CHECKING:
     from http.cookiejar import Cookie
@@ -61,7 +62,8 @@ class HttpCalls:
         watch: Takes the server's name and the local port of an open connection.  Its result tests whether the server's end cut the stream.
         pause: Waits before a set-up's next attempt, and returns False if no time is left.  A task awaits it.
         sent: The requests that may have reached a server.
-        login_redirects: The writes, by method and URL, whose latest attempt ended at a login page.
+        doubts: The warning for each write, by method and URL, whose latest attempt got a suspicious redirect.
+        unfollowed: The redirects that asked for a write to be sent elsewhere, until the operation sends it again.
     """
 
     name: str = ""
@@ -69,11 +71,22 @@ class HttpCalls:
     watch: Callable[[str, int], Callable[[], bool]] | None = None
     pause: Callable[[], Any] | None = None
     sent: list[_Exchange] = field(default_factory=list)
-    login_redirects: dict[str, LoginRedirect] = field(default_factory=dict)
+    doubts: dict[str, Doubt] = field(default_factory=dict)
+    unfollowed: list[httpx.Response] = field(default_factory=list)
 
-    def has_open_write(self) -> bool:
-        """Return True if a write is still under way, or was cancelled."""
-        return any(exchange.is_write and not exchange.has_ended for exchange in self.sent)
+    def describe_possible_effect(self) -> str | None:
+        """Return a clause that explains why the operation may have had an effect although it raised `Failed`, or None."""
+        if any(exchange.is_write and not exchange.has_ended for exchange in self.sent):
+            return "while another request was open"
+        if any(exchange.has_failed_page for exchange in self.sent):
+            return "but the error came from a page after the write"
+        return None
+
+    def describe_unfollowed_write(self) -> str | None:
+        """Return a description of a write that was redirected and not sent again, or None."""
+        if not self.unfollowed:
+            return None
+        return _describe_relocation(self.unfollowed[0])
 
 
 class HttpClient:
@@ -150,7 +163,7 @@ class HttpClient:
             accept: The statuses to return besides 2xx.
             timeout: The seconds to wait for the connection, and for each read or write.  The default is the operation's timeout.
             cookies: Cookies to store in the client first.
-            follow_redirects: If false, a redirect is returned.
+            follow_redirects: If false, a redirect is returned.  If it asks for a write to be sent elsewhere, the operation must do that.
             verify: The TLS context for `https`, or False to trust any certificate.
             **options: httpx's `json`, `data`, `files`, `content`, `params`, `headers` and `auth`.
 
@@ -159,7 +172,7 @@ class HttpClient:
 
         Raises:
             Failed: There was no connection, and no other request of this operation can have had an effect.
-            Unknown: Any other error of the network, or a status that is not accepted.
+            Unknown: Any other error of the network, a status that is not accepted, or a redirect that may have dropped a write.
             ValueError: The URL, a header or `accept` is malformed.
         """
         _note_credentials(self._login, options)
@@ -217,6 +230,8 @@ class _Exchange:
         self._is_cut: Callable[[], bool] | None = None
         self.is_write = method.upper() not in _SAFE_METHODS
         self.has_ended = False
+        self.has_failed_page = False
+        """Whether a server processed this write, and the page that it redirected to has an error status."""
 
     def send(self, settings: Mapping[str, Any], options: Mapping[str, Any]) -> httpx.Response:
         import httpx  # noqa: PLC0415
@@ -280,7 +295,7 @@ class _Exchange:
             if self._is_answered:
                 raise Unknown(self._describe("malformed redirect")) from error
             raise ValueError(f"client.http cannot send {self._method} {self._url!r}: {error}") from None
-        except (httpx.RequestError, OSError) as error:
+        except (httpx.RequestError, httpx.StreamConsumed, OSError) as error:  # a redirect cannot repeat a generator's body
             self.has_ended = True
             raise Unknown(self._describe(type(error).__name__)) from error
         self.has_ended = True
@@ -300,18 +315,45 @@ class _Exchange:
         from .http_replies import guard_body  # noqa: PLC0415
 
         label = f"{self._method} {self._url}"
-        first = response.history[0] if response.history else response
-        if self.is_write and first.status_code not in self._accepted:
-            self._calls.login_redirects.pop(label, None)
-            if redirect := find_login_redirect(response, self._calls.name):
-                self._calls.login_redirects[label] = redirect
+        answer = find_answer(response)
+        if self.is_write:
+            self._check_write(label, answer, response)
         is_expected = response.is_success or response.has_redirect_location
         if not is_expected and response.status_code not in self._accepted:
-            self._is_early = first.status_code == _UNAVAILABLE
-            raise Unknown(self._describe(f"status {response.status_code}"))
+            self._is_early = answer.status_code == _UNAVAILABLE
+            place = "" if answer is response else " after a redirect"
+            raise Unknown(self._describe(f"status {response.status_code}{place}"))
         if self._is_cut is not None:
             guard_body(response, label, is_cut=self._is_cut())
         return response
+
+    def _check_write(self, label: str, answer: httpx.Response, response: httpx.Response) -> None:
+        """Record the meaning of a write's redirects.  Raise `Unknown` if `response` answers a GET that took the write's place."""
+        calls = self._calls
+        calls.unfollowed = [redirect for redirect in calls.unfollowed if not _is_repeated(redirect, self._method, self._url)]
+        calls.doubts.pop(label, None)
+        is_dropped = is_relocation(answer) and answer.status_code not in self._accepted
+        self.has_failed_page = answer is not response and response.is_error
+        if answer.status_code not in self._accepted and (doubt := find_redirect_doubt(response, calls.name)):
+            calls.doubts[label] = doubt
+        if is_dropped and answer is response:
+            calls.unfollowed.append(answer)
+        elif is_dropped:
+            raise Unknown(_describe_relocation(answer))
+
+
+def _is_repeated(redirect: httpx.Response, method: str, url: str) -> bool:
+    """Return True if a request repeats the redirected one, at its old or its new path.  A server may have several names."""
+    import httpx  # noqa: PLC0415
+
+    paths = [request.url.path for request in (redirect.request, redirect.next_request) if request is not None]
+    return method.upper() == redirect.request.method and httpx.URL(url).path in paths
+
+
+def _describe_relocation(redirect: httpx.Response) -> str:
+    request, status = redirect.request, redirect.status_code
+    problem = f"status {status}: {request.method} {request.url} was redirected to {redirect.headers['location']}, and not sent again"
+    return f"{problem}; send it there, or pass accept={status} if the server has processed it"
 
 
 def _drop_overridden_cookies(cookies: httpx.Cookies) -> None:

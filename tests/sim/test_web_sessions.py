@@ -1,4 +1,4 @@
-"""Logins, cookies, cut replies and task groups, for each kind of client."""
+"""Logins, redirects, cookies, cut replies and task groups, for each kind of client."""
 
 import asyncio
 import time
@@ -16,9 +16,21 @@ WEB = "http://web:8000"
 class Handler(BaseHTTPRequestHandler):
     """Echoes the credentials, without a length.  The request's `X-` headers choose the rest of the reply."""
 
+    def hop(self):
+        """Answer `/hops/307-200` with 307, and redirect to `/hops/200`.  The body echoes the method and the request's body."""
+        status, _, rest = self.path.removeprefix("/hops/").partition("-")
+        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        self.send_response(int(status))
+        self.send_header("Location", f"/hops/{rest}")
+        self.end_headers()
+        self.wfile.write(self.command.encode() + b" " + body)
+
     def do_POST(self):
+        if self.path.startswith("/hops/"):
+            self.hop()
+            return
         target = self.headers["X-Redirect"] if self.command == "POST" else None
-        self.send_response(503 if time.monotonic() < self.server.ready else 302 if target else 200)
+        self.send_response(503 if time.monotonic() < self.server.ready else int(self.headers.get("X-Status", 302)) if target else 200)
         for name, value in (("Location", target), ("Set-Cookie", self.headers["X-Cookie"])):
             if value:
                 self.send_header(name, value)
@@ -27,6 +39,9 @@ class Handler(BaseHTTPRequestHandler):
         time.sleep(float(self.headers.get("X-Linger", 0)))
 
     def do_GET(self):
+        self.do_POST()
+
+    def do_PUT(self):
         self.do_POST()
 
 
@@ -106,42 +121,118 @@ def test_a_server_replaces_or_deletes_a_given_cookie_before_its_redirect(play, c
     assert list_results(play(script)) == [sent]
 
 
-@pytest.mark.parametrize("play", ["blocking"], indirect=True)
+def redirect(*hops):
+    """Return a URL that answers with each status in turn."""
+    return f"{WEB}/hops/" + "-".join(map(str, hops))
+
+
 @pytest.mark.parametrize(
-    ("path", "target", "options", "result", "warns"),
+    ("method", "hops", "result"),
     [
-        ("/orders", "/accounts/login/", {}, "info", True),
-        ("/orders", "/users/sign_in", {"follow_redirects": False}, "info", True),
-        ("/orders", "/anmelden?next=%2Forders", {}, "info", True),
-        ("/users", "/login", {}, None, True),
-        ("/orders", "/login", {"accept": 302}, None, False),
-        ("/orders", "/authors/1", {}, None, False),
-        ("/logout", "/login", {}, None, False),
-        ("/register", "/login", {}, None, False),
+        ("POST", (301, 200), "info"),
+        ("POST", (302, 200), "GET "),
+        ("POST", (303, 200), "GET "),
+        ("POST", (307, 308, 200), "POST item"),
+        ("POST", (308, 301, 200), "info"),
+        ("POST", (301, 303, 200), "info"),
+        ("POST", (307, 302, 200), "GET "),
+        ("POST", (303, 301, 200), "GET "),
+        ("POST", (303, 500), "info"),
+        ("PUT", (301, 200), "PUT item"),
+        ("PUT", (302, 200), "info"),
+        ("PUT", (301, 302, 200), "info"),
+        ("PUT", (303, 200), "GET "),
+        ("GET", (301, 302, 200), "GET "),
     ],
 )
-def test_a_write_that_ends_at_a_login_page_is_unknown(play, path, target, options, result, warns):
+def test_a_write_is_ok_only_if_no_redirect_dropped_it(play, method, hops, result):
     def script(http):
-        yield http.post(WEB + path, headers={"X-Redirect": target}, **options)
+        return (yield http.request(method, redirect(*hops), content=None if method == "GET" else "item")).text
 
     record = play(script)
     assert list_results(record) == [result]
-    assert any(doubt.code == "login-redirect" for doubt in record.doubts) == warns
+    assert not record.doubts
 
 
-def test_a_logout_is_recognized_by_its_deleted_cookie(play):
+@pytest.mark.parametrize(
+    ("status", "options", "result"),
+    [
+        (301, {"accept": 301}, None),
+        (301, {"follow_redirects": False}, "info"),
+        (307, {"follow_redirects": False}, "info"),
+        (307, {"follow_redirects": False, "accept": 307}, None),
+        (302, {"follow_redirects": False}, None),
+        (303, {"follow_redirects": False}, None),
+    ],
+)
+def test_an_unfollowed_redirect_acknowledges_only_by_its_status_or_by_accept(play, status, options, result):
     def script(http):
-        yield http.post(f"{WEB}/bye", cookies={"sid": "ann"}, headers={"X-Redirect": "/login", "X-Cookie": "sid=; Max-Age=0"})
+        yield http.post(redirect(status, 200), **options)
 
-    assert list_results(play(script)) == [None]
+    assert list_results(play(script)) == [result]
 
 
-def test_a_write_that_is_repeated_after_a_login_is_ok(play):
+@pytest.mark.parametrize(("second", "result"), [(redirect(200), None), (f"{WEB}/other", "info")])
+def test_an_operation_may_follow_a_redirect_itself(play, second, result):
+    def script(http):
+        yield http.post(redirect(307, 200), follow_redirects=False)
+        yield http.post(second)
+
+    assert list_results(play(script)) == [result]
+
+
+@pytest.mark.parametrize(("status", "result"), [(303, "info"), (307, "fail")])
+def test_the_error_of_a_later_page_does_not_undo_a_write(play, status, result):
+    def script(http):
+        yield http.post(redirect(status, 404), accept=404)
+        raise Failed
+
+    assert list_results(play(script)) == [result]
+
+
+def test_a_body_that_cannot_be_sent_again_is_unknown():
+    def send(self, client):
+        client.http.post(redirect(307, 200), content=(part for part in [b"item"]), headers={"Content-Length": "4"})
+
+    assert list_results(run_site(send)) == ["info"]
+
+
+@pytest.mark.parametrize("play", ["blocking"], indirect=True)
+@pytest.mark.parametrize(
+    ("path", "target", "status", "options", "codes"),
+    [
+        ("/orders", "/accounts/login/", 302, {}, ["login-redirect"]),
+        ("/orders", "/login?next=/orders", 303, {}, ["login-redirect"]),
+        ("/orders", "/users/sign_in", 302, {"follow_redirects": False}, ["login-redirect"]),
+        ("/orders", "/anmelden?next=%2Forders", 302, {}, ["login-redirect"]),
+        ("/orders", "/thanks?next=%2Forders", 303, {}, []),
+        ("/orders", "/login", 302, {"accept": 302}, []),
+        ("/orders", "/authors/1", 302, {}, []),
+        ("/logout", "/login", 302, {}, []),
+        ("/register", "/login", 302, {}, []),
+        ("/orders", "/orders/", 302, {}, ["ambiguous-redirect"]),
+        ("/orders", "https://web/orders", 302, {"follow_redirects": False}, ["ambiguous-redirect"]),
+        ("/orders", "/orders/", 303, {}, []),
+        ("/orders", "/orders", 302, {}, []),
+    ],
+)
+def test_the_target_of_a_redirect_only_warns(play, path, target, status, options, codes):
+    def script(http):
+        yield http.post(WEB + path, headers={"X-Redirect": target, "X-Status": str(status)}, **options)
+
+    record = play(script)
+    assert list_results(record) == [None]
+    assert [doubt.code for doubt in record.doubts] == codes
+
+
+def test_a_write_that_is_repeated_after_a_login_has_no_doubt(play):
     def script(http):
         yield http.post(WEB, headers={"X-Redirect": "/login"})
         yield http.post(WEB)
 
-    assert list_results(play(script)) == [None]
+    record = play(script)
+    assert list_results(record) == [None]
+    assert not record.doubts
 
 
 @pytest.mark.parametrize(
