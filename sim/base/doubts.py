@@ -18,7 +18,8 @@ CODES = (
     # The declaration
     *("no-faults", "no-properties", "ignored-setting", "fault-not-applicable", "name-never-reported", "short-calm"),
     # Operations
-    *("nothing-ok", "write-never-ok", "operation-never-ok", "no-calls", "unread-writes", "unreadable-key", "login-redirect"),
+    *("nothing-ok", "write-never-ok", "operation-never-ok", "no-calls", "unread-writes", "unreadable-key"),
+    *("login-redirect", "ambiguous-redirect"),
     # Properties
     *("need-unmet", "never-written", "judged-nothing", "undecided", "never-decided", "condition-never-held"),
     # Recovery

@@ -181,8 +181,8 @@ class Clients:
                 ended = await execute_operation(self._scenario, spec, host, arguments, limit, engine.timeout_type, is_abandoned)
             if client.machine.handle is not handle:  # the client was killed
                 return
-            for redirect in calls.login_redirects.values():
-                self._world.event_log.add_doubt(redirect.to_doubt())
+            for doubt in calls.doubts.values():
+                self._world.event_log.add_doubt(doubt)
             if not self._finish_call(client, spec, invoke, *revise_outcome(ended, calls)):
                 await engine.create_waiter().wait()
 

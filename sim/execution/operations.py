@@ -99,12 +99,10 @@ def call_operation(scenario: Scenario, spec: OperationSpec, client: Any, argumen
 def revise_outcome(ended: Ended, calls: HttpCalls) -> Ended:
     """Return `info` instead of an outcome that the operation's HTTP requests do not support."""
     outcome, _, reason = ended
-    if outcome is FAIL and calls.has_open_write():
-        return INFO, None, f"{reason}, while another request was open"
-    if outcome is OK:
-        for redirect in calls.login_redirects.values():
-            if redirect.is_certain:
-                return INFO, None, redirect.message
+    if outcome is FAIL and (effect := calls.describe_possible_effect()):
+        return INFO, None, f"{reason}, {effect}"
+    if outcome is OK and (redirect := calls.describe_unfollowed_write()):
+        return INFO, None, redirect
     return ended
 
 

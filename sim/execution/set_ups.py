@@ -108,8 +108,8 @@ def _run_one(world: World, machine: Machine, timeout: float) -> None:
     if not world.stopped and machine.name not in find_returned(world.event_log.history):
         _report_unfinished(world, machine, timeout)
     machine.forbid_restart()
-    for redirect in calls.login_redirects.values():
-        world.event_log.add_doubt(redirect.to_doubt())
+    for doubt in calls.doubts.values():
+        world.event_log.add_doubt(doubt)
     login = client.http.export_login()
     for other in world.machines.values():
         other.login = login
