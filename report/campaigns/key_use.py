@@ -13,10 +13,13 @@ __all__ = ["find_key_doubts", "find_unreadable_doubts"]
 FEW = 50
 """Fewer writes or keys are too few for a share."""
 
+MOST_OVERWRITTEN = 2 / 3
+"""The highest share of overwritten writes without a warning.  An even mix of reads and writes of one register already has about half."""
+
 
 def find_key_doubts(use: KeyUse) -> Iterator[Doubt]:
     """Yield a warning for each reason why most writes were never read."""
-    if use.writes >= FEW and use.overwritten > use.writes / 2:
+    if use.writes >= FEW and use.overwritten > use.writes * MOST_OVERWRITTEN:
         message = (
             f"{use.overwritten / use.writes:.0%} of the writes were overwritten before any read returned them, which hides lost writes."
         )
