@@ -145,7 +145,6 @@ class Machine:
         self.slow = 0.0  # seconds that the machine pauses after each slice
         self.memory_limits = MemoryLimits()
         self.clock = MachineClock(self)
-        self.last_uuid = 0
         # `interpose/` creates these three on first use, and has a typed accessor for each.
         self.files: Any = None
         self.loggers: Any = None

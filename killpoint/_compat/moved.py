@@ -753,7 +753,14 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
         {"FUNCTIONS": "_compat.patch_tables:POLLING", "SELECTORS": "_compat.patch_tables:SELECTORS"},
     ),
     "sim.interpose.posix": ("sim.interpose.filesystem.posix", {"FUNCTIONS": "_compat.patch_tables:POSIX"}),
-    "sim.interpose.randomness": ("sim.interpose.entropy.randomness", {"NATIVES": "_compat.patch_tables:RANDOM_NATIVES"}),
+    "sim.interpose.randomness": (
+        "sim.interpose.entropy.randomness",
+        {
+            "NATIVES": "_compat.patch_tables:RANDOM_NATIVES",
+            "getnode": "sim.interpose.entropy.uuids:getnode",
+            "uuid1": "sim.interpose.entropy.uuids:uuid1",
+        },
+    ),
     "sim.interpose.refusals": (
         "sim.interpose.process.unsupported",
         {"IGNORED": "_compat.patch_tables:IGNORED", "REFUSED": "_compat.patch_tables:REFUSED"},

@@ -44,6 +44,6 @@ SELECTORS = tuple(
     (owner, name, call.__name__.lstrip("_").lower()) for owner, name, call in _list_triples(polling.PATCHES) if owner is not select
 )
 LOGS = _list_triples(patch for patch in logs.PATCHES if patch.owner is not logging)
-REFUSED_LOGS = _list_triples(patch for patch in logs.PATCHES if patch.owner is logging)
+REFUSED_LOGS = _list_triples(patch for patch in logs.PATCHES if patch.name == "shutdown")
 IGNORED = _list_triples(patch for patch in unsupported.PATCHES if patch.owner in (trio.from_thread, faulthandler))
 REFUSED = tuple(triple for triple in _list_triples(unsupported.PATCHES) if triple not in IGNORED)

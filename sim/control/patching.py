@@ -12,7 +12,7 @@ from ..interpose import escapes
 from ..interpose.c_code import c_calls, foreign
 from ..interpose.c_code.c_calls import find_hook_doubts
 from ..interpose.captured import redirect_captured
-from ..interpose.entropy import object_hashes, object_ids, randomness, shared_generators
+from ..interpose.entropy import object_hashes, object_ids, randomness, shared_generators, uuids
 from ..interpose.filesystem import descriptors, file_locks, files, listing, memory_maps, metadata, posix, procfs, real_files, temporary
 from ..interpose.filesystem.os_aliases import list_aliases
 from ..interpose.imported_names import Replacements, restore_originals, search_modules
@@ -53,7 +53,7 @@ _OTHER_MODULES = (
     *(files, memory_maps, procfs, real_files, temporary, interception),
     *(dns, polling, socket_class),
     *(exit_hooks, file_input, host_signals, interpreter, logged_errors, logs, mutexes, resource_limits, system_info, unsupported),
-    *(environment, times, randomness, shared_generators, object_ids),
+    *(environment, times, randomness, shared_generators, uuids, object_ids),
     *(c_calls, foreign, libpq, psutil_calls),
     *(finalize_callbacks, waiters, scopes),
 )

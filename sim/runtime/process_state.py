@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import gc
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from random import Random
+from types import FunctionType
 from typing import Any, NamedTuple, Protocol
 from weakref import WeakKeyDictionary
 
@@ -43,7 +44,8 @@ class ProcessState:
         hashed: For each class's name, how many of its instances have received a repeatable hash.
         exit_hooks: The functions that were given to `atexit`, each with its call.
         environment: The content of `os.environ`, once a program that is not an app has changed it.
-        fileinput_globals: The globals of `fileinput`, once the program has used it.
+        last_uuid: The timestamp of the latest `uuid1`, in units of 100 ns.
+        module_globals: The process's copy of the globals of each standard module that keeps state there, by the module's name.
         libpq: The sockets and connections of PostgreSQL's C client, once the program has used it.
         previous: The state of the last incarnation.  Freeing its hooks before teardown could run finalizers.
     """
@@ -67,9 +69,19 @@ class ProcessState:
     hashed: Counter[str] = field(default_factory=Counter)
     exit_hooks: list[tuple[object, Callable[[], object]]] = field(default_factory=list)
     environment: dict[bytes, bytes] | None = None
-    fileinput_globals: dict[str, Any] = field(default_factory=dict)
+    last_uuid: int = 0
+    module_globals: dict[str, dict[str, Any]] = field(default_factory=dict)
     libpq: Any = None
     previous: ProcessState | None = None
+
+    def bind(self, function: FunctionType, initial: Mapping[str, Any]) -> FunctionType:
+        """Return a copy of `function` that uses the process's own globals.  They start as the module's, updated with `initial`."""
+        module = function.__globals__["__name__"]
+        if module not in self.module_globals:
+            self.module_globals[module] = {**function.__globals__, **initial}
+        bound = FunctionType(function.__code__, self.module_globals[module], function.__name__, function.__defaults__)
+        bound.__kwdefaults__ = function.__kwdefaults__
+        return bound
 
     def run_exit_hooks(self) -> None:
         """Call the hooks of `atexit`, the latest first."""

@@ -19,7 +19,8 @@ __all__ = ["HOST_FACTS", "is_lazy_import", "is_state"]
 HOST_FACTS = frozenset(
     {"environ", "getenv", "argv", "getpid", "getcwd", "open", "read_text", "read_bytes", "listdir"}
     | {"socket", "gethostname", "getfqdn", "getaddrinfo", "gethostbyname"}
-    | {"time", "time_ns", "monotonic", "now", "utcnow", "random", "urandom", "uuid1", "uuid4", "token_hex", "token_bytes"}
+    | {"time", "time_ns", "monotonic", "now", "utcnow", "random", "urandom", "token_hex", "token_bytes"}
+    | {"getnode", "uuid1", "uuid4", "uuid6", "uuid7", "uuid8"}
 )
 """The names through which a function learns something that differs between hosts or starts."""
 

@@ -264,7 +264,8 @@ ALLOWED = {
         (f"sim/interpose/{name}.py", module): "replaces the module's functions inside hosts only"
         for name, modules in (
             ("process/times", ("datetime", "time")),
-            ("entropy/randomness", ("random", "uuid")),
+            ("entropy/randomness", ("random",)),
+            ("entropy/uuids", ("uuid",)),
             ("process/unsupported", ("threading",)),
             ("process/mutexes", ("threading",)),
             ("threaded/threading_api", ("threading",)),

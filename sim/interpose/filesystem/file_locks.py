@@ -142,7 +142,10 @@ def _fcntl(machine: Machine, real: Real, fd: Any, cmd: int, arg: Any = 0) -> Any
 
 
 def _ioctl(machine: Machine, real: Real, fd: Any, *args: Any) -> Any:
-    return real(fd, *args) if file_of(machine, number_of(fd)) is None else fail(errno.ENOTTY)
+    if file_of(machine, number_of(fd)) is None:
+        return real(fd, *args)
+    is_clone = hasattr(fcntl, "FICLONE") and args[:1] == (fcntl.FICLONE,)
+    return fail(errno.EOPNOTSUPP if is_clone else errno.ENOTTY)  # as on ext4, so that `Path.copy` falls back to copying
 
 
 PATCHES = (

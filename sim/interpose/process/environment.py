@@ -11,7 +11,7 @@ from collections.abc import MutableMapping
 from typing import Any
 
 from ...base.frames import walk_host_frames
-from ...runtime.patches import Patch
+from ...runtime.patches import Patch, for_hosts, patch_each
 from ...runtime.process_state import ProcessState, state_of
 from .. import current as running
 from ..escapes import allows_escapes
@@ -81,4 +81,6 @@ PATCHES = (
     Patch(_ENVIRON, "__setitem__", _set),
     Patch(_ENVIRON, "__delitem__", _delete),
     Patch(_ENVIRON, "clear", MutableMapping.clear),  # Python 3.15 would clear the real environment in one call
+    # Only C code could have changed a host's variables unseen, so reloading would just replace them with the real process's.
+    *patch_each(os, for_hosts, {"reload_environ": lambda _machine: None}),
 )

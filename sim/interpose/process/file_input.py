@@ -16,12 +16,7 @@ _FUNCTIONS = ("input", "close", "nextfile", "filename", "lineno", "filelineno", 
 
 def _call(machine: Incarnation, real: FunctionType, /, *args: Any, **kwargs: Any) -> Any:
     """Call a function of `fileinput` with the process's copy of the module's globals."""
-    namespace = state_of(machine).fileinput_globals
-    if not namespace:
-        namespace.update(vars(fileinput), _state=None)
-    function = FunctionType(real.__code__, namespace, real.__name__, real.__defaults__)
-    function.__kwdefaults__ = real.__kwdefaults__
-    return function(*args, **kwargs)
+    return state_of(machine).bind(real, {"_state": None})(*args, **kwargs)
 
 
 PATCHES = patch_each(fileinput, for_hosts_with_real, dict.fromkeys(_FUNCTIONS, _call))

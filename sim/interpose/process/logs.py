@@ -10,9 +10,10 @@ Levels are shared by the hosts of a world and restored when the world ends.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, MutableMapping
 from functools import wraps
 from typing import TYPE_CHECKING, Any, TypeAlias
+from weakref import WeakValueDictionary
 from zlib import crc32
 
 from ...runtime.patches import Patch, for_hosts
@@ -69,6 +70,38 @@ class HostHandlers:
         state_of(machine)[logger.name] = handlers
 
 
+class _NamedHandlers(MutableMapping[str, logging.Handler]):
+    """The registry behind `logging.getHandlerByName` and `dictConfig`.  Each incarnation starts with a copy of the real one."""
+
+    def __init__(self, real: MutableMapping[str, logging.Handler]) -> None:
+        self._real = real
+
+    def _select(self) -> MutableMapping[str, logging.Handler]:
+        machine = running.machine()
+        if machine is None:
+            return self._real
+        own = state_of(machine)
+        if _NamedHandlers not in own:
+            own[_NamedHandlers] = WeakValueDictionary(self._real)
+        handlers: MutableMapping[str, logging.Handler] = own[_NamedHandlers]
+        return handlers
+
+    def __getitem__(self, name: str) -> logging.Handler:
+        return self._select()[name]
+
+    def __setitem__(self, name: str, handler: logging.Handler) -> None:
+        self._select()[name] = handler
+
+    def __delitem__(self, name: str) -> None:
+        del self._select()[name]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._select())
+
+    def __len__(self) -> int:
+        return len(self._select())
+
+
 def state_of(machine: Machine) -> dict[object, Any]:
     """Return the logging state of the running incarnation.  The key of a logger's handlers is its name."""
     loggers: Loggers | None = machine.loggers
@@ -111,6 +144,7 @@ PATCHES = (
     Patch(logging.Logger, "handlers", HostHandlers()),
     Patch(logging.Logger, "setLevel", _wrap_set_level(_set_level)),
     Patch(logging.LogRecord, "__init__", _wrap_record_init(logging.LogRecord.__init__)),
+    Patch(logging, "_handlers", _NamedHandlers(vars(logging)["_handlers"])),
     Patch(logging, "shutdown", _shut_down, for_hosts),
 )
 

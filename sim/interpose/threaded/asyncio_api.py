@@ -8,16 +8,18 @@ from __future__ import annotations
 
 import asyncio
 from contextvars import copy_context
+from functools import partial
 from itertools import count
 from typing import Any
 
+from ...runtime.patches import Toggle
 from ...threaded.context import here
 from .asyncio_delays import adjust_next_poll, describe_timer
 from .asyncio_handlers import note_new_task, run_iteration_and_cancel
 from .asyncio_iterations import has_plain_handles, run_iteration, run_stock_iteration
 from .threading_api import hash_by_age
 
-__all__ = ["Future", "Task", "TimerHandle", "create_future", "run_once"]
+__all__ = ["Future", "Task", "TimerHandle", "create_future", "patch_eager_tasks", "run_once"]
 
 
 class Task(asyncio.Task[Any]):
@@ -35,6 +37,13 @@ class Task(asyncio.Task[Any]):
             if faults is not None and faults.waiting and (loop := asyncio._get_running_loop()) is not None:
                 note_new_task(faults, self, coro, loop)
         super().__init__(coro, name=name, **options)
+
+
+def patch_eager_tasks() -> list[Toggle]:
+    """Return a patch that makes `asyncio.eager_task_factory` create a `Task`.  The factory keeps the C class in its closure."""
+    cells = getattr(getattr(asyncio, "eager_task_factory", None), "__closure__", None) or ()
+    setters = [partial(setattr, cell, "cell_contents") for cell in cells if cell.cell_contents is asyncio.Task]
+    return [Toggle(partial(assign, Task), partial(assign, asyncio.Task)) for assign in setters]
 
 
 class Future(asyncio.Future[Any]):

@@ -45,6 +45,7 @@ PATCHES: tuple[Patch | Toggle, ...] = (
     Patch(BaseSelectorEventLoop, "call_soon", asyncio_iterations.call_soon),
     Patch(asyncio.events, "TimerHandle", asyncio_api.TimerHandle),
     Patch(asyncio.tasks, "Task", asyncio_api.Task),
+    *asyncio_api.patch_eager_tasks(),
     Patch(vars(asyncio.tasks)["_GatheringFuture"], "__hash__", threading_api.hash_by_age),
     Patch(concurrent.futures.Future, "__hash__", threading_api.hash_by_age),
 )
