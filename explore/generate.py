@@ -201,8 +201,8 @@ def draw_schedule(
     schedule = apply_nemesis(ctx, DEFAULT if ctx.calibrating else select(scenario.mutant(mutant), nemesis))
     if not ctx.calibrating and schedule.noise.threads:
         schedule = plan_preemptions(schedule, calibration.find_targets(mutant), ctx.stream("planned preemptions"))
-    if LONG in ctx.used and ctx.record is not None:
-        # Only the drawn run is known to need no time to catch up.  Rewrites change it, and so may Hypothesis.
+    if LONG in ctx.used and ctx.record is not None and ctx.record.failure is None:
+        # Only the drawn run is known to need no time to catch up.  Rewrites change it, and so may Hypothesis.  Waiting could hide a failure.
         may_differ = arguments is not None or schedule != ctx.record.schedule
         schedule = schedule.replace(catch_up=schedule.catch_up or may_differ)
     return Generated(schedule, tuple(ctx.used), ctx.record)

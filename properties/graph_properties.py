@@ -75,6 +75,7 @@ class GraphProperty:
     function: GraphFunction
     name: str
     events: bool = False
+    judges_final_state: bool = False
 
     def start(self) -> Monitor:
         """Return a monitor that collects a run's events and calls the function at the end."""
@@ -163,11 +164,15 @@ class _GraphMonitor:
 
 
 @overload
-def graph_property(function: GraphFunction, *, name: str | None = None, events: bool = False) -> GraphProperty: ...
-@overload
-def graph_property(*, name: str | None = None, events: bool = False) -> Callable[[GraphFunction], GraphProperty]: ...
 def graph_property(
-    function: GraphFunction | None = None, *, name: str | None = None, events: bool = False
+    function: GraphFunction, *, name: str | None = None, events: bool = False, judges_final_state: bool = False
+) -> GraphProperty: ...
+@overload
+def graph_property(
+    *, name: str | None = None, events: bool = False, judges_final_state: bool = False
+) -> Callable[[GraphFunction], GraphProperty]: ...
+def graph_property(
+    function: GraphFunction | None = None, *, name: str | None = None, events: bool = False, judges_final_state: bool = False
 ) -> GraphProperty | Callable[[GraphFunction], GraphProperty]:
     """Turn a function of the networkx history graph into a property.  Use it as a decorator, with or without arguments.
 
@@ -176,6 +181,7 @@ def graph_property(
             returning False.  The first violation is reported.
         name: The property's name in reports.  The default is the function's name.
         events: Also put invocations, completions, observations and incidents into the graph.  By default it holds operations only.
+        judges_final_state: The function judges only the state after recovery, so a long run gets time to catch up.
 
     Returns:
         A property for a scenario's `properties` or `liveness`, or for `killpoint.check`.
@@ -184,10 +190,10 @@ def graph_property(
         TypeError: `function` is not callable, or is async.
     """
     if function is None:
-        return partial(graph_property, name=name, events=events)
+        return partial(graph_property, name=name, events=events, judges_final_state=judges_final_state)
     if not callable(function) or inspect.iscoroutinefunction(function) or inspect.isasyncgenfunction(function):
         raise TypeError(f"graph_property needs an ordinary function of the graph, but it got {render(function)}")
-    return GraphProperty(function, name or str(getattr(function, "__name__", type(function).__name__)), events)
+    return GraphProperty(function, name or str(getattr(function, "__name__", type(function).__name__)), events, judges_final_state)
 
 
 def ordered_pairs(graph: HistoryGraph, kind: str = "real-time") -> Iterator[tuple[Operation, Operation]]:

@@ -36,7 +36,7 @@ __all__ = [
     "Verdict",
     "flatten_items",
 ]
-__all__ += ["kinds_of", "observations_of", "verdict_of"]
+__all__ += ["is_about_final_state", "kinds_of", "observations_of", "verdict_of"]
 
 
 class Status(StrEnum):
@@ -212,7 +212,11 @@ class ReadChecker(Protocol):
 
 @runtime_checkable
 class Property(Protocol):
-    """A condition that must hold in every run.  Properties are immutable, so one instance can serve many runs at once."""
+    """A condition that must hold in every run.  Properties are immutable, so one instance can serve many runs at once.
+
+    A property that judges only the state after recovery says so with the attribute `judges_final_state = True`.  A long run that violates
+    it is then repeated with time to catch up.  The attribute can also be the set of the kinds of evidence for which that holds.
+    """
 
     @property
     def name(self) -> str:
@@ -222,6 +226,18 @@ class Property(Protocol):
     def start(self) -> Monitor:
         """Return a new monitor for one run."""
         ...
+
+
+def is_about_final_state(prop: Property, monitor: Monitor, violation: Verdict) -> bool:
+    """Return True if a violation is of this property, and more time to recover could have prevented it."""
+    if violation.name != prop.name:
+        return False
+    if hasattr(monitor, "list_violations"):  # it combines other properties
+        return all(is_about_final_state(*part) for part in monitor.list_violations())
+    declared = getattr(prop, "judges_final_state", False)
+    if isinstance(declared, set | frozenset | tuple | list):
+        return violation.signature[1] in declared
+    return declared is True
 
 
 def verdict_of(prop: Property, events: Iterable[Event]) -> Verdict:

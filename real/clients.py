@@ -58,7 +58,7 @@ class ClientRunner:
         self.threads = ClientThreads()
         self._execute = self.threads.execute if isinstance(client, ThreadedClient) else execute_operation
         self.dead = False
-        self.is_ok = False
+        self.outcome = Outcome.INFO
         """Whether the last operation has succeeded."""
         self.idle = trio.Event()
         self.idle.set()
@@ -79,7 +79,7 @@ class ClientRunner:
 
     def mark_busy(self) -> None:
         """Mark the client as busy before its operation starts."""
-        self.is_ok = False
+        self.outcome = Outcome.INFO
         self.idle = trio.Event()
 
     async def call(self, spec: OperationSpec, action: Call) -> None:
@@ -110,7 +110,7 @@ class ClientRunner:
         complete = Complete(0, 0.0, self._process, invoke.operation, outcome, result, error)
         detail = {"process": self._process, "operation": invoke.operation, "outcome": str(outcome), "result": result, "error": error}
         self._diary.write(self._now(), "complete", self.client.name, detail, cause, complete)
-        self.is_ok = outcome is Outcome.OK
+        self.outcome = outcome
         if outcome is Outcome.INFO:
             self._processes += 1
             self._process = f"{self.client.name}.{self._processes}"

@@ -22,18 +22,17 @@ import msgspec
 import trio
 
 from ..explore.catalog import find_scenario
-from ..properties.history import History
+from ..properties.history import History, Outcome
 from ..properties.invariants.safety import add_no_crash
 from ..sim import codec
 from ..sim.apps.entry import App
 from ..sim.base.http_client import HttpCalls, Login
-from ..sim.execution import find_returned, first_scenario_problem, list_read_back, takes_keys
+from ..sim.execution import count_unused, find_returned, first_scenario_problem, list_read_back, renew_unique
 from ..sim.execution.app_hosts import list_programs
 from ..sim.execution.call_targets import find_call_targets
 from ..sim.execution.duration import describe_unfinished, is_standalone, list_clients
 from ..sim.execution.injection import has_active_faults
 from ..sim.execution.loads import LoadCalls, choose_client, list_turns
-from ..sim.execution.read_back import PAUSE, ReadBack
 from ..sim.execution.set_ups import STARTUP
 from ..sim.execution.written_keys import list_written_keys
 from ..sim.fault import ANY
@@ -42,6 +41,8 @@ from ..sim.injecting.targeting import ArmedFault
 from ..sim.processes import find_process_hosts
 from ..sim.record import ENDED, Record, Statistics, Strike
 from ..sim.recording import check_events
+from ..sim.recovery.finals import list_final_calls
+from ..sim.recovery.read_back import ATTEMPTS, PAUSE, ReadBack
 from ..sim.scenario import CLIENTS, HOSTS, Scenario, ScenarioError
 from ..sim.schedule import QUORUM_SAFE, Action, Call, Inject, Load, Schedule, Trigger, follows_read_back
 from ..sim.session import LINGER
@@ -187,6 +188,7 @@ class _RealRun:
         self.waiting: dict[int, Inject] = {}
         self.numbers = count(1)
         self.busy = 0
+        self.started: list[Call] = []
         self.cleanup = ExitStack()
         self.calmed: float | None = None
         self.missed = dict.fromkeys(range(len(schedule.actions)), ENDED)
@@ -384,6 +386,7 @@ class _RealRun:
             self.busy += 1
             return False
         desk.mark_busy()
+        self.started.append(action)
         self.nursery.start_soon(desk.call, spec, action)
         return True
 
@@ -439,9 +442,21 @@ class _RealRun:
         first = next(iter(desks.values()), None)
         if first is not None:
             await self._wait_idle(first)
-            for spec in self.operations.values():
-                if spec.final and not takes_keys(spec) and self._start_call(desks, Call(world.now, first.client.name, spec.name)):
-                    await self._wait_idle(first)
+            await self._call_finals(desks, first)
+
+    async def _call_finals(self, desks: Mapping[str, ClientRunner], desk: ClientRunner) -> None:
+        """Call the final operations, each again after an unknown outcome."""
+        unused = count_unused(self.operations, self.started)
+        for name, template, client in list_final_calls(self.operations, desk.client.name):
+            for attempt in range(ATTEMPTS):
+                if attempt:
+                    await self._sleep_until(self.world.now + PAUSE)
+                arguments = renew_unique(self.operations[name], template, unused)
+                if not self._start_call(desks, Call(self.world.now, client, name, arguments)):
+                    break
+                await self._wait_idle(desk)
+                if desk.outcome is not Outcome.INFO:
+                    break
 
     async def _recover(self) -> None:
         """End all faults, restart the dead hosts, and wait for the scenario's `calm` seconds."""
@@ -481,11 +496,11 @@ class _RealRun:
                     self._start_call(desks, read.call(self.world.now, desk.client.name))
                 for read, desk in reads:
                     await self._wait_idle(desk)
-                    plan.report(read, is_ok=desk.is_ok)
+                    plan.report(read, is_ok=desk.outcome is Outcome.OK)
         for read, client in plan.reread_contested([name for name, desk in desks.items() if not desk.dead]):
             self._start_call(desks, read.call(self.world.now, client))
             await self._wait_idle(desks[client])
-            plan.report(read, is_ok=desks[client].is_ok)
+            plan.report(read, is_ok=desks[client].outcome is Outcome.OK)
         await self._sleep_until(self.world.now + min(self.scenario.calm, LINGER))  # reads may have changed the hosts' states
 
     async def _await_programs(self) -> None:

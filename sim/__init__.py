@@ -12,7 +12,7 @@ The package has these parts, lowest first.  A part imports only from earlier one
 6. What a program calls: `net`, `interpose`, `sqlite`.
 7. All hosts together: `control`, `world`.
 8. Input and output: `fault`, `budget`, `schedule`, `record`, `faults`, `scenario`, `transactions`, `processes`, `apps`, `servers`.
-9. Executing and storing schedules: `execution`, `lifecycle`, `codec`, `session`, `rerun`.
+9. Executing and storing schedules: `execution`, `recovery`, `lifecycle`, `codec`, `session`, `rerun`.
 
 A part below `world` declares what it needs from a world as a protocol, such as `EngineWorld`, `KernelWorld` or `MachineWorld`.
 
@@ -22,7 +22,7 @@ Other packages import only the following modules, and from each only the names t
 - To declare a system: `host`, `scenario`, `transactions`, `fault`, `faults`, `faults.contract`, `faults.disk`, `budget`, `apps.entry`,
   `sqlite.connecting`, `servers`, `servers.pgbouncer`, `servers.postgres`, `servers.redis`.
 - To describe a run: `schedule`, `base.budgets`, `noise`, `record`, `recording`, `recording.trace`, `codec`.
-- To execute it: `session`, `rerun`, `execution`, `world`, `machine`, `processes`, `control.patching`, `runtime.watchdog`.
+- To execute it: `session`, `rerun`, `execution`, `recovery`, `world`, `machine`, `processes`, `control.patching`, `runtime.watchdog`.
 - To report errors: `base.doubts`, `base.frames`, `base.platform`, `base.user_errors`, `interpose.escapes`.
 - To reach a host's data: `disk`, `disk.digest`, `disk.states`, `interpose.filesystem.host_files`, `servers.contents`, `state`.
 - To follow its threads and tasks: `runtime`, `runtime.debugging`, `runtime.stacks`, `trio_engine`, `threaded`, `base.thread_observer`,
@@ -33,7 +33,7 @@ Other packages import only the following modules, and from each only the names t
 A real run must treat a scenario as a simulated run does, so `real/` also shares these modules:
 
 - For clients: `base.http_client`, `execution.call_targets`, `execution.duration`, `execution.loads`, `execution.operations`,
-  `execution.read_back`, `execution.set_ups`, `execution.shared_clients`, `execution.written_keys`.
+  `execution.set_ups`, `execution.shared_clients`, `execution.written_keys`, `recovery.finals`, `recovery.read_back`.
 - For faults: `devices.memory`, `disk.errors`, `execution.injection`, `injecting.fault_ends`, `injecting.membership`, `injecting.targeting`.
 - For hosts: `base.exit_status`, `execution.app_hosts`, `interpose.process.times`, `recording.payload`, `threaded.waiter`,
   `threaded.wrappers`.

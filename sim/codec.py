@@ -80,7 +80,7 @@ __all__ = [
 FORMAT = "killpoint.schedule/1"
 FORMAT_WITH_LOADS = "killpoint.schedule/2"
 """The format of a file with a `Load`, `catch_up` or `keeps_fault`.  Other files keep format 1, so that earlier releases can read them."""
-BEHAVIOUR = 7
+BEHAVIOUR = 8
 """The version of the simulator's behaviour.  Increase it with every change that gives an existing schedule another run digest."""
 
 _NOTES = ("failure", "made_by", "code")

@@ -116,6 +116,7 @@ class Machine:
             "deliveries",
             "engine",
             "handle",
+            "heard_at",
             "index",
             "name",
             "paused",
@@ -181,6 +182,8 @@ class Machine:
         self.sends = 0
         self.addressee = ""  # the receiver of the last message, tracked only while a fault is armed
         self.deliveries = 0
+        self.heard_at = -inf
+        """The virtual time at which data from another host last arrived."""
         self.slices = 0
         self.disk_begun = 0
         self.disk_operations = 0

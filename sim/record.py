@@ -152,6 +152,8 @@ class Record(msgspec.Struct, frozen=True):
     """The doubts that this run alone gives, at most one for each code."""
     loads: Mapping[int, tuple[int, ...]] = {}
     """The ids of the operations that each `Load` of a simulated run has started, by the position of its action."""
+    may_be_late: bool = False
+    """Whether the run has violations, and all are about the final state.  The system may only have needed more time."""
 
     @property
     def failure(self) -> Verdict | None:

@@ -222,7 +222,7 @@ class Schedule(msgspec.Struct, frozen=True):
         budget: `quorum-safe` skips faults that would impair more hosts than the system tolerates.  `unlimited` injects all faults.
         uptime: The longest uptime of a machine at the start, in seconds.  With 0, the default for files without this field, all hosts share
             one monotonic clock that no reboot resets.
-        catch_up: Prolong the recovery phase in proportion to the longest outage and the number of calls.
+        catch_up: Prolong the recovery phase by the scenario's `recovery_time`.
         calm_at: All faults end at this virtual time, or one second after the last action if that is later.
         persistence: The disk model: `posix`, `ext4`, or `legacy` for files without this field.
         until_return: Whether the run lasts until the programs of the system hosts return.  A program that is stuck then fails it.

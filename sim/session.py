@@ -11,7 +11,8 @@ later.  A second executor would have to break every tie between an action and an
 2. `dispatcher` executes the actions, and passes the faults to `injector`.
 3. `recovery` ends all faults shortly after the last action, and reads the system's final state.
 4. `verdicts` asks the properties, and `records` assembles the `Record`.
-5. `hang_check` probes a system that may have stopped working.
+
+Afterwards, `recovery/hangs.py` probes a system that may have stopped working.
 
 No part keeps the session alive.  Automatic garbage collection is off during runs, and a search makes thousands of them, so a
 finished run should be freed by reference counting alone.  Subclasses may override `linger`, `calm` and `close`, which is why the session
@@ -26,17 +27,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 
-from msgspec.structs import asdict
+from msgspec.structs import asdict, replace
 
 from ..properties.history import Outcome, Value
-from ..properties.verdict import Property
+from ..properties.verdict import Property, Verdict
 from .base.thread_observer import observe_threads
 from .devices.clock import UPTIME
-from .execution import hangs
-from .execution.availability import check_availability, is_service_owed
 from .execution.clients import Clients
 from .execution.learning import prepare_hosts
-from .execution.probes import Prober
 from .execution.reloading import choose_reload
 from .execution.set_ups import run_set_ups
 from .execution.warm_up import warm_up
@@ -44,7 +42,6 @@ from .fault import Fault
 from .faults import PowerLoss
 from .lifecycle import startup
 from .lifecycle.dispatcher import Dispatcher
-from .lifecycle.hang_check import HangCheck
 from .lifecycle.injector import Injector
 from .lifecycle.isolation import Isolation
 from .lifecycle.records import RecordBuilder
@@ -54,6 +51,10 @@ from .lifecycle.verdicts import collect_verdicts
 from .machine import Machine
 from .record import Record, Strike
 from .recording.trace import TraceEvent
+from .recovery.availability import check_availability, is_service_owed
+from .recovery.caller import Caller
+from .recovery.hangs import HangCheck, judge_overdue
+from .recovery.promise import Recovery
 from .runtime.debugging import ignoring_breakpoints
 from .scenario import Scenario
 from .schedule import QUORUM_SAFE, Action, Call, Inject, Noise, Override, Schedule
@@ -154,8 +155,8 @@ class Session:
         self._injector = Injector(world, clients, header.scenario)
         status = SessionStatus(self, clients)
         self._dispatcher = Dispatcher(world, clients, self._injector, status)
-        self._recovery = RecoveryPhase(world, self.scenario, self._hooks, clients, self._injector, status)
-        self._hang_check = HangCheck(world, self.scenario, clients, self._injector, self._dispatcher, self._recovery)
+        self._caller = Caller(world, clients, status, self._dispatcher.list_used)
+        self._recovery = RecoveryPhase(self._caller, self.scenario, self._hooks, self._injector)
 
         self._isolation.begin_run()
         self.properties = startup.choose_properties(self.scenario, header.budget) if judge else []
@@ -248,7 +249,7 @@ class Session:
         self._header = self._header.replace(keeps_fault=True)
 
     def _owes_service(self) -> bool:
-        return is_service_owed(self.world, self.scenario, self._injector.strikes)
+        return is_service_owed(self._caller, self.scenario, self._injector.strikes)
 
     def advance_to(self, time: float) -> None:
         """Process every event before `time`."""
@@ -358,7 +359,7 @@ class Session:
         self._dispatcher.dissolve()
         self._injector.dissolve()
         self._clients.dissolve()
-        del self.world, self._recovery, self._hang_check
+        del self.world, self._recovery, self._caller
 
     def calm(self) -> None:
         """Run the recovery phase and the final operations, like `finish`, but keep the world available for inspection."""
@@ -382,9 +383,7 @@ class Session:
                 self.world.run_to(start + max(LINGER, earliest - start), last=True)
             self._hooks.prolong_phase(self.world)
             if self._header.keeps_fault:
-                used = self._dispatcher.list_used()
-                calls = check_availability(self.world, self.scenario, self._clients, used, self._injector.strikes)
-                self._dispatcher.availability_calls = calls
+                check_availability(self._caller, self.scenario, self._injector.strikes)
 
     def _calm_down(self) -> None:
         self.linger()
@@ -397,35 +396,60 @@ class Session:
         liveness: Sequence[Property] = ()
         if self.scenario.survives_outages and self._header.budget != QUORUM_SAFE:  # a quorum-safe run has monitored them
             liveness = self.scenario.liveness
-        verdicts, judged = collect_verdicts(world, self.properties, liveness, self._recovery, cut_short=cut_short)
+        verdicts = collect_verdicts(world, self.properties, liveness, self._recovery, cut_short=cut_short)
         builder = RecordBuilder(world, self._clients, self._injector, self._dispatcher, self._recovery, self._isolation.shared)
         schedule = self.schedule
-        return builder.build(schedule, verdicts, judged, pinned=self.pin(schedule), changed=self._changed)
+        return builder.build(schedule, verdicts, pinned=self.pin(schedule), changed=self._changed)
+
+    def _is_disturbed(self) -> bool:
+        """Return True if a fault was injected or a message was lost."""
+        return self.world.network.dropped > 0 or self._injector.has_struck()
 
     def _may_hang(self) -> bool:
-        """Return True if the system has to be probed after the verdicts."""
+        """Return True if the run has to go on after the verdicts, for the check `NoHang`."""
         if self.stopped or not self.properties:
             return False
-        return self._hang_check.is_needed()
+        return self._needs_probes() or any(spec.must_end for spec in self.operations.values())
+
+    def _needs_probes(self) -> bool:
+        """Return True if the system could have recovered from its faults, or a call went wrong without any."""
+        if not self.scenario.check_hangs or not self.operations or not self.world.clients:
+            return False
+        if self._is_disturbed():
+            return self._recovery.promise is not Recovery.IMPOSSIBLE
+        return self._clients.last_unanswered >= 0.0 or self._clients.has_open_call()
 
     def _check_hang(self, record: Record) -> Record:
-        """Add a verdict or a doubt to a record if the system has stopped working for good."""
+        """Add a verdict or a doubt to a record if the system or a client has stopped working for good."""
         if record.failure is not None or not self._may_hang():
             return record
         self._cut_short = False
-        return self._hang_check.check(record, self._tear_down, self._run_control)
+        result = None
+        if self._clients.overdue is None and self._needs_probes():
+            check = HangCheck(self._caller, record, self._recovery.state_terms(), self._replay)
+            result = check.check_recovery(self._tear_down) if self._is_disturbed() else check.check_silence()
+        elif self._clients.has_open_call():
+            with self._caller.detach():
+                pass  # the open calls end here, or become overdue
+        if self._clients.overdue is not None:
+            result = judge_overdue(self._clients.overdue, record)
+        if isinstance(result, Verdict):
+            return replace(record, verdicts=(*record.verdicts, self.world.errors.doubt(result)))
+        return record if result is None else replace(record, doubts=(*record.doubts, result))
 
-    def _run_control(self, schedule: Schedule, stall: hangs.Stall) -> Prober:
-        """Close this run, execute its control run, and return the prober that has tested that run for the stall."""
-        self.close()  # the control run needs the modules in their original state
-        with observe_threads(None), ignoring_breakpoints(), closing(Session.under(schedule, self._declared, judge=False)) as control:
-            with control.world.drive:
+    @contextmanager
+    def _replay(self, schedule: Schedule, is_control: bool) -> Iterator[Caller]:
+        """Close this run, execute a schedule and its recovery phase without properties, and yield the caller of that run."""
+        self.close()  # the other run needs the modules in their original state
+        with observe_threads(None), ignoring_breakpoints(), closing(Session.under(schedule, self._declared, judge=False)) as other:
+            with other.world.drive:
                 for action in schedule.actions:
-                    control.apply(action)
-                control.calm()
-            prober = control._hang_check.create_prober()
-            hangs.probe_control(prober, stall)
-        return prober
+                    if is_control and isinstance(action, Call):  # every call must be made, although its timing differs
+                        other.world.run_to(action.at)
+                        other._caller.await_idle(action.client)
+                    other.apply(action)
+                other.calm()
+            yield other._caller
 
 
 class _BatchSession(Session):

@@ -1,9 +1,8 @@
-"""Measure what the recovery check costs in healthy runs, and list its alarms, for docs/benchmarks/performance.md.
+"""Measure the share of a healthy search that the check of recovery takes, and list its alarms, for docs/benchmarks/performance.md.
 
-    python -m benchmarks.exploring.recovery [--schedules 20] [SCENARIO ...]
+    python -m benchmarks.exploring.recovery [--schedules 100] [SCENARIO ...]
 
-Each schedule runs with and without `check_hangs`, in alternating order.  The default scenarios are the bundled systems and the correct
-protocols.  The exit code is 1 if a run fails.
+The default scenarios are the bundled systems and the correct protocols.  The exit code is 1 if a run fails.
 """
 
 from __future__ import annotations
@@ -11,12 +10,16 @@ from __future__ import annotations
 import sys
 import time
 from collections import Counter
+from collections.abc import Callable
+from typing import Any
+from unittest.mock import patch
 
 from benchmarks import ROOT
 from benchmarks.support.command import Parser, Table
+from killpoint.explore.campaign import search
 from killpoint.explore.catalog import find_scenario
-from killpoint.explore.generate import generate_named
-from killpoint.sim.session import run
+from killpoint.sim.record import Record
+from killpoint.sim.recovery.hangs import HangCheck
 
 PROTOCOLS = sorted((ROOT / "benchmarks" / "protocols").glob("*.py"))
 SCENARIOS = ["civictrust", "statehouse", "shardex", *(f"{path}:SCENARIO" for path in PROTOCOLS)]
@@ -25,20 +28,33 @@ SCENARIOS = ["civictrust", "statehouse", "shardex", *(f"{path}:SCENARIO" for pat
 def measure(table: Table, reference: str, schedules: int) -> bool:
     """Print the row of one scenario.  Return True if all its runs passed."""
     scenario = find_scenario(reference)
-    seconds = {True: 0.0, False: 0.0}
+    seconds: Counter[str] = Counter()
     alarms: Counter[str] = Counter()
-    for number in range(schedules):
-        schedule = generate_named(scenario, 1, number).schedule
-        for is_checked in sorted(seconds, reverse=number % 2 == 1):
-            scenario.check_hangs = is_checked
+
+    def time_calls(name: str, function: Callable[..., Any]) -> Callable[..., Any]:
+        def call(*arguments: object, **keywords: object) -> object:
             began = time.process_time()
-            record = run(schedule, scenario)
-            seconds[is_checked] += time.process_time() - began
-            if is_checked:
-                alarms.update(doubt.code for doubt in record.doubts)
-                alarms["failure"] += record.failure is not None
+            try:
+                return function(*arguments, **keywords)
+            finally:
+                seconds[name] += time.process_time() - began
+
+        return call
+
+    def check_recovery(check: HangCheck, tear_down: Callable[[], None]) -> object:
+        return timed_check(check, time_calls("teardown", tear_down))  # every run is torn down, with or without the check
+
+    def count_alarms(_number: int, record: Record) -> None:
+        alarms.update(doubt.code for doubt in record.doubts)
+        alarms["failure"] += record.failure is not None
+
+    timed_check = time_calls("check", HangCheck.check_recovery)
+    timed_parts = {name: time_calls("check", getattr(HangCheck, name)) for name in ("__init__", "check_silence")}
+    with patch.multiple(HangCheck, check_recovery=check_recovery, **timed_parts):
+        time_calls("search", search)(scenario, seed=1, examples=schedules, each=count_alarms)
+    share = (seconds["check"] - seconds["teardown"]) / seconds["search"]
     listed = ", ".join(f"{code} in {runs}" for code, runs in alarms.items() if runs)
-    table.add_row(scenario.label(), f"{seconds[False]:.2f}", f"{seconds[True] / seconds[False]:.3f}", listed or "none")
+    table.add_row(scenario.label(), f"{seconds['search']:.1f}", f"{share:.1%}", listed or "none")
     return not alarms["failure"]
 
 
@@ -46,9 +62,9 @@ def main() -> int:
     """Measure the scenarios, and print a table."""
     parser = Parser(__doc__)
     parser.add_argument("scenarios", nargs="*", default=SCENARIOS, metavar="SCENARIO")
-    parser.add_argument("--schedules", type=int, default=20)
+    parser.add_argument("--schedules", type=int, default=100)
     options = parser.parse_args()
-    table = Table("scenario", "CPU seconds without the check", "ratio with it", "alarms")
+    table = Table("scenario", "CPU seconds", "share of the check", "alarms")
     passed = [measure(table, reference, options.schedules) for reference in options.scenarios]
     return int(not all(passed))
 

@@ -3,8 +3,8 @@
     python -m benchmarks.search.services [--schedules N] [--seed N] [CASE ...]
 
 Each file in `services/` has the scenarios `Broken` and `Corrected`. They use little more than the README teaches,
-so the table shows what a new user would see. The exit code is 1 if a broken service passes without a warning that it is stuck, a
-correction does not pass, or a search has no verdict.
+so the table shows what a new user would see. The exit code is 1 if a broken service passes, a correction does not pass,
+or a search has no verdict.
 """
 
 import json
@@ -41,13 +41,6 @@ def describe(search: subprocess.CompletedProcess[str]) -> str:
     return " ".join(reasons + summary["warnings"])
 
 
-def warns_of_stall(search: subprocess.CompletedProcess[str]) -> bool:
-    """Return True if a search passed, but warned that an operation did not recover."""
-    if search.returncode != VALID:
-        return False
-    return any(doubt["code"] == "stuck-operation" for doubt in json.loads(search.stdout)["summary"]["doubts"])
-
-
 def main() -> int:
     """Print one row for each scenario, and return the exit code."""
     parser = Parser(__doc__)
@@ -61,8 +54,6 @@ def main() -> int:
         for scenario, expected in EXPECTED_EXIT_CODES.items():
             search, _wall, seconds = explore(f"{FOLDER / name}.py:{scenario}", options.schedules, options.seed)
             table.add_row(name, scenario, search.returncode, f"{seconds:.1f}", describe(search))
-            if scenario == "Broken" and warns_of_stall(search):
-                continue
             if search.returncode not in expected:
                 exit_code = 1
     return exit_code

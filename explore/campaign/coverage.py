@@ -19,7 +19,7 @@ from random import Random
 from ...report.campaigns.stats import Tally
 from ...report.formatting import format_count
 from ...sim.base.doubts import list_waived
-from ...sim.execution import is_read, list_readers
+from ...sim.execution import guess_effects, is_read, list_readers
 from ...sim.fault import Fault, draw_from_mix
 from ...sim.scenario import Scenario
 from ..inspection.conditions import declared_conditions
@@ -49,6 +49,7 @@ def make_empty_tally(scenario: type[Scenario], mutant: str | None = None, nemesi
     tally.nemeses = {each.name: 0 for each in requested(scenario.mutant(mutant), nemesis)}
     tally.has_chosen_nemeses = bool(tally.nemeses)
     tally.writers = _list_writers(scenario.mutant(mutant))
+    tally.guessed_effects = guess_effects(scenario.mutant(mutant).operations())
     tally.given_doubts = list(find_declaration_doubts(scenario.mutant(mutant)))
     tally.waive = list_waived(scenario.mutant(mutant).waive)
     return tally

@@ -157,9 +157,7 @@ class BaselineRun(Session):
     def _call_final_operations(self) -> None:
         """Read the written keys back, and call the scenario's final operations."""
         self._recovery.read_back()
-        for spec in self.operations.values():
-            if spec.final and self.world.clients and not self.stopped:
-                self._clients.call_final(spec)
+        self._recovery.call_finals()
 
 
 class _ArmedEverywhere(dict[str, Any]):

@@ -34,6 +34,7 @@ from .crashes import explain_crashes
 from .ext4_check import Ext4Check, check_on_ext4, ext4_lines
 from .failed_start import is_failed_start
 from .graph_confirm import confirm_on_graph, graph_lines
+from .longer_calm import find_sufficient_calm
 from .races import explain_races
 from .redelivery import explain_redelivery
 from .shared_state import explain_shared_state
@@ -79,6 +80,8 @@ class FailureReport(msgspec.Struct, frozen=True):
     warnings: tuple[str, ...] = ()
     story: Story | None = None
     redelivery: Redelivery | None = None
+    sufficient_calm: float | None = None
+    """A `calm` with which the run passes."""
     failed_start: bool = False
     """Whether an app could not start.  Its exception is then the whole explanation."""
 
@@ -130,7 +133,7 @@ class FailureReport(msgspec.Struct, frozen=True):
         crashes = self.crash_report or CrashReport()
         files = crash_report_lines(msgspec.structs.replace(crashes, suggestions=()))
         causes = suggestion_lines(crashes) + fact_lines(self.story) + redelivery_lines(self.redelivery)
-        causes += shared_cause_lines(self.shared_cause)
+        causes = self._advise_calm() + causes + shared_cause_lines(self.shared_cause)
         if self.graph_check is not None and self.graph_check.status == "disagreement":
             causes = graph_lines(self.graph_check) + causes
         notes = note_lines(record) + ext4_lines(self.ext4)
@@ -152,6 +155,11 @@ class FailureReport(msgspec.Struct, frozen=True):
             "notes": lambda room: fit_lines(notes, room) + self._wrap_warnings(),
         }
 
+    def _advise_calm(self) -> list[str]:
+        if self.sufficient_calm is None:
+            return []
+        return [f"The system recovers later: this schedule passes with `calm = {self.sufficient_calm:g}` in the scenario."]
+
     def _wrap_warnings(self) -> list[str]:
         """Return the warnings, which are never left out.  A command stays on one line, so that it can be copied."""
         lines = []
@@ -168,7 +176,7 @@ class FailureReport(msgspec.Struct, frozen=True):
     def list_remarks(self) -> list[str]:
         """Return the last lines of the report, which a page shows as they are."""
         checks = crash_report_lines(self.crash_report) + fact_lines(self.story) + ext4_lines(self.ext4) + redelivery_lines(self.redelivery)
-        return [*checks, *note_lines(self.record), *shared_cause_lines(self.shared_cause), *self.warnings]
+        return [*checks, *self._advise_calm(), *note_lines(self.record), *shared_cause_lines(self.shared_cause), *self.warnings]
 
     def to_dict(self) -> dict[str, object]:
         """Return the explanations and the notes for a JSON document."""
@@ -203,6 +211,10 @@ def explain_failure(
     shown = attempt("the details of its run", lambda: annotate_run(record, scenario)) or record
     note_run_secrets(shown)
     story = attempt("the story", lambda: build_story(shown, scenario, stop))
+    redelivery = attempt("the place of the lost items", lambda: explain_redelivery(shown, scenario, limit_trials(_WAIT_SHARE)))
+    calm = None
+    if redelivery is None:
+        calm = attempt("the runs with a longer calm", lambda: find_sufficient_calm(record, scenario, limit_trials(_WAIT_SHARE)))
     return FailureReport(
         shown,
         ext4=attempt("the check under ext4", lambda: check_on_ext4(record, scenario, limit_trials())),
@@ -211,7 +223,8 @@ def explain_failure(
         statement_report=attempt("the statements", lambda: build_statement_report(shown, story=story)),
         graph_check=attempt("the check on the graph", lambda: confirm_on_graph(record, scenario)),
         shared_cause=attempt("the check for shared state", lambda: explain_shared_state(record, scenario, stop)),
-        redelivery=attempt("the place of the lost items", lambda: explain_redelivery(shown, scenario, limit_trials(_WAIT_SHARE))),
+        redelivery=redelivery,
+        sufficient_calm=calm,
         story=story,
         failed_start=is_failed_start(record, scenario),
         warnings=tuple(warnings),

@@ -14,9 +14,9 @@ from ...report.wire import decode_base64_json, list_entries
 from ...sim.record import Record
 from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
-from ...sim.schedule import Schedule
 from ...sim.servers.contents import read_contents
 from ...sim.session import Session
+from .longer_calm import run_with_calm
 from .story.items import OFFSET, count_words, enlarge_values, is_small, list_lost_items
 from .story.locks import find_stale_locks
 
@@ -39,7 +39,7 @@ def explain_redelivery(record: Record, scenario: type[Scenario], stop: Callable[
     for calm in _WAITS:
         if calm <= fails_with:
             continue
-        longer = _run_with_calm(record.schedule, scenario, calm, stop)
+        longer = run_with_calm(record.schedule, scenario, calm, stop)
         if longer is None:
             break
         if longer.status is Status.VALID:
@@ -74,24 +74,3 @@ def _find_held(record: Record, scenario: type[Scenario]) -> tuple[HeldItem, ...]
                 name = container.name.replace(str(stored), str(item))
                 held.append(HeldItem(item, container.host, container.database, container.kind, name))
     return tuple(held)
-
-
-def _run_with_calm(schedule: Schedule, scenario: type[Scenario], calm: float, stop: Callable[[], bool]) -> Record | None:
-    """Run a schedule with another `calm`.  Return None if `stop`, which is called every virtual second, has ended the run."""
-    if stop():
-        return None
-    with ignoring_breakpoints(), closing(Session.under(schedule, scenario)) as session:
-        vars(session.scenario)["calm"] = calm
-        world = session.world
-
-        def poll() -> None:
-            if stop():
-                world.stop()
-            else:
-                world.look_at(world.now + 1.0, poll)
-
-        for action in schedule.actions:
-            session.apply(action)
-        poll()
-        record = session.conclude()
-    return None if stop() else record

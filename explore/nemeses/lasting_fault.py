@@ -1,6 +1,6 @@
 """Runs for `Available`: let the system serve, and then inject one fault that does not end.
 
-The run itself makes the calls that decide (`sim/execution/availability.py`), so that no shrinker can delete them.
+The run itself makes the calls that decide (`sim/recovery/availability.py`), so that no shrinker can delete them.
 """
 
 from __future__ import annotations
@@ -8,9 +8,9 @@ from __future__ import annotations
 from math import inf
 from random import Random
 
-from ...sim.execution import can_last, find_patience, list_promises
 from ...sim.fault import Fault, draw_from_mix, vary_fault
 from ...sim.faults import Partition
+from ...sim.recovery import can_last, find_patience, list_promises
 from ...sim.schedule import QUORUM_SAFE, Action, Call, Inject, Load, Noise
 from ...sim.session import LINGER
 from ..calibration import log_uniform
@@ -53,7 +53,7 @@ def lasting_fault(ctx: Context) -> list[Action] | None:
     if not promises or not (ctx.budget_is_free or ctx.header.budget == QUORUM_SAFE):
         return None
     random = ctx.stream("lasting fault")
-    patience = find_patience(promises[0], scenario.calm)
+    patience = find_patience(promises[0], scenario)
     fault = _draw_lasting(ctx, random, patience)
     if fault is None and getattr(ctx.scenario, "chosen_faults", False):
         return None

@@ -31,7 +31,7 @@ Notes = Sequence[tuple[str, dict[str, str]]]
 _DETAILED = 5
 """With more tests than this, a doubt that they share names only the first."""
 
-_DETAILS = ("struck", "checked", "longest", "novelty", "slow", "waived", "failover", "background")
+_DETAILS = ("struck", "checked", "guessed", "longest", "novelty", "slow", "waived", "failover", "background")
 """The notes of a passing test that `-v` shows."""
 
 

@@ -28,10 +28,11 @@ from ..properties.verdict import Status
 from ..report.text import strike_text
 from ..run import Run
 from ..sim.base.doubts import list_waived
-from ..sim.execution import count_unused, fill, find_unknown_names, find_unknown_names_in, list_promises, may_start_apps
+from ..sim.execution import count_unused, fill, find_unknown_names, find_unknown_names_in, may_start_apps
 from ..sim.fault import Fault
 from ..sim.faults import CompromiseKey, Heal, Kill, NoticeTheft, Partition, Pause, PowerLoss, Restart, Resume, Split
 from ..sim.record import Record, Strike
+from ..sim.recovery import list_promises
 from ..sim.runtime import NO_REFUSAL
 from ..sim.runtime.debugging import ignoring_breakpoints
 from ..sim.scenario import Failed, Scenario, ScenarioError, Unique, Unknown

@@ -28,8 +28,9 @@ from ..explore.support.options import current
 from ..properties.history import Value
 from ..report.campaigns.stats import Tally
 from ..sim import faults
-from ..sim.execution import find_layout, is_pool, list_promises, restrict_noise
+from ..sim.execution import find_layout, is_pool, restrict_noise
 from ..sim.fault import ANY, Fault, FaultMix, draw_from_mix
+from ..sim.recovery import list_promises
 from ..sim.scenario import Failed, OperationSpec, ScenarioError, Unique, Unknown, any_key
 from ..sim.schedule import BUDGETS, QUORUM_SAFE, Action, Boundary, Inject, Load, Noise
 from .base_machine import BaseMachine

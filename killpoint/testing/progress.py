@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Iterator
 
 from ..explore.campaign.coverage import Novelty
-from ..report.campaigns.checked import describe_judged
+from ..report.campaigns.checked import describe_guesses, describe_judged
 from ..report.campaigns.failover import describe_failover
 from ..report.campaigns.stats import Tally
 from ..report.campaigns.threaded_code import describe_slow_starts
@@ -81,6 +81,7 @@ class Progress:
         notes = {"summary": ", ".join(parts), "struck": tally.in_short, "waived": describe_waived(tally.waived)}
         notes["errors"] = "\n".join([*describe_errors(tally.errors), *tally.call_error_lines])
         notes["failover"] = describe_failover(tally.failover, has_kills=tally.has_kills)
+        notes["guessed"] = describe_guesses(tally.guessed_effects)
         notes["background"] = tally.describe_background(self._background_switch)
         if not failed:
             notes["checked"] = describe_judged(tally.judged)

@@ -110,6 +110,7 @@ class RevocationIsLogged:
     """
 
     name: str = "RevocationIsLogged"
+    judges_final_state: ClassVar[bool] = True
 
     def start(self) -> _AcknowledgedRevocationsMonitor:
         """Return a new monitor."""
@@ -314,6 +315,7 @@ class Anchored:
     """
 
     name: str = "Anchored"
+    judges_final_state: ClassVar[bool] = True
 
     def start(self) -> _AnchoredMonitor:
         """Return a new monitor."""
@@ -368,6 +370,7 @@ class WorksAgain:
     """
 
     name: str = "WorksAgain"
+    judges_final_state: ClassVar[bool] = True
 
     def start(self) -> _ModeMonitor:
         """Return a new monitor."""
@@ -438,6 +441,7 @@ class NothingPartial:
     """
 
     name: str = "NothingPartial"
+    judges_final_state: ClassVar[bool] = True
 
     def start(self) -> _PartialMonitor:
         """Return a new monitor."""
@@ -453,6 +457,7 @@ class CopiesEverywhere:
     """
 
     name: str = "CopiesEverywhere"
+    judges_final_state: ClassVar[bool] = True
 
     def start(self) -> _CopiesMonitor:
         """Return a new monitor."""

@@ -1,6 +1,6 @@
 """The property that a connected quorum serves while a fault lasts.
 
-Only the simulator can keep a fault and make the calls, so `sim/execution/availability.py` does that.  It records its result as an incident,
+Only the simulator can keep a fault and make the calls, so `sim/recovery/availability.py` does that.  It records its result as an incident,
 which this property turns into a verdict.
 """
 
@@ -30,9 +30,8 @@ class Available(ServiceDemand):
     Cost: a run that stalls is simulated for all of `within`.  The evidence's kind is `unavailable`.
 
     Attributes:
-        within: The virtual seconds in which each operation must succeed.  The default is 90 or four times the scenario's `calm`, whichever
-            is longer, and up to 600 for a system with few events.
-        functions: Check only the operations with these names.  None checks every operation that has a weight.
+        within: The virtual seconds in which each operation must succeed.  The default is the scenario's `recovery_time`, or 600.
+        functions: Check only the operations with these names.  None checks every operation that has a weight and may not block.
 
     Raises:
         ValueError: `within` is not a positive number, or `functions` is not a collection of names.

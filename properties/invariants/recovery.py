@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from typing import ClassVar
 
 from ..history import Complete, Event, Incident, Invoke, Operation, Outcome, Value, operation_of, render
 from ..judged import Judged, Need
@@ -48,6 +49,7 @@ class Durable:
 
     acknowledged: Selector | str
     surviving: Selector | str
+    judges_final_state: ClassVar[bool] = True
 
     @property
     def name(self) -> str:
@@ -148,6 +150,7 @@ class Terminal:
     """
 
     pending: Selector | str | None = None
+    judges_final_state: ClassVar[bool] = True
 
     @property
     def name(self) -> str:
@@ -233,6 +236,7 @@ class Progress:
     functions: frozenset[str] | None = None
     may_fail: bool = False
     not_after: frozenset[str] = frozenset()
+    judges_final_state: ClassVar[bool] = True
 
     @property
     def name(self) -> str:

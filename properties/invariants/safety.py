@@ -257,6 +257,7 @@ class Converges:
 
     key: str
     settled: Callable[[Value], Value] | None = None
+    judges_final_state: ClassVar[bool] = True
 
     @property
     def name(self) -> str:

@@ -8,7 +8,7 @@ from typing import ClassVar, Protocol, runtime_checkable
 
 from ..history import Event, Operation
 from ..specification import SpecificationError
-from ..verdict import Evidence, Monitor, Property, Status, Verdict
+from ..verdict import Evidence, Monitor, Periodic, Property, Status, Verdict
 
 __all__ = ["Compose", "composed"]
 
@@ -100,17 +100,36 @@ class _ComposeMonitor:
     def __init__(self, prop: Compose) -> None:
         self._property = prop
         self._monitors = [part.start() for part in prop.properties]
+        self._verdicts: list[Verdict] = []
 
     def feed(self, event: Event) -> Verdict | None:
         found = [monitor.feed(event) for monitor in self._monitors]
         if all(verdict is None for verdict in found):
             return None
-        stopped = "the run was stopped at the first violation of another property"
-        parts = zip(self._property.properties, found, strict=True)
-        return composed([Verdict(part.name, Status.UNKNOWN, stopped) if verdict is None else verdict for part, verdict in parts])
+        return self._stop(found)
+
+    def so_far(self) -> Verdict | None:
+        verdict = self._stop([None] * len(self._monitors))
+        return verdict if verdict.status is Status.INVALID else None
+
+    def _stop(self, found: Sequence[Verdict | None]) -> Verdict:
+        """Combine the verdicts of a run that ends early.  The parts without one get a last check, as they would on their own."""
+        self._verdicts = []
+        for part, monitor, verdict in zip(self._property.properties, self._monitors, found, strict=True):
+            latest = monitor.so_far() if verdict is None and isinstance(monitor, Periodic) else verdict
+            if latest is None:
+                latest = Verdict(part.name, Status.UNKNOWN, "the run was stopped at the first violation of another property")
+            self._verdicts.append(latest)
+        return composed(self._verdicts)
 
     def finish(self) -> Verdict:
-        return composed([monitor.finish() for monitor in self._monitors])
+        self._verdicts = [monitor.finish() for monitor in self._monitors]
+        return composed(self._verdicts)
+
+    def list_violations(self) -> list[tuple[Property, Monitor, Verdict]]:
+        """Return the parts that made the latest verdict invalid."""
+        parts = zip(self._property.properties, self._monitors, self._verdicts, strict=False)
+        return [part for part in parts if part[2].status is Status.INVALID]
 
     def list_parts(self) -> list[tuple[str, Monitor]]:
         """Return the name and monitor of each part, so that the summary counts them separately."""

@@ -40,6 +40,7 @@ class CounterFinal(Workload):
     """
 
     initial: int = 0
+    judges_final_state: ClassVar[frozenset[str]] = frozenset({"wrong-sum"})
 
     functions: ClassVar[frozenset[str]] = frozenset({*SIGNS, "read"})
     revealing: ClassVar[tuple[str, ...]] = ("read",)

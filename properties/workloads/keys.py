@@ -38,6 +38,11 @@ class ByKey:
         return self.each.functions
 
     @property
+    def judges_final_state(self) -> object:
+        """The declaration of the wrapped property.  See `Property`."""
+        return getattr(self.each, "judges_final_state", False)
+
+    @property
     def name(self) -> str:
         """The name shown in verdicts, such as `SetFull by key`."""
         return f"{self.each.name} by key"

@@ -38,6 +38,7 @@ class TotalQueue(Workload):
     """
 
     exactly_once: bool = False
+    judges_final_state: ClassVar[frozenset[str]] = frozenset({"lost"})
 
     functions: ClassVar[frozenset[str]] = frozenset({"enqueue", "dequeue", "drain"})
     revealing: ClassVar[tuple[str, ...]] = ("dequeue", "drain")

@@ -104,6 +104,7 @@ class SetFinal(Workload):
     functions: ClassVar[frozenset[str]] = frozenset({*ADDS, "read"})
     revealing: ClassVar[tuple[str, ...]] = ("read",)
     unfit: ClassVar[frozenset[str]] = REMOVES
+    judges_final_state: ClassVar[frozenset[str]] = frozenset({"lost"})
 
     def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
         reads = [one for one in operations if one.function == "read" and one.ok]
@@ -148,6 +149,7 @@ class SetFull(Workload):
     """
 
     linearizable: bool = False
+    judges_final_state: ClassVar[frozenset[str]] = frozenset({"lost"})
 
     functions: ClassVar[frozenset[str]] = frozenset({*ADDS, "read"})
     revealing: ClassVar[tuple[str, ...]] = ("read",)

@@ -33,12 +33,14 @@ class Workload(ABC):
         functions: The functions to check, or None for all.
         unfit: Functions that change the object in ways that the checker does not model.  A history with one is rejected.
         lasting: The evidence kinds that no later operation can repair.  They end a run early.
+        judges_final_state: The evidence kinds that more time to recover could prevent.  See `Property`.
         revealing: The functions whose results can show a violation.  A search needs one of them to succeed.  Empty means any function.
     """
 
     functions: ClassVar[frozenset[str] | None] = None
     unfit: ClassVar[frozenset[str]] = frozenset()
     lasting: ClassVar[frozenset[str]] = frozenset()
+    judges_final_state: ClassVar[frozenset[str]] = frozenset()
     revealing: ClassVar[tuple[str, ...]] = ()
     _needs_writes: ClassVar[bool] = True
     _checker_kind = "workload"  # see `registry.Checker.kind`

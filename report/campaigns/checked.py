@@ -9,13 +9,19 @@ from ...properties._support.phrases import join_first
 from ...properties.judged import Judged, Need
 from ..formatting import clean, format_count
 
-__all__ = ["describe_idle", "describe_judged", "describe_unmet"]
+__all__ = ["describe_guesses", "describe_idle", "describe_judged", "describe_unmet"]
 
 _WITH_UNITS = 10
 """The most properties whose counts are shown with their units.  The JSON summary has all units."""
 
 _LISTED = 6
 """The most names that are listed if none is similar to a missing one."""
+
+
+def describe_guesses(effects: Mapping[str, str]) -> str:
+    """Return `Guessed effects: get (read), put (write). ...`, or "" if every operation declares its effect."""
+    parts = [f"{clean(name, 40)} ({effect})" for name, effect in effects.items()]
+    return f"Guessed effects: {', '.join(parts)}.  Correct one with @operation(effect=...)." if parts else ""
 
 
 def describe_judged(judged: Mapping[str, Judged]) -> str:

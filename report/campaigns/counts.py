@@ -16,9 +16,9 @@ from ...properties.history import Complete, Invoke, Observe, Outcome
 from ...properties.judged import Judged
 from ...properties.verdict import Status, Verdict
 from ...sim.base.doubts import Doubt
-from ...sim.execution import measure_longest_outage
 from ...sim.record import Contact, FailoverTime, Handling, KeyUse, Record, Unreached
 from ...sim.recording import list_last_output
+from ...sim.recovery import measure_longest_outage
 from ...sim.schedule import CHILD_POINT, READ_BACK, UNLIMITED, Action, Inject, Trigger
 from ..formatting import clean, format_count
 from ..handled import describe_call_errors, label_call_error, label_error
@@ -113,6 +113,8 @@ class Counts(msgspec.Struct):
     reached: list[Contact] = []
     writers: list[str] | None = None
     """The scenario's operations that do not only read, or None if they are not known."""
+    guessed_effects: dict[str, str] = {}
+    """The guessed effect of each operation that declares none."""
     run_doubts: dict[str, Doubt] = {}
     """One example for each code that a run has reported."""
     doubtful_runs: dict[str, int] = {}
@@ -304,6 +306,7 @@ class Counts(msgspec.Struct):
             self.mix = other.mix
         if self.writers is None:
             self.writers = other.writers
+        self.guessed_effects = self.guessed_effects or other.guessed_effects
         for code, doubt in other.run_doubts.items():
             self.add_run_doubt(doubt, other.doubtful_runs[code])
         self.given_doubts = list(dict.fromkeys([*self.given_doubts, *other.given_doubts]))

@@ -15,7 +15,7 @@ from ...sim.base.doubts import Severity
 from ..doubts import advise_waiver, describe_waived, format_doubt, list_codes
 from ..formatting import clean, format_count
 from ..handled import count_errors, describe_errors
-from .checked import describe_judged
+from .checked import describe_guesses, describe_judged
 from .failover import describe_failover
 from .stats import NO_PHASE, Tally
 from .threaded_code import describe_slow_starts
@@ -83,6 +83,8 @@ def summary_table(tally: Tally) -> RenderableType:
             parts.append(Padding(Text(FEWER, style="dim"), (0, 0, 0, 2)))
     if tally.judged:
         parts.append(Padding(Text(describe_judged(tally.judged)), ABOVE))
+    if tally.guessed_effects:
+        parts.append(Text(describe_guesses(tally.guessed_effects)))
     crossed = _kill_points(tally)
     if crossed is not None:
         parts += [Padding(Text("kill points reached", style="dim"), ABOVE), Padding(crossed, (0, 0, 0, 2))]

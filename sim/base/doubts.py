@@ -23,7 +23,7 @@ CODES = (
     # Properties
     *("need-unmet", "never-written", "judged-nothing", "undecided", "never-decided", "condition-never-held"),
     # Recovery
-    *("recovery-unconfirmed", "no-recovery", "stuck-clients", "stuck-operation", "availability-unconfirmed"),
+    *("recovery-unconfirmed", "no-recovery", "stuck-operation"),
     # The search
     *("fault-never-injected", "fault-ineffective", "fault-over-budget", "nemesis-unused", "rule-never-ran", "few-schedules"),
     *("stale-schedule", "crash-not-reached", "no-crashes", "main-unfinished"),
@@ -35,7 +35,10 @@ CODES = (
     # Threads and tasks
     *("not-preempted", "no-overlap", "unfinished-work", "garbage-not-collected"),
 )
-"""Every code that `waive` accepts.  Users store them, so a code is never renamed or removed.  docs/reference/verdicts.md explains each."""
+"""The code of every doubt.  docs/reference/verdicts.md explains each."""
+
+_RETIRED = {"stuck-clients": "stuck-operation", "availability-unconfirmed": "recovery-unconfirmed"}
+"""The codes that others have absorbed.  Users store codes, so `waive` takes these for their successors."""
 
 
 class Severity(StrEnum):
@@ -87,9 +90,9 @@ class Doubt(msgspec.Struct, frozen=True):
 def list_waived(setting: object) -> list[str]:
     """Return the codes in a scenario's `waive`, sorted.  An older scenario may have a member of its own with that name, which has none."""
     if isinstance(setting, str):
-        return [setting]
+        return [_RETIRED.get(setting, setting)]
     if isinstance(setting, list | tuple | set | frozenset):
-        return sorted(code for code in setting if isinstance(code, str))
+        return sorted(_RETIRED.get(code, code) for code in setting if isinstance(code, str))
     return []
 
 

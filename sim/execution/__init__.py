@@ -1,15 +1,12 @@
-"""The rules by which a scenario runs: validation, operations, injected faults, and the check for hangs."""
+"""The rules by which a scenario runs: validation, operations and injected faults."""
 
 from .app_hosts import find_apps
 from .argument_pools import POOL, argument_pool
-from .availability import find_patience, list_promises
 from .call_targets import ClientSendTrace
-from .catch_up import measure_longest_outage
 from .duration import await_programs, find_returned, is_server
-from .hangs import find_silence, has_brief_stall, has_lasting_stall, limit_loads
 from .hash_seed import require_hash_seed
 from .keys import (
-    is_known_write,
+    guess_effects,
     is_pool,
     is_read,
     list_chosen_keys,
@@ -21,7 +18,6 @@ from .keys import (
     name_arguments,
     takes_keys,
 )
-from .lasting_faults import can_last
 from .learning import prepare_hosts
 from .message_kinds import classify_message
 from .message_noise import allows_fault, restrict_noise
@@ -36,12 +32,12 @@ from .stuck import CycleWatch, describe_call, report_busy, report_stuck
 from .unique_values import count_unused, has_unique, map_unique, number_in_order, renew_unique
 from .validation import first_scenario_problem, list_properties_in, list_spelling_warnings
 
-__all__ = ["MARKER_SETTINGS", "POOL", "ClientSendTrace", "CycleWatch", "allows_fault", "argument_pool", "await_programs", "can_last"]
+__all__ = ["MARKER_SETTINGS", "POOL", "ClientSendTrace", "CycleWatch", "allows_fault", "argument_pool", "await_programs"]
 __all__ += ["can_share", "classify_message", "count_unused", "describe_call", "describe_place", "fill", "fill_keys", "find_apps"]
-__all__ += ["find_keys", "find_layout", "find_patience", "find_returned", "find_silence", "find_stateful_packages", "find_unknown_names"]
-__all__ += ["find_unknown_names_in", "first_scenario_problem", "has_brief_stall", "has_lasting_stall", "has_unique", "is_known_write"]
-__all__ += ["is_pool", "is_read", "is_server", "limit_loads", "list_chosen_keys", "list_leaves", "list_misplaced", "list_parts"]
-__all__ += ["list_placeholders", "list_pooled_keys", "list_promises", "list_properties_in", "list_read_back", "list_readers"]
-__all__ += ["list_spelling_warnings", "list_writers", "map_unique", "matches", "may_remove", "may_start_apps", "measure_longest_outage"]
+__all__ += ["find_keys", "find_layout", "find_returned", "find_stateful_packages", "find_unknown_names"]
+__all__ += ["find_unknown_names_in", "first_scenario_problem", "guess_effects", "has_unique"]
+__all__ += ["is_pool", "is_read", "is_server", "list_chosen_keys", "list_leaves", "list_misplaced", "list_parts"]
+__all__ += ["list_placeholders", "list_pooled_keys", "list_properties_in", "list_read_back", "list_readers"]
+__all__ += ["list_spelling_warnings", "list_writers", "map_unique", "matches", "may_remove", "may_start_apps"]
 __all__ += ["name_arguments", "number_in_order", "prepare_hosts", "renew_unique", "replace_keys", "replace_parts", "report_busy"]
 __all__ += ["report_stuck", "require_hash_seed", "restrict_noise", "share_arguments", "shared_state_of", "takes_keys"]

@@ -5,8 +5,9 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable, Mapping
 from functools import partial
+from typing import NamedTuple
 
-from ...properties.history import INFO, OK, Complete, Invoke, Outcome, Value
+from ...properties.history import FAIL, INFO, OK, Complete, Invoke, Outcome, Value
 from ..base.frames import defined_at
 from ..base.http_client import HttpCalls
 from ..machine import Machine
@@ -17,13 +18,24 @@ from ..scenario import Client, OperationSpec, Scenario, ScenarioError
 from ..schedule import Call
 from ..world import World
 from .cancelling import Canceller
-from .keys import takes_keys
 from .operations import execute_in_thread, execute_operation, revise_outcome
 from .shared_clients import serve_together
+from .stuck import describe_call
 
 __all__ = ["Clients"]
 
 _ENDED = {outcome: str(outcome) for outcome in Outcome}
+
+_JUST_BEFORE = 1e-4
+"""The virtual seconds before a call's timeout at which its stack is still intact."""
+
+
+class Overdue(NamedTuple):
+    """A call of a `must_end` operation that was still open at its timeout, and the stack of its client at that time."""
+
+    invoke: Invoke
+    timeout: float
+    stack: list[str]
 
 
 class _ClientState:
@@ -36,6 +48,9 @@ class _ClientState:
         self.process = name
         self.waiter: Waiter | None = None  # set while the client waits for a call
         self.open: Invoke | None = None
+        self.ended: Complete | None = None
+        self.has_reply = False
+        """Whether the latest call has ended on a reply from another host."""
 
 
 class Clients:
@@ -46,6 +61,10 @@ class Clients:
         started: The number of calls that have started, which is also the id of the latest.
         skipped: The number of calls whose client was busy, paused or down.
         last_unanswered: The virtual time at which a call last ended without success, or -1.
+        first_success: The end of the first call for which another host reported success.
+        last_success: The end of the latest such call.
+        refused: The ids of the calls that another host has refused.
+        overdue: The first call that had to end by itself, and did not.
         listeners: Each gets the client's name and the outcome of every call that ends.
     """
 
@@ -58,6 +77,10 @@ class Clients:
         self.canceller = Canceller()
         self.started = self.skipped = 0
         self.last_unanswered = -1.0
+        self.first_success: Complete | None = None
+        self.last_success: Complete | None = None
+        self.refused: set[int] = set()
+        self.overdue: Overdue | None = None
         self.listeners: list[Callable[[str, Outcome], None]] = []
 
     def attach(self, world: World) -> None:
@@ -133,6 +156,8 @@ class Clients:
             detail = {"process": client.process, "operation": invoke.operation, "function": spec.name, "argument": argument}
             log.traced(index, "invoke", machine.name, None, detail)
         log.record(invoke)
+        if spec.must_end:
+            world.look_at(world.now + spec.timeout - _JUST_BEFORE, partial(self._check_end, client, invoke, spec.timeout))
         if self.canceller.waiting:
             spec = self.canceller.wrap(spec, self._scenario.loop)
         waiter, client.waiter = client.waiter, None
@@ -140,12 +165,9 @@ class Clients:
         world.run(machine)
         return True
 
-    def call_final(self, spec: OperationSpec) -> None:
-        """Run a final operation to its end on the first client, unless the read-back has called it."""
-        world = self._world
-        client = self.states[world.clients[0]]
-        if not takes_keys(spec) and self.call(Call(world.now, client.name, spec.name)):
-            world.run_until(lambda: client.open is None, within=spec.timeout + 1.0)
+    def _check_end(self, client: _ClientState, invoke: Invoke, timeout: float) -> None:
+        if client.open is invoke and not client.machine.paused and self.overdue is None:
+            self.overdue = Overdue(invoke, timeout, describe_call(client.machine, invoke.function))
 
     def explain_skip(self, name: str) -> str:
         """Return the reason why a client cannot start an operation now."""
@@ -230,7 +252,22 @@ class Clients:
         if ended is INFO:
             client.processes += 1
             client.process = f"{client.name}.{client.processes}"
-        log.record(Complete(index, world.now, invoke.process, invoke.operation, ended, result, error))
+        client.ended = end = Complete(index, world.now, invoke.process, invoke.operation, ended, result, error)
+        self._note_reply(client, invoke, end)
+        log.record(end)
+
+    def _note_reply(self, client: _ClientState, invoke: Invoke, end: Complete) -> None:
+        heard_after = client.machine.heard_at - invoke.time
+        if end.outcome is OK:
+            client.has_reply = heard_after > 0
+            if client.has_reply:
+                self.first_success = self.first_success or end
+                self.last_success = end
+            return
+        # A call that got a greeting or a handshake, and then waited for most of its time, has had no reply.
+        client.has_reply = 2 * heard_after > end.time - invoke.time
+        if client.has_reply and end.outcome is FAIL:
+            self.refused.add(end.operation)
 
     def record_death(self, machine: Machine) -> None:
         """Complete the open operation of a killed client as `info`."""

@@ -1,7 +1,7 @@
 """Find the keys in a scenario's operations, and decide which operations read them and which write them.
 
-An operation's declared `effect` decides.  Without one, this module guesses from its arguments and its name.  Most guesses only change which
-operations are called and which warnings a summary has.  A verdict can depend on `is_known_write`, so that guess is the most cautious.
+An operation's declared `effect` decides.  Without one, this module guesses from its arguments and its name.  A guess only changes which
+operations are called and which doubts a summary has.  Whether a missing key is lost is decided by experiment (`recovery/control.py`).
 """
 
 from __future__ import annotations
@@ -14,19 +14,23 @@ from typing import TypeGuard
 from msgspec.structs import replace
 
 from ...properties.history import Value
-from ..scenario import Effect, OperationSpec, any_key
+from ..scenario import Effect, OperationSpec, Unique, any_key
 from ..transactions import TransactionPool
+from .argument_pools import argument_pool
 from .placeholders import find_layout, list_placeholders
 from .unique_values import has_unique
 
 __all__ = [
+    "guess_effects",
     "is_known_write",
     "is_pool",
     "is_read",
     "list_chosen_keys",
+    "list_finals",
     "list_pooled_keys",
     "list_read_back",
     "list_readers",
+    "list_values",
     "list_writers",
     "may_remove",
     "name_arguments",
@@ -51,6 +55,15 @@ _HIDING_WORDS = frozenset("archive archived deleted removed hidden trash tombsto
 def is_pool(description: object) -> TypeGuard[Sequence[Value]]:
     """Return True if an argument is drawn from listed values.  That includes `any_key`."""
     return isinstance(description, Sequence) and not isinstance(description, str) and len(description) > 0
+
+
+def list_values(source: object) -> Sequence[Value]:
+    """Return the templates to try for an argument: all listed ones, one `unique` value, or the first example of a strategy."""
+    if is_pool(source):
+        return source
+    if isinstance(source, Unique):
+        return [source.make_value(1)]
+    return argument_pool(source)[:1]
 
 
 def list_chosen_keys(spec: OperationSpec) -> list[str]:
@@ -89,12 +102,12 @@ def is_known_write(spec: OperationSpec) -> bool:
 def list_readers(operations: Mapping[str, OperationSpec]) -> list[OperationSpec]:
     """Return the operations that read an `any_key` back.  The first rule that matches any operation decides.
 
-    1. Those that are `final`.
+    1. Those that are `final`, and take no `unique` value.
     2. Those that are declared as a read or named like one, and draw their other arguments from listed values.
     3. Those that take only the key, declare no effect and are not named like a write, if another operation writes a `unique` value.
     """
     keyed = [spec for spec in operations.values() if list_chosen_keys(spec)]
-    finals = [spec for spec in keyed if spec.final]
+    finals = [spec for spec in keyed if spec.final and not has_unique(spec)]
     if finals:
         return finals
     drawn = [spec for spec in keyed if spec.weight > 0]
@@ -112,10 +125,18 @@ def list_read_back(operations: Mapping[str, OperationSpec]) -> list[OperationSpe
     """
     readers = list_readers(operations)
     nested = [spec for spec in operations.values() if takes_keys(spec) and not list_chosen_keys(spec)]
-    serving = [spec for spec in nested if spec.final]
+    narrowed = list(filter(None, map(_narrow_to_read, nested)))
+    serving = [spec for spec in narrowed if spec.final]
     if not serving and not readers:
-        serving = [spec for spec in nested if spec.weight > 0]
-    return [*readers, *filter(None, map(_narrow_to_read, serving))]
+        serving = [spec for spec in narrowed if spec.weight > 0]
+    return [*readers, *serving]
+
+
+def list_finals(operations: Mapping[str, OperationSpec]) -> list[OperationSpec]:
+    """Return the `final` operations that the read-back does not call."""
+    finals = {name: spec for name, spec in operations.items() if spec.final}
+    readers = {spec.name for spec in list_read_back(finals)}
+    return [spec for spec in finals.values() if spec.name not in readers]
 
 
 def _narrow_to_read(spec: OperationSpec) -> OperationSpec | None:
@@ -129,7 +150,7 @@ def _narrow_to_read(spec: OperationSpec) -> OperationSpec | None:
             return None
         elif layout.has_keys and is_read(spec):
             sources[name] = [min(layout.templates, key=lambda template: len(list_placeholders(template)))]
-        elif layout.has_keys or not is_pool(source):
+        elif layout.has_keys or isinstance(source, Unique) or not (spec.final or is_pool(source)):
             return None
     return replace(spec, arguments=sources)
 
@@ -149,6 +170,22 @@ def may_remove(spec: OperationSpec) -> bool:
         return True
     takes_only_keys = 0 < len(list_chosen_keys(spec)) == len(spec.arguments)
     return takes_only_keys and not words & (_WRITE_WORDS | _STORE_WORDS)
+
+
+def guess_effects(operations: Mapping[str, OperationSpec]) -> dict[str, str]:
+    """Return the guessed effect of each operation that declares none."""
+    readers = {spec.name for spec in list_readers(operations)}
+    effects = {}
+    for name, spec in operations.items():
+        if spec.effect is not None:
+            continue
+        if is_read(spec) or name in readers:
+            effects[name] = Effect.READ.value
+        elif may_remove(spec):
+            effects[name] = Effect.REMOVE.value
+        else:
+            effects[name] = Effect.WRITE.value
+    return effects
 
 
 def list_pooled_keys(operations: Mapping[str, OperationSpec], hosts: Collection[str]) -> list[str]:

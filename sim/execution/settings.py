@@ -20,7 +20,7 @@ SCENARIO_SETTINGS = tuple(name for name in inspect.get_annotations(Scenario) if 
 _SCENARIO_ONLY = (
     *("name", "hosts", "clients", "outsiders", "spares", "versions", "settings"),  # a marked test is its own host, and has `servers`
     *("faults", "message_noise", "nemesis", "roles", "phases", "keys", "killpoints"),  # it has no faults
-    *("tolerates", "survives_outages", "calm", "persistence", "drills"),  # so it has no recovery
+    *("tolerates", "survives_outages", "calm", "recovery_time", "persistence", "drills"),  # so it has no recovery
     *("properties", "liveness", "mutants", "minimal"),  # its assertions judge it
     *("run_for", "check_hangs"),  # it passes only by returning
 )
@@ -39,6 +39,7 @@ _EXAMPLES = _Option((int,), "write machine(..., examples=N), or pass --examples 
 _OPTIONS = {
     "shared_memory": _Option((bool, int), "make it a keyword of the scenario's class, as in `class Pool(Scenario, shared_memory=True)`"),
     "timeout": _Option((int, float), "write @operation(timeout=...)"),
+    "may_block": _Option((bool, list, tuple, set, frozenset), "write @operation(may_block=True)"),
     "examples": _EXAMPLES,
     "max_examples": _EXAMPLES,
     "seed": _Option((int,), "pass --seed (--killpoint-seed to pytest)"),

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import fields, is_dataclass
 from difflib import SequenceMatcher, get_close_matches
 from importlib.util import find_spec
+from math import prod
 from weakref import WeakSet
 
 from ...properties.verdict import Property
@@ -19,7 +20,7 @@ from ..base.doubts import check_waiver
 from ..fault import FaultMix
 from ..fs.models import MODELS
 from ..scenario import OperationSpec, Scenario, SetUp, unique
-from .keys import is_pool, list_chosen_keys, list_read_back, takes_keys
+from .keys import list_finals, list_values
 from .placeholders import find_layout
 from .settings import list_misplaced
 
@@ -55,6 +56,8 @@ SELECTORS = ("acknowledged", "surviving", "select", "pending")
 _HYPOTHESIS_MARKS = ("hypothesis_stateful_invariant", "hypothesis_stateful_rule", "hypothesis_stateful_initialize_rule")
 
 _valid: WeakSet[type[Scenario]] = WeakSet()
+
+_MOST_FINAL_CALLS = 1000
 
 
 def first_scenario_problem(scenario: type[Scenario]) -> str | None:
@@ -133,20 +136,17 @@ def scenario_problems(scenario: type[Scenario]) -> Iterator[str]:
         yield from _check_operation(name, spec.function, tuple(spec.arguments))
         if any(inspect.ismethod(description) and description == unique.text for description in spec.arguments.values()):
             yield f"operation {name} draws from `unique.text`: write `unique.text()`"
-        yield from _check_placeholders(spec)
+        for source in spec.arguments.values():
+            find_layout(source)  # learn it before a run needs it
+        if spec.final:
+            yield from _check_final(spec)
 
 
-def _check_placeholders(spec: OperationSpec) -> Iterator[str]:
-    """Check that a `final` operation can read its keys back.  This also learns the layouts of all sources before a run needs them."""
-    layouts = [find_layout(source) for source in spec.arguments.values()]
-    if not spec.final or not takes_keys(spec):
-        return
-    if not list_chosen_keys(spec) and list_read_back({spec.name: spec}):
-        return
-    if any(layout.has_unique for layout in layouts):
-        yield f"operation {spec.name} reads keys back, so its arguments cannot hold `unique`: remove that, or `final=True`"
-    elif not list_chosen_keys(spec) or not all(map(is_pool, spec.arguments.values())):
-        yield f"operation {spec.name} reads keys back, so give each of its other arguments a list of values"
+def _check_final(spec: OperationSpec) -> Iterator[str]:
+    calls = prod(len(list_values(source)) for source in spec.arguments.values())
+    if calls > _MOST_FINAL_CALLS and list_finals({spec.name: spec}):
+        limit = f"the limit is {_MOST_FINAL_CALLS:,}: give it fewer values"
+        yield f"the final operation {spec.name} would be called for {calls:,} combinations of its arguments, and {limit}"
 
 
 def list_properties_in(value: object) -> list[object]:
@@ -199,11 +199,12 @@ def _check_error_options(scenario: type[Scenario]) -> Iterator[str]:
 
 
 def _check_duration(scenario: type[Scenario]) -> Iterator[str]:
-    seconds: object = scenario._duration()
-    if seconds is None:
-        return
-    if isinstance(seconds, bool) or not isinstance(seconds, int | float) or not 0 < seconds <= LONGEST_RUN:
-        yield f"`run_for` is a number of virtual seconds, above 0 and at most {LONGEST_RUN:,}, or None, and not {seconds!r}"
+    durations: dict[str, object] = {"run_for": scenario._duration(), "recovery_time": scenario._declared_deadline()}
+    for name, seconds in durations.items():
+        if seconds is None:
+            continue
+        if isinstance(seconds, bool) or not isinstance(seconds, int | float) or not 0 < seconds <= LONGEST_RUN:
+            yield f"`{name}` is a number of virtual seconds, above 0 and at most {LONGEST_RUN:,}, or None, and not {seconds!r}"
 
 
 def _check_message_noise(scenario: type[Scenario]) -> Iterator[str]:

@@ -9,7 +9,7 @@ from math import inf
 from typing import NamedTuple
 
 from ...properties.history import OK, Complete, Event, Invoke, Outcome, Value
-from ..scenario import OperationSpec
+from ..scenario import Effect, OperationSpec
 from .keys import is_known_write, is_read, list_writers, may_remove, name_arguments, takes_keys
 from .placeholders import find_keys, find_layout
 from .unique_values import has_unique
@@ -22,21 +22,24 @@ class WrittenKey(NamedTuple):
 
     Attributes:
         is_contested: Whether it has several writes, of which two were concurrent or one has an unknown outcome.
-        must_exist: Whether it has an acknowledged write that no removal can have followed.
+        is_acknowledged: Whether it has an acknowledged write that no declared removal can have followed.
+        seems_present: Whether that also holds for the guessed effects.  This only leads to a warning.
     """
 
     key: Value
     is_contested: bool
-    must_exist: bool
+    is_acknowledged: bool
+    seems_present: bool
 
 
 @dataclass
 class _Write:
-    """A call that did not fail.  Its times are event indices, and an unknown outcome never completes."""
+    """A call that did not fail.  `creates` and `removes` are guesses.  Its times are event indices; an unknown outcome has no end."""
 
     keys: dict[str, Value]
     creates: bool
     removes: bool
+    is_declared_removal: bool
     invoked: int
     completed: float = inf
     declined: bool = False
@@ -53,8 +56,14 @@ def list_written_keys(operations: Mapping[str, OperationSpec], history: Iterable
     for write in writes:
         for name in write.keys:
             by_key[name].append(write)
-    cleared = max((write.completed for write in writes if not write.keys), default=-1)
-    return [WrittenKey(key, _is_contested(by_key[name]), _must_exist(by_key[name], cleared)) for name, key in keys.items()]
+    keyless = [write for write in writes if not write.keys]
+    declared = [write for write in keyless if write.is_declared_removal]
+    clearing = [max(group, key=lambda write: write.completed) for group in (keyless, declared) if group]
+    written = []
+    for name, key in keys.items():
+        calls = [*by_key[name], *clearing]
+        written.append(WrittenKey(key, _is_contested(by_key[name]), _is_acknowledged(calls), _seems_present(calls)))
+    return written
 
 
 def _list_writes(operations: Mapping[str, OperationSpec], history: Iterable[Event]) -> list[_Write]:
@@ -76,7 +85,8 @@ def _list_writes(operations: Mapping[str, OperationSpec], history: Iterable[Even
             arguments = name_arguments(spec, event.argument)
             keys = {repr(key): key for name, source in spec.arguments.items() for key in find_keys(source, arguments[name])}
             writes_none = None in arguments.values()
-            writes[event.operation] = _Write(keys, spec.name in creators, removes[spec.name] or writes_none, event.index)
+            is_declared = spec.effect is Effect.REMOVE
+            writes[event.operation] = _Write(keys, spec.name in creators, removes[spec.name] or writes_none, is_declared, event.index)
         elif isinstance(event, Complete) and event.operation in writes:
             if event.outcome is Outcome.FAIL:
                 del writes[event.operation]
@@ -100,7 +110,12 @@ def _is_contested(writes: list[_Write]) -> bool:
     return any(later.invoked < earlier.completed or later.completed == inf for earlier, later in pairwise(writes))
 
 
-def _must_exist(writes: list[_Write], cleared: float) -> bool:
-    removed = max([cleared, *(write.completed for write in writes if write.removes)])
+def _is_acknowledged(writes: list[_Write]) -> bool:
+    removed = max((write.completed for write in writes if write.is_declared_removal), default=-1)
+    return any(write.keys and removed < write.invoked and write.completed < inf for write in writes)
+
+
+def _seems_present(writes: list[_Write]) -> bool:
+    removed = max((write.completed for write in writes if write.removes or not write.keys), default=-1)
     acknowledged = [write for write in writes if write.creates and write.completed < inf and not write.declined]
     return any(write.invoked > removed for write in acknowledged)

@@ -32,7 +32,6 @@ class Dispatcher:
     Attributes:
         actions: The actions that have been applied.
         missed: The reason why an action was not executed, by its position.
-        availability_calls: The calls with which `Available` was checked.  They are not actions, but they use up `unique` values.
     """
 
     def __init__(self, world: World, clients: Clients, injector: Injector, status: SessionStatus) -> None:
@@ -42,7 +41,6 @@ class Dispatcher:
         self._status = status
         self.actions: list[Action] = []
         self.missed: dict[int, str] = {}
-        self.availability_calls: list[Call] = []
         # Both add work to every call, so they exist only once an action needs them.
         self._triggers: TriggerQueue | None = None
         self._loads: Loads | None = None
@@ -104,7 +102,7 @@ class Dispatcher:
     def list_used(self) -> Sequence[Action]:
         """Return actions among which is the highest `unique` value of the run."""
         loaded = () if self._loads is None else self._loads.calls.latest
-        return [*self.actions, *loaded, *self.availability_calls]
+        return [*self.actions, *loaded]
 
     def list_load_calls(self) -> dict[int, tuple[int, ...]]:
         """Return the history ids of the calls of each load, by its position."""

@@ -6,11 +6,7 @@ world's lists and counters are copied here, and the record has no reference to a
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 from ...properties.history import History, Value
-from ...properties.judged import Judged
-from ...properties.verdict import Verdict
 from ..execution.call_targets import find_call_targets
 from ..execution.clients import Clients
 from ..execution.key_use import count_key_use
@@ -21,6 +17,7 @@ from ..world import World
 from .dispatcher import Dispatcher
 from .injector import Injector
 from .recovery import RecoveryPhase
+from .verdicts import Verdicts
 
 __all__ = ["RecordBuilder"]
 
@@ -44,16 +41,8 @@ class RecordBuilder:
         self._recovery = recovery
         self._shared = shared
 
-    def build(
-        self,
-        schedule: Schedule,
-        verdicts: Sequence[Verdict],
-        judged: dict[str, Judged],
-        *,
-        pinned: Schedule | None,
-        changed: dict[str, Value],
-    ) -> Record:
-        """Return the record of the run so far.  Each argument is the field of that name."""
+    def build(self, schedule: Schedule, verdicts: Verdicts, *, pinned: Schedule | None, changed: dict[str, Value]) -> Record:
+        """Return the record of the run so far."""
         world = self._world
         log = world.event_log
         missed = self._dispatcher.missed | dict.fromkeys(self._injector.waiting, ENDED)
@@ -64,7 +53,8 @@ class RecordBuilder:
             digest=log.digest.hexdigest(),
             ended=world.now,
             history=history,
-            verdicts=tuple(verdicts),
+            verdicts=tuple(verdicts.verdicts),
+            may_be_late=verdicts.may_be_late,
             strikes=world.fault_ends.annotate(self._injector.strikes),
             statistics=self._collect_statistics(history),
             logs=tuple(log.logs),
@@ -75,7 +65,7 @@ class RecordBuilder:
             changed=changed,
             missed=missed,
             asked=find_call_targets(self._dispatcher.actions, missed, log.trace, world.system, loads) if log.trace is not None else {},
-            judged=judged,
+            judged=verdicts.judged,
             loads=loads,
             errors=world.errors.summarize(),
             pinned=pinned,

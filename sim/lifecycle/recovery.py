@@ -2,8 +2,8 @@
 
 While faults are active, a lost write looks like one that is only out of reach, and a stuck system like one that waits for a peer.  So all
 faults end, dead hosts restart and noise stops.  The system then gets `Scenario.calm` virtual seconds before the keys are read back and the
-final operations run.  That time is fixed, because a system with heartbeats never becomes idle.  Only long runs, and programs that
-have not returned, get longer.
+final operations run.  That time is fixed, because a system with heartbeats never becomes idle.  A long run with `catch_up` also gets
+the deadline of `NoHang`, because a correct host may still wait for its next retry, or copy a backlog.
 
 The phase is not made of actions.  If it were, the shrinker could delete a restart, and turn a real failure into a run that fails because its
 hosts are down.
@@ -15,20 +15,19 @@ from typing import Any
 
 from ...properties.verdict import Verdict
 from ..budget import impaired
-from ..execution import hangs
-from ..execution.catch_up import let_catch_up
-from ..execution.clients import Clients
 from ..execution.duration import check_returns, find_finished, is_standalone
 from ..execution.injection import has_active_faults
 from ..execution.keys import list_read_back
-from ..execution.read_back import Unread, read_keys_back
 from ..execution.stuck import describe_waits
 from ..recording.monitoring import excuse_progress
+from ..recovery.caller import Caller
+from ..recovery.finals import call_final, list_final_calls
+from ..recovery.hangs import Terms
+from ..recovery.promise import Recovery, classify_recovery, find_deadline, measure_longest_outage
+from ..recovery.read_back import Unread, read_keys_back
 from ..scenario import Scenario, ScenarioHooks
 from ..schedule import Schedule, follows_read_back
-from ..world import World
 from .injector import Injector
-from .status import SessionStatus
 
 __all__ = ["LINGER", "RecoveryPhase"]
 
@@ -48,24 +47,26 @@ class RecoveryPhase:
         calmed: See `Record.calmed`.
         promise: Whether the scenario owes recovery from the faults of this run.
         survived: Whether no more hosts than the system tolerates have lasting damage.  False until all faults have ended.
+        is_hurried: Whether a limit on work has cut the time to catch up short.
         unfinished: The verdict of a run that ended before its programs returned.
         unread: The keys that the latest read-back could not read.
         read_back_ids: The history ids of the calls of all read-backs.
         waits: The stacks of all hosts, if a call did not succeed after faults had ended.
     """
 
-    def __init__(
-        self, world: World, scenario: Scenario, hooks: ScenarioHooks[Any], clients: Clients, injector: Injector, status: SessionStatus
-    ) -> None:
-        self._world = world
+    def __init__(self, caller: Caller, scenario: Scenario, hooks: ScenarioHooks[Any], injector: Injector) -> None:
+        self._caller = caller
+        self._world = caller.world
+        self._clients = caller.clients
+        self._status = caller.status
         self._scenario = scenario
         self._hooks = hooks
-        self._clients = clients
         self._injector = injector
-        self._status = status
+        self._caught_up = 0.0
+        self.is_hurried = False
         self.began = 0.0
         self.calmed: float | None = None
-        self.promise = hangs.Recovery.OWED
+        self.promise = Recovery.OWED
         self.survived = False
         self.unfinished: Verdict | None = None
         self.unread = Unread()
@@ -87,7 +88,7 @@ class RecoveryPhase:
         self._let_recover(header)
         self._check_deadlocks()
         self.read_back()
-        self._call_final_operations()
+        self.call_finals()
         world.supervisor.check_loops()
         world.unretrieved.check(world.machines)
         if self._clients.last_unanswered >= self.began or self._clients.has_open_call():
@@ -103,10 +104,8 @@ class RecoveryPhase:
         if not self._status.stopped:
             first = self._clients.started + 1
             calm = self._scenario.calm if is_last else 0.0
-            expects_all = is_last and self.promise is hangs.Recovery.OWED
-            self.unread = read_keys_back(
-                self._world, self._clients.operations, self._status.list_idle, self._clients.call, calm, expects_all=expects_all
-            )
+            expects_all = is_last and self.promise is Recovery.OWED
+            self.unread = read_keys_back(self._caller, calm, expects_all=expects_all)
             self.read_back_ids += range(first, self._clients.started + 1)
 
     def _list_failovers(self) -> list[int]:
@@ -137,7 +136,7 @@ class RecoveryPhase:
             world.resume(machine)
             if machine.name not in finished:
                 world.restart(machine)
-        self.promise = hangs.classify_recovery(world, type(self._scenario), header.budget)
+        self.promise = classify_recovery(world, type(self._scenario))
 
     def _let_recover(self, header: Schedule) -> None:
         """End the faults for good, and give the system its time."""
@@ -149,22 +148,27 @@ class RecoveryPhase:
             excuse_progress(world.event_log.monitors)
         world.advance(self._scenario.calm)
         if header.catch_up:
-            let_catch_up(world, self._injector.strikes, self._clients.started, self._scenario.calm)
+            before = world.now
+            self.is_hurried = not self._caller.wait(self._find_deadline())
+            self._caught_up = world.now - before
         self._hooks.prolong_phase(world)
         if header.until_return and self._scenario._duration() is None:
             self.unfinished = check_returns(world, header.servers, check_hangs=self._scenario.check_hangs)
 
-    def _call_final_operations(self) -> None:
-        client = next(iter(self._clients.states.values()), None)
-        if client is None:
-            return
-        operations = self._clients.operations.values()
-        if client.open is not None:
-            # The final operations run on this client, so wait until it is idle.
-            self._world.run_until(lambda: client.open is None, within=max(spec.timeout for spec in operations))
-        for spec in operations:
-            if spec.final and not self._status.stopped:
-                self._clients.call_final(spec)
+    def _find_deadline(self) -> float:
+        strikes = self._world.fault_ends.annotate(self._injector.strikes)
+        return find_deadline(self._scenario, measure_longest_outage(strikes, self.began))
+
+    def state_terms(self) -> Terms:
+        """Return the facts that the check `NoHang` needs."""
+        return Terms(self.promise is Recovery.OWED, self._find_deadline(), self.began, self._caught_up, self.unread.keys)
+
+    def call_finals(self) -> None:
+        """Call the final operations on the first client, once it is idle."""
+        for client in self._world.clients[:1]:
+            self._caller.await_idle(client)
+            for probe in list_final_calls(self._clients.operations, client):
+                call_final(self._caller, probe)
                 self._check_deadlocks()
 
     def _check_deadlocks(self) -> None:

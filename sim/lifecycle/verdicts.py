@@ -11,10 +11,10 @@ ended, so those properties get the history afterwards and are not monitored.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import NamedTuple
 
 from ...properties.judged import Judged
-from ...properties.verdict import Property, Verdict
-from ..execution import hangs
+from ...properties.verdict import Property, Status, Verdict, is_about_final_state
 from ..recording.monitoring import (
     check_same_read,
     count_judged,
@@ -23,15 +23,24 @@ from ..recording.monitoring import (
     start_monitor,
     verdict_after_stop,
 )
+from ..recovery.symptoms import add_waits
 from ..world import World
 from .recovery import RecoveryPhase
 
 __all__ = ["collect_verdicts"]
 
 
+class Verdicts(NamedTuple):
+    """The fields of a `Record` that its properties decide."""
+
+    verdicts: Sequence[Verdict]
+    judged: dict[str, Judged]
+    may_be_late: bool = False
+
+
 def collect_verdicts(
     world: World, properties: Sequence[Property], liveness: Sequence[Property], recovery: RecoveryPhase, *, cut_short: bool
-) -> tuple[list[Verdict], dict[str, Judged]]:
+) -> Verdicts:
     """Return the verdicts of the run, and what each property judged.
 
     Args:
@@ -43,7 +52,7 @@ def collect_verdicts(
     """
     log = world.event_log
     if log.inconclusive is not None and log.verdict is None:
-        return [log.inconclusive], {}
+        return Verdicts([log.inconclusive], {})
     # A run without properties can still have a verdict, such as for a flood of events or a host that never yields.
     verdicts = [log.verdict] if log.verdict is not None and not properties else []
     monitors = list(zip(properties, log.monitors, strict=True))
@@ -65,6 +74,16 @@ def collect_verdicts(
             verdicts.append(replay_events(prop, monitor, log.history))
     if properties and not cut_short and recovery.unfinished is not None:
         verdicts.append(recovery.unfinished)
+    violations = [verdict for verdict in verdicts if verdict.status is Status.INVALID]
+    final = [each for each in violations if any(is_about_final_state(prop, monitor, each) for prop, monitor in monitors)]
+    if recovery.is_hurried:
+        verdicts = [_doubt_haste(verdict) if verdict in final else verdict for verdict in verdicts]
     if properties:
         verdicts = world.errors.check_refusals(verdicts)
-    return [hangs.add_waits(verdict, recovery.waits) for verdict in verdicts], count_judged(monitors, log.history)
+    may_be_late = bool(final) and final == violations
+    return Verdicts([add_waits(verdict, recovery.waits) for verdict in verdicts], count_judged(monitors, log.history), may_be_late)
+
+
+def _doubt_haste(verdict: Verdict) -> Verdict:
+    problem = "the time to catch up took too many events to simulate; lower `recovery_time`"
+    return Verdict(verdict.name, Status.UNKNOWN, f"{verdict.reason.rstrip('.')}, but {problem}")

@@ -293,6 +293,8 @@ class Network:
                 self._drop(message, "dead")
                 return
         self.delivered += 1
+        if message.sender != message.to:
+            target.heard_at = world.now
         log = world.event_log
         log.index = index = log.index + 1
         world.note((Tag.DELIVER, world.now, message.index - bisect(log.unhashed, message.index), target.index))
@@ -324,6 +326,8 @@ class Network:
             self._drop(message, "dead")
             return
         self.delivered += 1
+        if segment.data and message.sender != message.to:
+            target.heard_at = world.now
         log = world.event_log
         log.index = index = log.index + 1
         world.note((Tag.DELIVER, world.now, message.index - bisect(log.unhashed, message.index), target.index))

@@ -30,6 +30,9 @@ __all__ = ["REPLICATION_ROLES", "Scenario"]
 REPLICATION_ROLES = ("primary", "replica")
 """The roles of a scenario that names none and has replicated servers."""
 
+_LATER_SETTINGS = ("run_for", "shared_localhost", "minimal", "drills", "waive", "recovery_time")
+"""The settings whose names the scenarios of earlier releases could use for their own methods."""
+
 
 class Scenario:
     """The base class of scenarios.  A subclass sets class attributes and marks its client operations with `operation`.
@@ -71,6 +74,8 @@ class Scenario:
         liveness: Additional properties that must hold in quorum-safe runs.
         survives_outages: Whether the system recovers even after all hosts were impaired.  If so, `liveness` is also checked in unlimited
             runs, unless more than `tolerates` hosts have permanent damage.
+        recovery_time: The virtual seconds within which the system must answer again after the recovery phase.  The default, None, is 600
+            plus twice the run's longest outage.
         check_hangs: Whether a run fails if the system stops working for good, with or without faults.  The default is True.
         tolerated_errors: The exception types, or their names, that may end an asyncio task or callback without failing the run.  The
             default has connection errors, timeouts and cancellations.  Add `AssertionError` to let hosts log failed assertions.
@@ -126,6 +131,7 @@ class Scenario:
     tolerated_errors: ClassVar[tuple[type[BaseException] | str, ...]] = NETWORK_ERRORS
     tolerated_refusals: ClassVar[Sequence[str]] = ()
     repeatable_ids: ClassVar[Sequence[str]] = ()
+    recovery_time: ClassVar[float | None] = None
     check_hangs: ClassVar[bool] = True
     waive: ClassVar[Collection[str]] = ()
     mutants: ClassVar[Mapping[str, str]] = {}
@@ -274,6 +280,12 @@ class Scenario:
         return None if callable(value) or isinstance(value, property) else cls.run_for
 
     @classmethod
+    def _declared_deadline(cls) -> float | None:
+        """Return `recovery_time`, or None if a subclass has a method of its own with that name."""
+        value: object = cls.recovery_time
+        return None if callable(value) or isinstance(value, property) else cls.recovery_time
+
+    @classmethod
     def _draws_calls(cls) -> bool:
         """Return True if schedules have client calls.  Otherwise the hosts' programs do all the work."""
         return any(spec.weight > 0 for spec in cls.operations().values())
@@ -305,7 +317,7 @@ def _check_name(scenario: type[Scenario], name: str, member: object) -> None:
     """Raise `ScenarioError` if an operation or a plain method would replace a member of `Scenario` that a run needs."""
     if isinstance(member, SetUp) and name in vars(Scenario):
         raise ScenarioError(f"{scenario.__name__}: a set-up cannot be called `{name}`, which Scenario uses: rename it")
-    if name not in vars(Scenario) or name.startswith("__") or name in ("run_for", "shared_localhost", "minimal", "drills", "waive"):
+    if name not in vars(Scenario) or name.startswith("__") or name in _LATER_SETTINGS:
         return
     unused_hooks = [*(() if scenario.keys else ("compromise", "notice")), *(() if scenario.spares else ("added", "removed"))]
     if hasattr(member, "__killpoint_operation__") and name not in unused_hooks:

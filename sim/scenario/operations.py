@@ -25,10 +25,7 @@ class Effect(StrEnum):
 
 
 class OperationSpec(msgspec.Struct, frozen=True):
-    """The declaration of one client operation.  See `operation` for the meaning of the fields.
-
-    Each `final` operation is called once, on the first client, after the recovery phase.  With `any_key`, it is called for each written key.
-    """
+    """The declaration of one client operation.  See `operation` for the meaning of the fields."""
 
     name: str
     function: Callable[..., Any]
@@ -38,6 +35,8 @@ class OperationSpec(msgspec.Struct, frozen=True):
     final: bool
     types: Mapping[str, object]
     effect: Effect | None = None
+    may_block: bool = False
+    must_end: bool = False
 
 
 _Method = TypeVar("_Method", bound=Callable[..., Any])
@@ -48,15 +47,18 @@ def operation(
 ) -> Callable[[_Method], _Method]:
     """Mark a method of a scenario as a client operation.
 
-    The keyword `effect` declares what a call does to the data: `"read"` changes nothing, `"write"` leaves its key readable, and `"remove"`
-    may leave it missing.  By default, the effect is guessed from the method's name.  If the method itself has an argument named `effect`,
-    the keyword is the source of that argument.
+    Three more keywords describe the operation.  If the method itself has an argument of that name, the keyword is its source instead.
+
+    - `effect` says what a call does to the data: `"read"` changes nothing, `"write"` leaves its key readable, and `"remove"` may leave it
+      missing.  By default, the effect is guessed from the method's name.
+    - `may_block=True` says that a call may go unanswered for ever, as with a lock without a lease.  `NoHang` then does not call it.
+    - `must_end=True` says that a call ends by itself within its `timeout`, even under faults.  Otherwise `NoHang` fails.
 
     Args:
         timeout: The time limit in virtual seconds.  An operation that exceeds it has the outcome `info`.
         weight: How often the operation is drawn, relative to the others.  The default is 1, or 0 for a `final` operation.
-        final: Call the operation once after all faults have ended, for example to read the final state.  An operation that takes
-            `any_key` is called for each written key.
+        final: Call the operation after all faults have ended, for example to read the final state.  It is called for each combination of
+            its listed arguments, and again after an unknown outcome.  A read that takes `any_key` is called for each written key.
         **arguments: How to draw each argument: a Hypothesis strategy, `unique`, `unique.text()`, `any_key`, or a sequence of values.
             `unique` and `any_key` may also stand inside the values of a strategy or a sequence, at any depth.
 
@@ -64,7 +66,7 @@ def operation(
         A decorator that marks the method and returns it.
 
     Raises:
-        ScenarioError: The decorator was used without parentheses, or the effect is unknown.
+        ScenarioError: The decorator was used without parentheses, or one of those three keywords has a wrong value.
     """
     if _misused:
         where = format_location(defined_at(_misused[0]))
@@ -73,24 +75,36 @@ def operation(
     def mark(method: _Method) -> _Method:
         share = weight if weight is not None else 0.0 if final else 1.0
         sources = dict(arguments)
-        effect = _pop_effect(method, sources)
-        method.__killpoint_operation__ = (timeout, share, final, sources, effect)  # type: ignore[attr-defined]
+        declared = _pop_effect(method, sources), _pop_flag(method, sources, "may_block"), _pop_flag(method, sources, "must_end")
+        method.__killpoint_operation__ = (timeout, share, final, sources, declared)  # type: ignore[attr-defined]
         return method
 
     return mark
 
 
-def _pop_effect(method: Callable[..., Any], keywords: dict[str, object]) -> Effect | None:
-    """Remove the declared effect from the keywords of `operation`, and return it.
+def _pop_keyword(method: Callable[..., Any], keywords: dict[str, object], name: str, kind: type) -> object:
+    """Remove a declaration from the keywords of `operation`, and return it.  Return None if the keyword is the source of an argument.
 
-    `effect` is not a parameter of `operation`, because an argument of that name must keep its place in the history's tuple.
+    The declarations are not parameters of `operation`, because an argument of such a name must keep its place in the history's tuple.
     """
-    if "effect" not in keywords:
+    if name not in keywords:
         return None
-    parameter = inspect.signature(method).parameters.get("effect")
-    if parameter is not None and (parameter.default is parameter.empty or not isinstance(keywords["effect"], str)):
+    parameter = inspect.signature(method).parameters.get(name)
+    if parameter is not None and (parameter.default is parameter.empty or not isinstance(keywords[name], kind)):
         return None
-    declared = keywords.pop("effect")
+    return keywords.pop(name)
+
+
+def _pop_flag(method: Callable[..., Any], keywords: dict[str, object], name: str) -> bool:
+    declared = _pop_keyword(method, keywords, name, bool)
+    if declared is not None and not isinstance(declared, bool):
+        where = format_location(defined_at(method))
+        raise ScenarioError(f"`{name}` of operation {method.__name__}{where} is True or False, and not {declared!r}")
+    return bool(declared)
+
+
+def _pop_effect(method: Callable[..., Any], keywords: dict[str, object]) -> Effect | None:
+    declared = _pop_keyword(method, keywords, "effect", str)
     if declared is None:
         return None
     if declared not in list(Effect):
@@ -108,11 +122,11 @@ def collect_operations(scenario: type, root: type) -> dict[str, OperationSpec]:
         for name, member in vars(base).items():
             mark = getattr(member, "__killpoint_operation__", None)
             if mark is not None and getattr(scenario, name) is not None:  # a subclass removes an operation with None
-                timeout, weight, final, arguments, effect = mark
+                timeout, weight, final, arguments, declared = mark
                 types = getattr(member, "__killpoint_types__", None)
                 if types is None:  # cached, because every run calls this method
                     types = {n: t for n, t in inspect.get_annotations(member, eval_str=True).items() if n in arguments}
                     member.__killpoint_types__ = types
                 # A subclass may override the method and inherit its `@operation` arguments.
-                found[name] = OperationSpec(name, getattr(scenario, name), arguments, timeout, weight, final, types, effect)
+                found[name] = OperationSpec(name, getattr(scenario, name), arguments, timeout, weight, final, types, *declared)
     return found

@@ -9,7 +9,7 @@ from functools import partial
 
 import pytest
 
-from killpoint import Boundary, Call, Failed, Inject, Scenario, ScenarioError, Schedule, Unknown, any_key, faults, operation, unique
+from killpoint import Boundary, Call, Failed, Inject, Scenario, Schedule, Unknown, any_key, faults, operation, unique
 from killpoint.explore.campaign.preflight import preflight_warnings
 from killpoint.explore.generate import generate
 from killpoint.explore.shrink import shrink
@@ -185,12 +185,11 @@ def test_a_key_without_an_acknowledged_write_may_be_unreadable() -> None:
     assert not run_actions(Damaged, first, Inject(0.019, Kill(target="db")), second).statistics.unreadable
 
 
-@pytest.mark.parametrize(
-    ("members", "warns"), [({}, False), ({"survives_outages": True}, True), ({"tolerates": 0}, True), ({"tolerates": 3}, True)]
-)
-def test_an_unreadable_key_counts_in_an_unlimited_run_only_if_the_system_must_recover(members: dict, warns: bool) -> None:
+@pytest.mark.parametrize(("members", "warns"), [({}, False), ({"survives_outages": True}, True), ({"tolerates": 2}, True)])
+def test_an_unreadable_key_counts_only_if_the_system_must_recover(members: dict, warns: bool) -> None:
     members = {"hosts": dict.fromkeys(("db", "n2", "n3"), Damaged.hosts["db"]), **members}
-    record = run(Schedule("Damaged", 0, tuple(puts(3)), budget="unlimited"), type("Damaged", (Damaged,), members))
+    kills = [Inject(0.5, Kill(target=name)) for name in ("n2", "n3")]
+    record = run(Schedule("Damaged", 0, (*puts(3), *kills), budget="unlimited"), type("Damaged", (Damaged,), members))
     assert bool(record.statistics.unreadable) == warns
 
 
@@ -228,13 +227,14 @@ def test_a_final_reader_is_preferred_and_asks_each_host() -> None:
     assert {at for _key, at in read_back(run_actions(Audited, *puts(30)))} == {"a", "b"}
 
 
-def test_a_final_reader_needs_listed_values_for_its_other_arguments() -> None:
-    class Wrong(Store):
-        @operation(key=any_key, ticket=unique, final=True)
-        async def audit(self, client, key, ticket): ...
+def test_a_final_write_of_any_key_comes_after_the_read_back() -> None:
+    class Rewritten(Store):
+        @operation(key=any_key, value=unique, final=True, weight=1)
+        async def put(self, client, key, value):
+            await super().put(client, key, value)
 
-    with pytest.raises(ScenarioError, match="operation audit reads keys back"):
-        run_actions(Wrong)
+    calls = [(each.function, each.argument) for each in run_actions(Rewritten, *puts(1)).history.operations]
+    assert calls == [("put", ("k1", 1)), ("get", "k1"), ("put", ("k1", 2)), ("put", ("k2", 3)), ("put", ("k3", 4))]
 
 
 @pytest.mark.parametrize(

@@ -186,9 +186,10 @@ def test_a_probe_writes_a_new_value(calls):
     assert len(set(written)) == len(written) > calls
 
 
-def test_a_final_operation_that_would_write_its_keys_is_refused():
-    with pytest.raises(ScenarioError, match="reads keys back, so its arguments cannot hold `unique`"):
-        run_calls(declare([(APPEND,)], final=True))
+def test_a_final_operation_that_writes_its_keys_is_not_the_read_back():
+    record = run_calls(declare([(APPEND,)], final=True))
+    assert not record.read_back
+    assert record.history.operations[-1].argument == (("append", "k1", 1),)
 
 
 @pytest.mark.parametrize(

@@ -38,6 +38,12 @@ def test_the_read_back_finds_the_lost_key(tmp_path):
     check_example(read_section("reference/scenarios.md", "Keys"), tmp_path, exit_code=1)
 
 
+@pytest.mark.medium
+@pytest.mark.usefixtures("short_reports")
+def test_the_check_of_recovery_finds_the_stale_lock(tmp_path):
+    check_example(read_section("reference/hangs.md", "A failure"), tmp_path, exit_code=1)
+
+
 @pytest.mark.slow
 def test_calibration_times_the_failover_and_suggests_a_longer_calm(tmp_path):
     group = read_section("how-to/test-a-protocol.md", "A controller beside replicas")

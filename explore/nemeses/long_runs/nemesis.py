@@ -8,11 +8,9 @@ from math import inf
 
 from msgspec.structs import replace
 
-from ....properties import Agreement, Isolation, Lease, Linearizable, Monotonic, NoCrash, NoDuplicates, UniqueIds
 from ....properties.history import Incident
 from ....properties.verdict import Status
-from ....sim.execution import has_brief_stall, has_lasting_stall
-from ....sim.record import Record
+from ....sim.record import Doubt, Record, Severity
 from ....sim.scenario import OperationSpec, Scenario
 from ....sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Inject, Noise
 from ....sim.session import Session, run, run_with
@@ -38,9 +36,6 @@ _LEAST_WORK = 16_000
 """The least budget without apps and servers: a single host serves over 1,000 calls with it."""
 _MOST_WORK = 700_000
 """The largest budget.  It leaves room below the event limit for catching up and for probes."""
-
-_SAFETY = (Agreement, Isolation, Lease, Linearizable, Monotonic, NoCrash, NoDuplicates, UniqueIds)
-"""The properties that hold at every moment.  Any other may judge the final state, which can be incomplete while hosts catch up."""
 
 _UNLIMITED = 0.1
 """The share of runs without a fault budget, beside those with a blackout.  It is small because most need the liveness properties."""
@@ -118,27 +113,18 @@ def _is_too_hard(record: Record, scenario: type[Scenario]) -> bool:
 
 
 def _confirm(record: Record, scenario: type[Scenario]) -> Record:
-    """Repeat a run that did not pass with time to catch up.  Waiting in every run would triple the cost of an outage."""
-    if not _may_need_time(record):
+    """Repeat a run with time to catch up if only its final state was wrong.  Waiting in every run would triple the cost of an outage."""
+    if record.status is Status.VALID and not record.statistics.unreadable:
         return record
     schedule = record.schedule.replace(catch_up=True)
     if not any(isinstance(event, Incident) and event.kind == "calm" for event in record.history):
         return replace(record, schedule=schedule)  # the run is the same, but will need the time once its bug is fixed
-    again = run(schedule, scenario)
-    if again.failure is None and _is_inexcusable(record, scenario):
+    failure = record.failure
+    if failure is not None and not record.may_be_late:
         return record
-    return again
-
-
-def _may_need_time(record: Record) -> bool:
-    """Return True if time to catch up could change the result of a run."""
-    if has_lasting_stall(record):
-        return False
-    return record.status is not Status.VALID or has_brief_stall(record) or bool(record.statistics.unreadable)
-
-
-def _is_inexcusable(record: Record, scenario: type[Scenario]) -> bool:
-    """Return True if a run has violated a property that must hold even while hosts catch up."""
-    properties = [NoCrash(), *scenario.mutant(record.schedule.mutant).properties]
-    names = [each.name for each in properties if isinstance(each, _SAFETY)]
-    return record.failure is not None and record.failure.name in names
+    again = run(schedule, scenario)
+    if failure is None or again.failure is not None:
+        return again
+    message = f"After a long run, {failure.name} failed at the end of `calm`, and held only after time to catch up ({failure.reason})."
+    doubt = Doubt("short-calm", Severity.WARNING, message, "If the system may need that long, raise `calm`, or waive this doubt.")
+    return replace(again, doubts=(*again.doubts, doubt))

@@ -77,6 +77,7 @@ class KafkaLog(Workload):
 
     final_polls: bool | None = None
     isolated_sends: bool = False
+    judges_final_state: ClassVar[frozenset[str]] = frozenset({"lost-write", "unseen"})
 
     functions: ClassVar[frozenset[str]] = frozenset({"send", "poll", "txn", "assign", "subscribe"})
     lasting: ClassVar[frozenset[str]] = frozenset(KINDS) - {"lost-write", "unseen"}

@@ -6,7 +6,6 @@ from typing import ClassVar
 
 import pytest
 import trio
-from msgspec.structs import replace
 
 from killpoint import Call, ClusterMachine, Inject, PropertyFailedError, Scenario, any_key, faults, operation, unique
 from killpoint.explore.campaign.fault_free import find_fault_free_failure
@@ -14,11 +13,10 @@ from killpoint.explore.campaign.loop import search
 from killpoint.explore.generate import check_nemesis, generate_named
 from killpoint.explore.nemeses.default import is_long
 from killpoint.explore.nemeses.long_runs import nemesis, plans
-from killpoint.properties import Converges, Durable, Status, Verdict
+from killpoint.properties import Compose, Converges, Durable, NoCrash, Status, Verdict, graph_property
 from killpoint.report.campaigns.stats import Tally, as_json
 from killpoint.sim import codec
-from killpoint.sim.execution import catch_up
-from killpoint.sim.record import Doubt, Severity
+from killpoint.sim.recovery import caller
 from killpoint.sim.schedule import Load, Schedule, find_last_time
 from killpoint.sim.session import Session, run
 
@@ -124,9 +122,10 @@ def test_catch_up_excuses_a_back_off_but_not_an_eviction():
     assert run(OUTAGE.replace(catch_up=True), Evicting).failure
 
 
-def test_a_run_is_unknown_if_the_event_limit_cuts_its_catching_up_short(monkeypatch):
-    monkeypatch.setattr(catch_up, "_MOST_ENTRIES", 1)
-    assert run(OUTAGE.replace(catch_up=True), Mirror).status == "unknown"
+@pytest.mark.parametrize(("limit", "status"), [("_LAST_EVENT", "unknown"), ("MOST_WORK", "valid")])
+def test_a_limit_on_the_work_of_catching_up_gives_no_violation(monkeypatch, limit, status):
+    monkeypatch.setattr(caller, limit, 1)
+    assert run(OUTAGE.replace(catch_up=True), Mirror).status == status
 
 
 def test_a_hang_that_needs_only_a_load_is_found_in_a_run_with_faults():
@@ -146,10 +145,41 @@ def test_checking_the_name_plays_no_long_run(monkeypatch):
     check_nemesis(Log, "long-runs")
 
 
-@pytest.mark.parametrize(("code", "is_repeated"), [("stuck-operation", True), ("unseen-files", False), ("recovery-unconfirmed", False)])
-def test_only_a_doubt_that_time_can_settle_repeats_the_run(code, is_repeated):
-    record = replace(run(Schedule("Log", 0, ()), Log), doubts=(Doubt(code, Severity.WARNING, "", ""),))
-    assert nemesis._confirm(record, Log).schedule.catch_up == is_repeated
+class EndsLate:
+    """Passes only with time to catch up."""
+
+    name = "EndsLate"
+    time = 0.0
+
+    def start(self):
+        return EndsLate()
+
+    def feed(self, event):
+        self.time = event.time
+
+    def finish(self):
+        return Verdict(self.name, Status.VALID if self.time > 100 else Status.INVALID, "the run was short")
+
+
+class FinallyLate(EndsLate):
+    judges_final_state = True
+
+
+@pytest.mark.parametrize("wrap", [tuple, lambda parts: (Compose(*parts),), lambda parts: (Compose(NoCrash(), Compose(*parts)),)])
+@pytest.mark.parametrize(
+    ("parts", "is_excused"),
+    [([Converges("count")], True), ([FinallyLate()], True), ([EndsLate()], False), ([Converges("count"), EndsLate()], False)],
+)
+def test_only_a_violation_of_the_final_state_is_excused_and_becomes_a_doubt(wrap, parts, is_excused):
+    scenario = type("Mirror", (Mirror,), {"properties": wrap(parts)})
+    record = nemesis._confirm(run(OUTAGE, scenario), scenario)
+    assert (record.failure is None, [doubt.code for doubt in record.doubts]) == (is_excused, ["short-calm"] * is_excused)
+
+
+@pytest.mark.parametrize("is_final", [False, True])
+def test_a_graph_property_can_judge_the_final_state(is_final):
+    scenario = type("Mirror", (Mirror,), {"properties": [graph_property(lambda _graph: False, judges_final_state=is_final)]})
+    assert run(OUTAGE, scenario).may_be_late is is_final
 
 
 def make_store(bug):

@@ -4,13 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterable
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
 from ...properties.history import Event, Observe, render
-from .message_kinds import classify_message
-
-if TYPE_CHECKING:
-    from ..world import World
+from ..execution.message_kinds import classify_message
+from ..world import World
 
 __all__ = ["StallCycle"]
 

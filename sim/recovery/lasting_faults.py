@@ -7,17 +7,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from math import inf
-from typing import TYPE_CHECKING
 
-from ...properties.history import History, Incident
+from ...properties.history import Complete, Incident
 from ..budget import impaired
 from ..fault import Fault
 from ..faults import Partition, Pause, Split
 from ..record import Strike
 from ..scenario import Scenario
-
-if TYPE_CHECKING:
-    from ..world import World
+from ..world import World
 
 __all__ = ["LastingFaults", "can_last"]
 
@@ -63,20 +60,16 @@ class LastingFaults:
             if strike not in self.strikes:
                 self._world.end_action(strike.action)
 
-    def find_excuse(self) -> str | None:
+    def find_excuse(self, first_success: Complete | None) -> str | None:
         """Return the reason why the system need not serve, or None."""
         world = self._world
         if not self.strikes:
             return "no kill, pause or partition lasted long enough"
-        if not self._has_served_before(self.strikes[0].index):
+        if first_success is None or first_success.index > self.strikes[0].index:
             return "no call had succeeded before the fault, so the system may not have formed yet"
         if len(self.find_quorum()) < max(len(world.system) - self._scenario.survives(), 1):
             return "too few hosts were healthy and connected"
         return None
-
-    def _has_served_before(self, index: int) -> bool:
-        calls = History.simulated([event for event in self._world.event_log.history if event.index < index]).operations
-        return any(call.ok and call.completed_at != call.invoked_at for call in calls)
 
     def find_quorum(self) -> list[str]:
         """Return healthy hosts of which each pair has a link in both directions."""

@@ -10,26 +10,23 @@ phase begins and reads the keys again.  So properties can still rely on a recove
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from functools import partial
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import product
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
-from ...properties.history import OK, Complete, Event, Invoke, Observe, Value
+from ...properties.history import INFO, OK, Observe, Value
+from ..execution.keys import list_read_back, list_values
+from ..execution.placeholders import fill_keys
+from ..execution.written_keys import WrittenKey, list_written_keys
 from ..noise import keyed_integer
 from ..scenario import OperationSpec, any_key
 from ..schedule import Call
-from .keys import is_pool, list_read_back
-from .placeholders import fill_keys
-from .written_keys import WrittenKey, list_written_keys
+from .caller import Caller, Probe, Result
 
-if TYPE_CHECKING:
-    from ..world import World
-
-__all__ = ["PAUSE", "ReadBack", "Unread", "read_keys_back"]
+__all__ = ["ATTEMPTS", "PAUSE", "ReadBack", "Unread", "await_keys", "list_unreadable", "read_key", "read_keys_back"]
 
 ATTEMPTS = 3
-"""The most calls of one read."""
+"""The most calls of one read, or of one final operation."""
 PAUSE = 0.5
 """The seconds before unsuccessful reads are repeated."""
 PATIENCE = 9
@@ -50,22 +47,26 @@ class Read(NamedTuple):
     key: Value
     choice: int
 
-    def call(self, at: float, client: str) -> Call:
-        """Return the call that makes this read."""
+    def on(self, client: str) -> Probe:
+        """Return the call with which a client makes this read."""
         arguments: dict[str, Value] = {}
-        for name, pool in self.spec.arguments.items():
-            assert is_pool(pool)
+        for name, source in self.spec.arguments.items():
+            pool = list_values(source)
             template = any_key if pool is any_key else pool[self.choice % len(pool)]
             arguments[name] = fill_keys(template, lambda keys: self.key if keys is any_key else keys[0])
-        return Call(at, client, self.spec.name, arguments)
+        return Probe(self.spec.name, arguments, client)
+
+    def call(self, at: float, client: str) -> Call:
+        """Return this read as an action of a real run."""
+        return Call(at, client, self.spec.name, self.on(client).arguments)
 
 
 class Unread(NamedTuple):
     """The result of a read-back.
 
     Attributes:
-        keys: The keys that must exist, and whose usual reads all failed.  `NoHang` reads them again.
-        problem: The failed read of the first such key, if other keys could be read and many more attempts failed too.
+        keys: The acknowledged keys whose usual reads all failed.  `NoHang` reads them again.
+        problem: The failed read of such a key that no operation seems to have removed, if other keys could be read.
     """
 
     keys: Sequence[Value] = ()
@@ -128,103 +129,96 @@ class ReadBack:
         """Return True if any read has succeeded."""
         return bool(self._read)
 
-    def list_missing(self) -> list[Value]:
-        """Return the keys that must exist and were not read."""
-        return [written.key for written in self._keys if written.must_exist and repr(written.key) not in self._read]
+    def list_missing(self) -> list[WrittenKey]:
+        """Return the acknowledged keys that were not read."""
+        return [written for written in self._keys if written.is_acknowledged and repr(written.key) not in self._read]
 
 
 def _list_choices(spec: OperationSpec, key: Value, keys: int) -> Sequence[int]:
     """Return the choices of other arguments with which to read a key.  Removing other keys never removes one of them."""
-    sizes = [len(pool) for pool in spec.arguments.values() if pool is not any_key and is_pool(pool)]
+    sizes = [len(list_values(source)) for source in spec.arguments.values() if source is not any_key]
     choices = max(sizes, default=1)
     if choices * keys <= FEW_READS:
         return range(choices)
     return [keyed_integer(0, "read-back", repr(key)) % choices]
 
 
-def read_keys_back(
-    world: World,
-    operations: Mapping[str, OperationSpec],
-    list_idle: Callable[[], list[str]],
-    call: Callable[[Call], bool],
-    calm: float,
-    *,
-    expects_all: bool,
-) -> Unread:
+def read_keys_back(caller: Caller, calm: float, *, expects_all: bool) -> Unread:
     """Read every written key in a simulated run.
 
     Args:
-        world: The world, after its faults have ended.
-        operations: The scenario's operations.
-        list_idle: Returns the clients that can start an operation.
-        call: Starts an operation.
+        caller: The caller of a run whose faults have ended.
         calm: The virtual seconds that hosts need to agree again, if reads change their state.  Give 0 if the run goes on.
         expects_all: Whether the faults were few enough that every acknowledged key should be readable.
     """
-
-    def are_idle(count: int) -> bool:
-        return len(list_idle()) >= count
-
-    def read_alone(read: Read, client: str) -> Complete | None:
-        first = len(history)
-        if world.stopped or not call(read.call(world.now, client)):
-            return None
-        world.run_until(lambda: client in list_idle(), within=longest)
-        return next((event for event in history[first:] if isinstance(event, Complete)), None)
-
-    readers = list_read_back(operations)
+    readers = list_read_back(caller.operations)
     if not readers:
         return Unread()
-    history = world.event_log.history
-    longest = max(spec.timeout for spec in operations.values()) + 1.0
-    clients = sum(machine.role == "client" for machine in world.machines.values())
-    world.run_until(partial(are_idle, clients), within=longest)
+    history, status = caller.world.event_log.history, caller.status
+    caller.await_idle(*caller.clients.states)
     began = len(history)
-    plan = ReadBack(readers, list_written_keys(operations, history))
+    plan = ReadBack(readers, list_written_keys(caller.operations, history))
     for attempt in plan.attempts():
-        if attempt and not world.stopped:
-            world.advance(PAUSE)
-        while not world.stopped and (reads := plan.take(len(list_idle()))):
-            idle, first = list_idle(), len(history)
-            for read, client in zip(reads, idle, strict=False):
-                if not world.stopped:
-                    call(read.call(world.now, client))
-            world.run_until(partial(are_idle, len(idle)), within=longest)
-            for read, is_ok in zip(reads, _list_successes(history[first:]), strict=False):
-                plan.report(read, is_ok=is_ok)
-    for read, client in plan.reread_contested(list_idle()):
-        end = read_alone(read, client)
-        plan.report(read, is_ok=end is not None and end.outcome is OK)
+        if attempt:
+            caller.wait(PAUSE)
+        while not status.stopped and (reads := plan.take(len(status.list_idle()))):
+            for read, result in zip(reads, caller.call(*map(Read.on, reads, status.list_idle())), strict=True):
+                plan.report(read, is_ok=result.outcome is OK)
+    for read, client in plan.reread_contested(status.list_idle()):
+        plan.report(read, is_ok=caller.call(read.on(client))[0].outcome is OK)
     missing = plan.list_missing()
     problem = ""
     if expects_all and plan.has_read():
-        problem = _find_unreadable(missing, readers, list_idle(), read_alone)
+        problem = _find_unreadable(caller, [written.key for written in missing if written.seems_present])
     # Reads may go through a replicated log.  A property that compares the hosts' last states must not see a host that is catching up.
-    if calm and not world.stopped and any(isinstance(event, Observe) for event in history[began:]):
-        world.advance(calm)
-    return Unread(missing, problem)
+    if any(isinstance(event, Observe) for event in history[began:]):
+        caller.wait(calm)
+    return Unread([written.key for written in missing], problem)
 
 
-def _find_unreadable(
-    keys: Sequence[Value], readers: Sequence[OperationSpec], clients: Sequence[str], read_alone: Callable[[Read, str], Complete | None]
-) -> str:
-    """Read each key until a read succeeds.  Describe the first key for which none does, or return an empty string."""
-    if not clients:
-        return ""
+def _find_unreadable(caller: Caller, keys: Sequence[Value]) -> str:
+    """Describe the first key for which many reads fail, or return an empty string."""
     for key in keys:
-        problem = ""
-        for number in range(CONFIRMATIONS):
-            choice, reader = divmod(number, len(readers))
-            end = read_alone(Read(readers[reader], key, choice), clients[choice % len(clients)])
-            if end is None or end.outcome is OK:
-                break
-            problem = f"{readers[reader].name} of {key!r}: {end.error or end.outcome}"
-        else:
-            return problem
+        failed = read_key(caller, key, CONFIRMATIONS)
+        if failed is not None and failed.end is not None:
+            return f"{failed.probe.operation} of {key!r}: {failed.error}"
     return ""
 
 
-def _list_successes(events: Sequence[Event]) -> list[bool]:
-    """Return for each invocation among the events whether it succeeded."""
-    succeeded = {event.operation for event in events if isinstance(event, Complete) and event.outcome is OK}
-    return [event.operation in succeeded for event in events if isinstance(event, Invoke)]
+def read_key(caller: Caller, key: Value, attempts: int = PATIENCE) -> Result | None:
+    """Read a key with each reader, client and choice of arguments in turn.  Return None after a success, or else the last result."""
+    readers, clients = list_read_back(caller.operations), caller.status.list_idle() or caller.world.clients
+    for number in range(attempts):
+        choice, reader = divmod(number, len(readers))
+        [result] = caller.call(Read(readers[reader], key, choice).on(clients[choice % len(clients)]))
+        if result.outcome is OK:
+            return None
+    return result
+
+
+def list_unreadable(caller: Caller, keys: Sequence[Value]) -> list[Value]:
+    """Return the keys that cannot be read now.  If no host replies for one key, the later keys are not tried."""
+    unreadable: list[Value] = []
+    for number, key in enumerate(keys):
+        failed = read_key(caller, key)
+        if failed is not None and not failed.has_reply:
+            return [*unreadable, *keys[number:]]
+        if failed is not None:
+            unreadable.append(key)
+    return unreadable
+
+
+def await_keys(caller: Caller, keys: list[Value], starts: Iterable[float], work: int | None) -> tuple[float, Result | None]:
+    """Read the keys after each of the seconds in `starts`, and remove from the list those before the first unreadable one.
+
+    Return the seconds before the last attempt, and its failed read.  That is None if all keys were read.
+    """
+    began, waited = caller.world.now, 0.0
+    failed: Result | None = Result(Probe("the read", {}, ""), INFO, "the run has stopped")
+    for start in starts:
+        if not keys or not caller.wait(began + start - caller.world.now, work):
+            break
+        waited = start
+        while keys and (failed := read_key(caller, keys[0])) is None:
+            del keys[0]
+    return waited, failed

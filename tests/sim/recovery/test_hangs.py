@@ -1,13 +1,14 @@
 """A system that stops answering for good fails, and one that is slow or blocks by design does not."""
 
 import asyncio
+import socket
 import threading
 import time
 
 import pytest
 import trio
 
-from killpoint import Cluster, PropertyFailedError, Scenario, Schedule, faults, operation, unique
+from killpoint import Cluster, PropertyFailedError, Scenario, ScenarioError, Schedule, Unknown, faults, operation, unique
 from killpoint.explore.campaign.loop import search
 from killpoint.properties import Progress
 from killpoint.sim.schedule import Call, Inject
@@ -130,10 +131,66 @@ def test_a_barrier_that_needs_all_clients_does_not_hang():
     assert run(Schedule("One", 0, (*together, Call(1.0, "c1", "ask"))), scenario_of(barrier)).status == "valid"
 
 
-def test_an_operation_that_asks_no_host_hides_no_hang():
+@pytest.mark.parametrize("seconds", [0, 0.05])
+def test_an_operation_that_asks_no_host_hides_no_hang(seconds):
     @operation()
     async def idle(self, client):
-        pass
+        await trio.sleep(seconds)
 
     schedule = Schedule("One", 0, calls("ask", "ask", "idle"))
     assert run(schedule, scenario_of(hangs_on_trio, idle=idle)).status == "invalid"
+
+
+def test_a_system_that_only_replies_with_errors_gets_a_warning():
+    async def sells_one(host):
+        (await host.receive()).reply(True)
+        while True:
+            (await host.receive()).reply(False)
+
+    @operation()
+    async def buy(self, client):
+        if not await client.request("n1", "buy", timeout=0.5):
+            raise Unknown("status 503")
+
+    record = run(TWICE, scenario_of(sells_one, ask=buy))
+    assert (record.status, [doubt.code for doubt in record.doubts]) == ("valid", ["no-recovery"])
+
+
+def echo_slowly(host):
+    with socket.create_server(("", 7000)) as server:
+        while True:
+            with server.accept()[0] as connection:
+                data = connection.recv(1)
+                time.sleep(1)
+                connection.send(data)
+
+
+@pytest.mark.parametrize("check_hangs", [True, False])
+@pytest.mark.parametrize(("own_timeout", "must_end", "fails"), [(None, True, True), (5, True, False), (None, False, False)])
+def test_a_client_that_waits_on_a_dead_connection_fails_if_it_must_end(own_timeout, must_end, fails, check_hangs):
+    @operation(timeout=30, must_end=must_end)
+    def ask(self, client):
+        try:
+            with socket.create_connection(("n1", 7000), own_timeout) as connection:
+                connection.send(b"x")
+                return connection.recv(1)
+        except OSError as error:
+            raise Unknown(str(error)) from error
+
+    actions = (Call(0.1, "c1", "ask"), Inject(0.5, faults.PowerLoss(target="n1", duration=0.1)))
+    failure = run(Schedule("One", 0, actions), scenario_of(echo_slowly, ask=ask, check_hangs=check_hangs)).failure
+    assert (failure is not None) is fails
+    if fails:
+        assert failure.signature == ("NoHang", "overdue")
+        assert "connection.recv(1)" in str(failure)
+
+
+def test_a_wrong_or_misplaced_declaration_is_refused():
+    with pytest.raises(ScenarioError, match="`must_end` of operation"):
+        operation(must_end=30)(lambda self, client: None)
+
+    class Misplaced(scenario_of(hangs_on_trio)):
+        may_block = ("ask",)
+
+    with pytest.raises(ScenarioError, match=r"write @operation\(may_block=True\)"):
+        run(TWICE, Misplaced)

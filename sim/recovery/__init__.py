@@ -1,0 +1,15 @@
+"""The calls that Killpoint makes by itself, to see whether a system works during and after its faults.
+
+`caller` makes all of them.  The other modules choose the calls and judge the answers:
+
+- `promise` decides whether a run owes recovery, and within what time.
+- `read_back` and `finals` read the final state, as part of the history.
+- `hangs` is the check `NoHang`.  It calls the `rounds` of `probes`, and compares them with a `control` run without faults.
+- `availability` is the check `Available`, under `lasting_faults`.
+"""
+
+from .availability import find_patience, list_promises
+from .lasting_faults import can_last
+from .promise import measure_longest_outage
+
+__all__ = ["can_last", "find_patience", "list_promises", "measure_longest_outage"]

@@ -1,0 +1,326 @@
+"""The check behind `Available`: call a system while a fault lasts, as TigerBeetle's liveness mode does.
+
+It runs just before the recovery phase of a schedule with `keeps_fault`.  Its calls are part of the history.  An operation has stalled if:
+
+1. A connected quorum owes service (`lasting_faults.py`).
+2. No call of the operation succeeds in the allowed time.
+3. None succeeds after that time either, although the clients ask the healthy hosts.  So their choice of a host is not to blame.
+4. It succeeds repeatedly once the fault has ended.  So neither a held lock nor its arguments are to blame.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from random import Random
+
+from msgspec.structs import asdict
+
+from ...properties.history import FAIL, OK, History
+from ...properties.verdict import SERVICE_INCIDENT, Service, ServiceDemand, ServiceFinding
+from ..budget import impaired
+from ..execution.unique_values import has_unique
+from ..machine import Machine
+from ..record import Doubt, Severity, Strike
+from ..scenario import Effect, OperationSpec, Scenario, Unique, any_key
+from ..world import World
+from .caller import MOST_WORK, Caller, Result
+from .lasting_faults import LastingFaults
+from .probes import Probes
+from .promise import find_deadline
+from .stall_cycle import StallCycle
+
+__all__ = ["check_availability", "find_patience", "is_service_owed", "list_promises"]
+
+_LEAST_SECONDS, _CALMS = 90.0, 4
+"""A fault with an end must leave time for a lease of a minute, and for several times `calm`."""
+
+_PAUSES = (0, 1, 3)
+"""The pause before each round, in units of `calm`.  One round is not enough, because a leader may still serve from its lease."""
+
+_LEAST_GAP, _BACK_OFF = 0.05, 0.2
+"""The seconds between calls, and the share of the time waited to which they grow.  Many unanswered writes make a history hard to check."""
+
+_FOCUS = 0.8
+"""The share of calls for the operations that have not succeeded.  They may wait for another one, as `acquire` waits for `release`."""
+
+_CALLS_PER_HOST = 12
+"""The calls after which a client's choice of hosts is known.  Random choices miss one host this often once in 100,000 tries."""
+
+_LEAST_GRACE = 1.0
+"""The seconds that the last host to be asked gets for its answer, at least."""
+
+_PROOFS = 8
+"""The successes that show that an operation works without the fault.  Chance puts so many into one half of the calls 1 time in 256."""
+
+_WATCHED = "availability"
+"""A key in `Machine.armed` that makes the machine report its sends."""
+
+
+def list_promises(scenario: Scenario | type[Scenario]) -> list[ServiceDemand]:
+    """Return the scenario's `Available` properties, the most urgent first."""
+    return sorted(_list_demands([*scenario.properties, *scenario.liveness]), key=lambda prop: find_patience(prop, scenario))
+
+
+def _list_demands(properties: Iterable[object]) -> list[ServiceDemand]:
+    """Return each `Available` among the properties and their parts."""
+    found = []
+    for prop in properties:
+        if isinstance(prop, ServiceDemand):
+            found.append(prop)
+        elif isinstance(parts := getattr(prop, "properties", None), tuple | list):
+            found += _list_demands(parts)
+    return found
+
+
+def find_patience(prop: ServiceDemand, scenario: Scenario | type[Scenario]) -> float:
+    """Return the least virtual seconds for which an operation must fail before it has stalled."""
+    return prop.within or min(max(_LEAST_SECONDS, _CALMS * scenario.calm), find_deadline(scenario, 0.0))
+
+
+def is_service_owed(caller: Caller, scenario: Scenario, strikes: Sequence[Strike]) -> bool:
+    """Return True if a check that began now would demand service."""
+    lasting = [LastingFaults(caller.world, scenario, strikes, find_patience(prop, scenario)) for prop in list_promises(scenario)]
+    return any(faults.find_excuse(caller.clients.first_success) is None for faults in lasting)
+
+
+def check_availability(caller: Caller, scenario: Scenario, strikes: Sequence[Strike]) -> None:
+    """Record a finding for each `Available` of the scenario."""
+    world = caller.world
+    for prop in list_promises(scenario):
+        if world.stopped:
+            break
+        world.noise.calm()
+        caller.clients.canceller.disarm()
+        for machine in world.machines.values():
+            machine.armed.clear()
+        faults = LastingFaults(world, scenario, strikes, find_patience(prop, scenario))
+        faults.end_others()
+        finding = _Check(caller, prop, scenario, faults).run()
+        if not world.stopped:
+            world.event_log.emit(SERVICE_INCIDENT, None, None, asdict(finding))
+            caller.await_idle(*caller.clients.states)
+
+
+def _is_write(spec: OperationSpec) -> bool:
+    return spec.effect is Effect.WRITE or (spec.effect is None and has_unique(spec))
+
+
+class _Requests:
+    """The hosts that each client has asked for each operation, directly or through an outsider such as a proxy."""
+
+    def __init__(self, world: World) -> None:
+        self._system = set(world.system)
+        self._healthy = self._system - impaired(world)
+        self._asked: dict[str, dict[str, set[str]]] = {}
+
+    def add_request(self, name: str, client: str, peer: str) -> None:
+        """Record a message of a client that runs the operation `name`."""
+        self._asked.setdefault(name, {}).setdefault(client, set()).add(peer)
+
+    def add_relay(self, outsider: str, peer: str) -> None:
+        """Record a message of an outsider."""
+        for clients in self._asked.values():
+            for peers in clients.values():
+                if outsider in peers:
+                    peers.add(peer)
+
+    def has_asked_all(self, name: str) -> bool:
+        """Return True if every healthy host was asked."""
+        return not self._healthy.difference(*self._asked.get(name, {}).values())
+
+    def has_moved(self, name: str) -> bool:
+        """Return True if one client has asked a healthy host and another host, as it does when it follows a redirection."""
+        return any(peers & self._healthy and len(peers & self._system) > 1 for peers in self._asked.get(name, {}).values())
+
+
+class _Check:
+    """The check of one property in one run."""
+
+    def __init__(self, caller: Caller, prop: ServiceDemand, scenario: Scenario, faults: LastingFaults) -> None:
+        self._caller = caller
+        self._world = world = caller.world
+        self._prop = prop
+        self._calm = scenario.calm
+        self._patience = find_patience(prop, scenario)
+        self._deadline = prop.within or find_deadline(scenario, 0.0)
+        self._faults = faults
+        required = [name for name in caller.operations if name in (prop.functions or ())]
+        self._probes = Probes(caller.operations, History.simulated(world.event_log.history).operations, required)
+        self._drawn = [name for name, spec in caller.operations.items() if spec.weight > 0 and name in self._probes.names]
+        self._demanded = required or self._drawn
+        self._random = Random(0)
+        self._results: list[Result] = []
+        """The calls that have ended in this round."""
+        self._requests = _Requests(world)
+        self._cycle = StallCycle(world)
+
+    def run(self) -> ServiceFinding:
+        """Call the system, and return the result."""
+        excuse = self._find_excuse() if self._demanded else "there is no operation to call"
+        if excuse is not None:
+            return self._conclude(Service.NOT_OWED, f"nothing was demanded: {excuse}")
+        for pause in _PAUSES:
+            seconds = pause * self._calm
+            if self._world.now + seconds + self._patience >= self._faults.end:
+                break
+            self._caller.wait(seconds)
+            finding = self._run_round()
+            if finding is not None:
+                return finding
+        return self._conclude(Service.SERVED, "each operation was served while the fault lasted")
+
+    def _find_excuse(self) -> str | None:
+        return self._faults.find_excuse(self._caller.clients.first_success)
+
+    def _conclude(self, service: Service, message: str) -> ServiceFinding:
+        return ServiceFinding(self._prop.name, service.value, message)
+
+    def _begin_round(self) -> None:
+        self._caller.collect()
+        self._results = []
+
+    def _count_successes(self) -> Counter[str]:
+        return Counter(result.probe.operation for result in self._results if result.outcome is OK)
+
+    def _list_unserved(self) -> list[str]:
+        """Return the operations that have not succeeded in this round.  A system that accepts writes may refuse other calls."""
+        served = set(self._count_successes())
+        operations = self._caller.operations
+        if self._prop.functions is None and any(each.is_success and _is_write(operations[each.probe.operation]) for each in self._results):
+            refused = {result.probe.operation for result in self._results if result.outcome is FAIL}
+            served.update(filter(self._may_be_refused, refused))
+        return [name for name in self._demanded if name not in served]
+
+    def _may_be_refused(self, name: str) -> bool:
+        """Return True if an argument may explain a refusal, or the operation has never succeeded."""
+        sources = self._caller.operations[name].arguments.values()
+        return name not in self._probes.latest_ok or any(each is not any_key and not isinstance(each, Unique) for each in sources)
+
+    def _call_and_wait(self, names: Sequence[str], seconds: float) -> int:
+        """Start a call on each idle client, usually of one of these operations, and let time pass.  Return the number of calls."""
+        random, idle = self._random, self._caller.clients.list_idle()
+        for client in idle:
+            name = random.choice(names if random.random() < _FOCUS else self._drawn or names)
+            is_varied = random.random() < 1 / 2
+            self._caller.start(self._probes.vary(name, client, random) if is_varied else self._probes.repeat(name, client))
+        if not self._caller.wait(seconds):
+            self._world.advance(_LEAST_GAP)  # the loops need time to pass
+        self._results += self._caller.collect()
+        return len(idle)
+
+    def _call_until(self, list_wanted: Callable[[], Sequence[str]], seconds: float) -> None:
+        """Call the wanted operations until there are none, or the time is over, or the calls have cost too much."""
+        world, caller = self._world, self._caller
+        began, most_work = world.now, caller.work + MOST_WORK
+        while (wanted := list_wanted()) and not world.stopped and world.now < began + seconds and caller.work < most_work:
+            gap = min(_BACK_OFF * (world.now - began), began + seconds - world.now)
+            self._call_and_wait(wanted, max(gap, _LEAST_GAP))
+
+    def _run_round(self) -> ServiceFinding | None:
+        """Return None if every operation is served."""
+        world = self._world
+        began, position = world.now, len(world.event_log.history)
+        # Half of a fault with an end is kept for asking all hosts.
+        seconds = max(self._patience, min(self._deadline, (self._faults.end - began) / 2))
+        self._cycle = StallCycle(world)
+        self._begin_round()
+        with self._watch_sends():
+            self._call_until(self._list_unserved, seconds)
+            if self._list_unserved() and world.now < began + seconds:
+                return self._give_up(world.now - began)
+            self._ask_all_hosts()
+        if world.now >= self._faults.end:
+            return self._conclude(Service.UNDECIDED, "the fault ended before a stall was certain; raise `longest`, or lower `within`")
+        if not self._list_unserved():
+            return None
+        return self._judge_stall(began, self._cycle.describe(world.event_log.history[position:]))
+
+    def _give_up(self, seconds: float) -> ServiceFinding:
+        names = " or ".join(self._list_unserved())
+        message = f"No {names} succeeded in {seconds:.0f} virtual seconds of a lasting fault, and a longer wait takes too many events."
+        if not self._world.stopped:
+            self._world.event_log.add_doubt(Doubt("recovery-unconfirmed", Severity.UNKNOWN, message, "Lower `within`."))
+        return self._conclude(Service.UNDECIDED, message)
+
+    def _ask_all_hosts(self) -> None:
+        """Keep calling after the deadline, until every healthy host has had its chance, or the clients evidently avoid some."""
+        world = self._world
+        requests = self._requests = _Requests(world)
+        calls_left = _CALLS_PER_HOST * len(world.system) * len(self._list_unserved())
+        longest = max(spec.timeout for spec in self._caller.operations.values())
+        latest = min(world.now + calls_left * longest, self._faults.end)  # clients may be stuck for good
+        while (unserved := self._list_unserved()) and not world.stopped:
+            if calls_left <= 0 or world.now >= latest or all(map(requests.has_asked_all, unserved)):
+                self._call_and_wait(unserved, max(_LEAST_GRACE, _BACK_OFF * self._patience))
+                return
+            calls_left -= self._call_and_wait(unserved, _LEAST_GAP)
+
+    def _judge_stall(self, began: float, cycle: Sequence[str]) -> ServiceFinding:
+        unserved = self._list_unserved()
+        if (excuse := self._find_excuse()) is not None:  # a further host has failed by itself
+            return self._conclude(Service.UNDECIDED, f"no {' or '.join(unserved)} succeeded under a lasting fault, but {excuse}")
+        suspects = [name for name in unserved if self._requests.has_asked_all(name) or self._requests.has_moved(name)]
+        if not suspects:
+            problem = f"no {' or '.join(unserved)} succeeded under a lasting fault, but the clients did not try the healthy hosts"
+            return self._conclude(Service.UNDECIDED, f"{problem}; let the operation choose another host after an error")
+        quorum, ended = self._faults.find_quorum(), self._world.now
+        failures = [result for result in self._results if result.outcome is not OK]
+        errors = {result.probe.operation: result.error for result in failures}
+        name = self._find_cured(suspects, len(failures))
+        if name is None:
+            problem = f"no {' or '.join(suspects)} succeeded under a lasting fault, and hardly any after it"
+            return self._conclude(Service.UNDECIDED, f"{problem}; name the operations that must always succeed in `functions`")
+        reason = f"no {name} succeeded for {ended - began:.0f} virtual seconds, with a healthy and connected quorum: {', '.join(quorum)}"
+        lines = (
+            *self._faults.describe(),
+            *(f"{each} keeps ending with: {errors[each]}" for each in suspects if each in errors),
+            *cycle,
+            f"{name} works again once the fault ends at {ended:.3f} s; if the system needs longer than that, raise `within`",
+        )
+        # The story ends with the first failed call, because the others repeat it.
+        ends = [result.end for result in failures if result.probe.operation == name and result.end is not None][:1]
+        operations, events = tuple(end.operation for end in ends), tuple(end.index for end in ends)
+        return ServiceFinding(self._prop.name, Service.STALLED.value, reason, lines, operations, events, tuple(quorum))
+
+    def _find_cured(self, suspects: Sequence[str], failed_calls: int) -> str | None:
+        """End the faults.  Return an operation that then succeeds repeatedly in about as many calls as have failed, or None."""
+        world = self._world
+        world.end_faults()
+        self._begin_round()
+        self._call_until(lambda: suspects if self._count_successes().keys().isdisjoint(suspects) else (), self._deadline)
+        calls_left = max(failed_calls, _PROOFS * len(world.system) * len(suspects))
+        latest = world.now + max(self._patience, _LEAST_SECONDS)
+        while calls_left > 0 and world.now < latest and not world.stopped:
+            calls_left -= self._call_and_wait(suspects, _LEAST_GAP)
+            successes = self._count_successes()
+            for name in suspects:
+                if successes[name] >= _PROOFS:
+                    return name
+        return None
+
+    @contextmanager
+    def _watch_sends(self) -> Iterator[None]:
+        world = self._world
+        outer, world.targeting.observer = world.targeting.observer, self._note_boundary
+        for machine in world.machines.values():
+            machine.armed[_WATCHED] = []
+        try:
+            yield
+        finally:
+            world.targeting.observer = outer
+            for machine in world.machines.values():
+                machine.armed.pop(_WATCHED, None)
+
+    def _note_boundary(self, machine: Machine, event: str, peer: str, body: object) -> None:
+        if event != "send":
+            return
+        if machine.name in self._world.system:
+            self._cycle.add_send(machine.name, peer, body)
+        elif machine.name in self._world.clients:
+            for state in self._caller.clients.states.values():
+                if state.machine is machine and state.open is not None:
+                    self._requests.add_request(state.open.function, machine.name, peer)
+        else:
+            self._requests.add_relay(machine.name, peer)

@@ -1,0 +1,166 @@
+"""Make calls that are not actions of the schedule, and wait between them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from functools import cached_property
+from typing import NamedTuple, Protocol
+
+from ...properties.history import FAIL, INFO, OK, Complete, Event, Outcome, Value, render
+from ..base.thread_observer import observe_threads
+from ..execution.clients import Clients
+from ..execution.unique_values import count_unused, renew_unique
+from ..runtime.debugging import ignoring_breakpoints
+from ..schedule import Action, Call
+from ..world import MAX_EVENTS, World
+
+__all__ = ["MOST_WORK", "Caller", "Probe", "Result"]
+
+MOST_WORK = 1_000_000
+"""The events and wake-ups that one wait may cost.  That is some real seconds, and covers ten minutes of five hosts with fast heartbeats."""
+
+_LAST_EVENT = MAX_EVENTS * 5 // 6
+"""The size of a run at which all waiting ends, so that it is never reported as a flood."""
+
+_SLICE = 5.0
+"""The virtual seconds of a wait after which its cost is checked."""
+
+_STARTUP = 1.0
+"""The virtual seconds in which restarted clients get ready."""
+
+
+class Probe(NamedTuple):
+    """A call that can be made again and again.  It gets new `unique` values each time."""
+
+    operation: str
+    arguments: dict[str, Value]
+    client: str
+
+    @property
+    def identity(self) -> tuple[str, str]:
+        """The operation and its arguments, which are the same for all clients."""
+        return self.operation, repr(self.arguments)
+
+
+class Result(NamedTuple):
+    """The end of a call.  `end` is None if the call could not start, or was cut off."""
+
+    probe: Probe
+    outcome: Outcome
+    error: str
+    has_reply: bool = False
+    is_instant: bool = False
+    end: Complete | None = None
+
+    @property
+    def is_success(self) -> bool:
+        """True if another host has reported success.  An operation that only sleeps proves nothing."""
+        return self.outcome is OK and self.has_reply
+
+    @property
+    def is_answered(self) -> bool:
+        """True for `ok`, and for a refusal by a host or by the operation itself.  A connection that is refused is not an answer."""
+        if self.outcome is FAIL:
+            return self.has_reply or self.is_instant
+        return self.outcome is OK
+
+
+class _Status(Protocol):
+    @property
+    def stopped(self) -> bool: ...
+
+    def list_idle(self) -> list[str]: ...
+
+
+class Caller:
+    """Calls the operations of one run.  `list_used` returns actions among which is the highest `unique` value so far."""
+
+    def __init__(self, world: World, clients: Clients, status: _Status, list_used: Callable[[], Sequence[Action]]) -> None:
+        self.world = world
+        self.clients = clients
+        self.operations = clients.operations
+        self.status = status
+        self._list_used = list_used
+        self._open: dict[str, tuple[Probe, float]] = {}
+
+    @cached_property
+    def _unused(self) -> Iterator[int]:
+        return count_unused(self.operations, self._list_used())
+
+    @property
+    def work(self) -> int:
+        """The events and wake-ups of the run so far.  Waiting for an idle system costs none."""
+        return self.world.event_log.digest.length
+
+    def start(self, probe: Probe) -> bool:
+        """Start a call.  Return False if its client is not idle, or the run has stopped."""
+        if self.status.stopped:
+            return False
+        arguments = renew_unique(self.operations[probe.operation], probe.arguments, self._unused)
+        if not self.clients.call(Call(self.world.now, probe.client, probe.operation, arguments)):
+            return False
+        self._open[probe.client] = probe, self.world.now
+        return True
+
+    def collect(self) -> list[Result]:
+        """Return the results of the calls that have ended since the last collection."""
+        results = []
+        for client, (probe, began) in list(self._open.items()):
+            state = self.clients.states[client]
+            if state.open is None and (end := state.ended) is not None:
+                del self._open[client]
+                results.append(Result(probe, end.outcome, end.error or "", state.has_reply, end.time == began, end))
+        return results
+
+    def call(self, *probes: Probe) -> list[Result]:
+        """Start calls on different clients together, wait for them, and return their results in the same order."""
+        self._open.clear()
+        started = [probe.client for probe in probes if self.start(probe)]
+        self.await_idle(*started)
+        ended = {result.probe.client: result for result in self.collect()}
+        return [ended.get(probe.client) or Result(probe, INFO, self.clients.explain_skip(probe.client)) for probe in probes]
+
+    def await_idle(self, *clients: str) -> None:
+        """Let the open calls of these clients end."""
+        states = [self.clients.states[client] for client in clients]
+        longest = max((spec.timeout for spec in self.operations.values()), default=0.0)
+        self.world.run_until(lambda: all(state.open is None for state in states), within=longest + 1.0)
+
+    def wait(self, seconds: float, work: int | None = None) -> bool:
+        """Let virtual time pass.  Return False if the run has stopped, or the wait has ended early because it cost more than `work`."""
+        world = self.world
+        until, limit = world.now + seconds, min(self.work + (work or MOST_WORK), _LAST_EVENT)
+        while world.now < until and not world.stopped:
+            if self.work >= limit:
+                return False
+            world.run_to(min(until, world.now + _SLICE), last=True)
+        return not world.stopped
+
+    def restart_clients(self) -> None:
+        """Restart the client hosts, so that they drop their connections and their memory."""
+        world = self.world
+        for machine in map(world.machines.__getitem__, world.clients):
+            if machine.alive:
+                world.kill(machine)
+            world.restart(machine)
+        self.wait(_STARTUP)
+
+    @contextmanager
+    def detach(self) -> Iterator[list[Event]]:
+        """Drive a finished run without monitors, trace or debugger.  Yield the list that takes the place of its history."""
+        world, log = self.world, self.world.event_log
+        history, ended = log.history, world.now
+        log.history, log.monitors, log.trace = [], [], None
+        try:
+            with observe_threads(None), ignoring_breakpoints(), world.drive:
+                self.await_idle(*self.clients.states)
+                yield log.history
+        finally:
+            world.now, log.history = ended, history
+
+    def describe(self, probe: Probe) -> str:
+        """Return `put(key='k1', value=...)`, with dots for the arguments that have `unique` values."""
+        renewed = renew_unique(self.operations[probe.operation], probe.arguments, iter(range(10**6, 10**7)))
+        parts = [f"{name}={render(value) if value == probe.arguments.get(name) else '...'}" for name, value in renewed.items()]
+        return f"{probe.operation}({', '.join(parts)})"

@@ -1,0 +1,153 @@
+"""The control run, which shows the calls that go unanswered without any fault.  Those are excused.
+
+It repeats only the calls that succeeded, because a write that a fault has prevented must not make a key readable there.  But a call with an
+unknown outcome may have taken effect, and overlapping calls may have done so in another order.  So the control run then makes those calls
+too, and looks again.  That shows whether an operation removes a key, whatever its name is.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from math import inf
+
+from ...properties.history import FAIL, Operation, Value
+from ..execution.keys import name_arguments, takes_keys
+from ..execution.nested_values import list_leaves
+from ..faults import CompromiseKey
+from ..record import Record
+from ..scenario import OperationSpec
+from ..schedule import Action, Call, Inject, Noise, Schedule
+from .caller import Caller, Probe, Result
+from .probes import Probes
+from .read_back import read_key
+from .rounds import Round, Rounds
+
+__all__ = ["Excuses", "call_control_rounds", "list_due_keys", "make_control"]
+
+_MOST_SUSPECTS, _MOST_CHANGES = 20, 100
+"""The calls or keys that are checked after each uncertain call, and the number of those calls."""
+
+_CONFIRMATIONS = 16
+"""The further answers that show that a call never fails by chance."""
+
+
+@dataclass
+class Excuses:
+    """The problems that a control run has too.
+
+    Attributes:
+        unanswered: The calls that got no answer, by `Probe.identity`.
+        answered: The calls that got one.
+        recovered: The calls that got one in the faulty run, in any round.
+        examined: The calls that were repeated after each uncertain call.
+        refused: The operations that never succeeded in some long round.
+        is_dead: Whether no host reported success in some long round.
+    """
+
+    unanswered: set[tuple[str, str]] = field(default_factory=set)
+    answered: set[tuple[str, str]] = field(default_factory=set)
+    recovered: set[tuple[str, str]] = field(default_factory=set)
+    examined: set[tuple[str, str]] = field(default_factory=set)
+    refused: set[str] = field(default_factory=set)
+    is_dead: bool = False
+
+    def add(self, control: Round, *, is_long: bool) -> None:
+        """Record a round of the control run.  A short one can lack successes by chance."""
+        if not control.is_complete:
+            return
+        for result in control.results:
+            (self.answered if result.is_answered else self.unanswered).add(result.probe.identity)
+        if is_long:
+            self.refused |= {result.probe.operation for result in control.results} - control.succeeded
+            self.is_dead = self.is_dead or control.is_dead
+
+    def list_unexcused(self, faulty: Round) -> list[Result]:
+        """Return the results that keep a round of the faulty run from being whole."""
+        if faulty.is_dead and not self.is_dead:
+            return [result for result in faulty.results if result.error]
+        # If a call is answered only sometimes, its operation depends on chance or on other calls.  One answer is then enough.
+        unsteady = {name for name, _ in self.unanswered & self.answered}
+        excused = self.unanswered | {(name, arguments) for name, arguments in self.recovered if name in unsteady}
+        return [result for result in faulty.results if not result.is_answered and result.probe.identity not in excused]
+
+    def is_whole(self, faulty: Round) -> bool:
+        """Return True if a round of the faulty run lacks only excused answers."""
+        return faulty.is_complete and not self.list_unexcused(faulty)
+
+
+def make_control(record: Record, operations: Mapping[str, OperationSpec], began: float, calm_at: float) -> Schedule:
+    """Return the successful calls before the time `began` as a schedule.  Keys are still stolen, because that is meant to break them."""
+    played = (record.pinned or record.schedule).actions
+    actions: list[Action] = [each for each in played if isinstance(each, Inject) and isinstance(each.fault, CompromiseKey)]
+    for call in record.history.operations:
+        if call.ok and call.invoked_at < began and call.function in operations:
+            arguments = name_arguments(operations[call.function], call.argument)
+            actions.append(Call(call.invoked_at, call.process.partition(".")[0], call.function, arguments))
+    actions.sort(key=lambda action: action.at)
+    return record.schedule.replace(actions=tuple(actions), noise=Noise(), overrides=(), calm_at=calm_at, catch_up=False, keeps_fault=False)
+
+
+def call_control_rounds(control: Caller, probes: Probes, rounds: Rounds, faulty: Sequence[Round], excuses: Excuses) -> Iterator[None]:
+    """Repeat the `faulty` rounds, and add their problems to `excuses`.  Yield after each step, so that the caller can stop early."""
+    for number, each in enumerate(rounds.call_all(control, [each.start for each in faulty])):
+        excuses.add(each, is_long=number > 0)
+        yield
+    _repeat_unknown(control, probes)
+    excuses.add(rounds.call_long(control, Round(0.0)), is_long=True)
+    yield
+    if faulty[-1].is_dead and not excuses.is_dead:
+        return  # no single call can excuse that
+    distinct = {result.probe.identity: result.probe for result in excuses.list_unexcused(faulty[-1])}
+    suspects = [probe for identity, probe in distinct.items() if identity not in excuses.examined][:_MOST_SUSPECTS]
+    excuses.examined.update(probe.identity for probe in suspects)
+    excuses.add(rounds.call_each(control, suspects * _CONFIRMATIONS, Round(0.0)), is_long=False)
+    yield
+    for change in _list_changes(probes, [value for probe in suspects for value in probe.arguments.values()]):
+        control.call(change)
+        excuses.add(rounds.call_each(control, suspects, Round(0.0)), is_long=False)
+        yield
+
+
+def list_due_keys(control: Caller, probes: Probes, keys: Sequence[Value]) -> list[Value]:
+    """Return the first of the keys that stay readable without faults, whatever the uncertain calls did."""
+    due = [key for key in keys if read_key(control, key) is None]
+    if due:
+        _repeat_unknown(control, probes)
+    due = [key for key in due if read_key(control, key) is None][:_MOST_SUSPECTS]
+    for change in _list_changes(probes, due):
+        control.call(change)
+        due = [key for key in due if read_key(control, key) is None]
+    return due
+
+
+def _repeat_unknown(control: Caller, probes: Probes) -> None:
+    """Make all calls whose outcome is unknown.  Together they may use up a stock, or evict a key."""
+    for call in probes.calls:
+        if call.pending:
+            control.call(probes.copy(call))
+
+
+def _list_changes(probes: Probes, values: Sequence[Value]) -> list[Probe]:
+    """Return the distinct calls that may have been the last to change the data behind `values`."""
+    if not values:
+        return []
+    wanted = _name_leaves(values)
+    changes = {}
+    for call in _list_uncertain(probes.calls):
+        probe = probes.copy(call)
+        if not takes_keys(probes.operations[call.function]) or wanted & _name_leaves(probe.arguments.values()):
+            changes[probe.identity] = probe
+    return list(changes.values())[-_MOST_CHANGES:]
+
+
+def _list_uncertain(calls: Sequence[Operation]) -> Iterator[Operation]:
+    """Yield the calls whose outcome is unknown, and the successful ones that a later call has overlapped or may have overtaken."""
+    for call, following in zip(calls, [*calls[1:], None], strict=False):
+        next_invoked = inf if following is None else following.invoked
+        if call.outcome is not FAIL and (call.completed is None or call.completed > next_invoked):
+            yield call
+
+
+def _name_leaves(values: Iterable[Value]) -> set[str]:
+    return {repr(leaf.value) for value in values for leaf in list_leaves(value)}

@@ -1,0 +1,32 @@
+"""Call the `final` operations, once for each combination of their listed arguments."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from itertools import count, product
+
+from ...properties.history import INFO
+from ..execution.keys import list_finals, list_values
+from ..execution.placeholders import fill
+from ..scenario import OperationSpec
+from .caller import Caller, Probe
+from .read_back import ATTEMPTS, PAUSE
+
+__all__ = ["call_final", "list_final_calls"]
+
+
+def list_final_calls(operations: Mapping[str, OperationSpec], client: str) -> Iterator[Probe]:
+    """Yield the calls of the final operations that are not part of the read-back."""
+    for spec in list_finals(operations):
+        for values in product(*map(list_values, spec.arguments.values())):
+            yield Probe(spec.name, {name: fill(value, count(1)) for name, value in zip(spec.arguments, values, strict=True)}, client)
+
+
+def call_final(caller: Caller, probe: Probe) -> None:
+    """Make a final call, and repeat it after an unknown outcome.  Its first attempt may meet a connection that a fault has broken."""
+    for attempt in range(ATTEMPTS):
+        if attempt:
+            caller.wait(PAUSE)
+        [result] = caller.call(probe)
+        if result.end is None or result.outcome is not INFO:
+            return

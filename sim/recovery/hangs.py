@@ -1,0 +1,324 @@
+"""The check `NoHang`: a system has recovered when it answers one whole round of calls within the deadline.
+
+The probes come after the record is made, so no property sees them, and they are in neither the history nor the digest.
+
+Many correct systems leave some calls unanswered, as with a 404 or a long poll.  Waiting for the deadline in each of their runs would be
+slow.  So if a system partly works, the control run comes first.  Only if it excuses too little is the run replayed, and given its time.  One
+process cannot keep both runs, because they share the state of modules.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import AbstractContextManager
+from dataclasses import dataclass, field
+from functools import partial
+from typing import NamedTuple
+
+from ...properties.history import FAIL, Event, Incident, Operation, Value
+from ...properties.verdict import Evidence, Status, Verdict
+from ..execution.clients import Overdue
+from ..execution.stuck import describe_waits
+from ..record import Doubt, Record, Severity
+from ..schedule import Schedule
+from .caller import Caller, Result
+from .control import Excuses, call_control_rounds, list_due_keys, make_control
+from .probes import Probes
+from .read_back import await_keys, list_unreadable
+from .rounds import Round, Rounds, list_starts
+from .symptoms import Symptoms
+
+__all__ = ["HangCheck", "Terms", "judge_overdue"]
+
+_OPTIONAL_WORK = 20_000
+"""The events and wake-ups that a wait may cost if it can only lead to a warning or to advice."""
+
+_OVERTIME = (2, 10)
+"""The multiples of the deadline at which a failed system is called again, to see whether a longer deadline would pass."""
+
+_SHOWN = 3
+"""The unanswered calls that a report lists."""
+
+_Replay = Callable[[Schedule, bool], AbstractContextManager[Caller]]
+
+
+class Terms(NamedTuple):
+    """The facts of a run's recovery phase.
+
+    Attributes:
+        is_owed: Whether the system has to recover.
+        deadline: The virtual seconds that it gets.
+        began: The virtual time at which the phase began.
+        caught_up: The seconds that the phase was prolonged for.
+        missing: The acknowledged keys that the read-back could not read.
+    """
+
+    is_owed: bool
+    deadline: float
+    began: float
+    caught_up: float
+    missing: Sequence[Value]
+
+
+@dataclass
+class _Stall:
+    """The rounds of a system that has not shown that it works.
+
+    Attributes:
+        is_provisional: Whether the rounds have stopped early, for the control run.
+        symptoms: The hosts' own errors, or else their stacks.
+        overtime: The rounds after the deadline.
+        restarted: A last round with restarted clients.
+    """
+
+    rounds: list[Round] = field(default_factory=list)
+    is_provisional: bool = False
+    symptoms: list[str] = field(default_factory=list)
+    overtime: list[Round] = field(default_factory=list)
+    restarted: Round | None = None
+
+
+class HangCheck:
+    """Checks one finished run.
+
+    Args:
+        caller: The caller of the run.
+        record: Its record, which has no failure.
+        terms: The facts of its recovery phase.
+        replay: Closes the run, executes a schedule without properties, and gives the caller of that run.  Its flag marks a control run.
+    """
+
+    def __init__(self, caller: Caller, record: Record, terms: Terms, replay: _Replay) -> None:
+        self._caller = caller
+        self._record = record
+        self._terms = terms
+        self._replay = replay
+        self._hosts = tuple(caller.world.system)
+        self._work = None if terms.is_owed else _OPTIONAL_WORK
+        self._probes = Probes(caller.operations, record.history.operations)
+        self._rounds = Rounds(self._probes, caller.world.clients, terms.began, caller.clients.refused)
+        self._excuses = Excuses()
+
+    # -- without faults ---------------------------------------------------------------------------
+
+    def check_silence(self) -> Verdict | Doubt | None:
+        """Return an invalid verdict if a system that answered at first now replies to no probe."""
+        caller, deadline = self._caller, self._terms.deadline
+        success = caller.clients.last_success
+        waits = describe_waits(caller.world.machines.values())  # probes add waiting threads of their own
+        with caller.detach() as events:
+            if success is None:
+                return None
+            symptoms = Symptoms(caller.world, events)
+            last = Round(0.0, is_complete=False)
+            for last in self._rounds.call_all(caller, list_starts(deadline), deadline):
+                if not last.is_dead or any(result.outcome is FAIL and result.has_reply for result in last.results):
+                    return None
+            errors = self._describe_errors(Excuses().list_unexcused(last))
+        if any(result.has_reply for result in last.results):
+            return _doubt_exhaustion(errors[0])
+        reason = f"the system stopped answering after {success.time:.3f} s, in a run without faults or lost messages"
+        if not self._has_reached_deadline(last):
+            return _doubt_confirmation(f"{reason}, and the deadline was not reached")
+        advice = f"no call was answered in another {deadline:,.0f} virtual seconds; if that is by design, give the operation `may_block`"
+        calls = [call for call in self._probes.calls if call.id == success.operation or not call.ok]
+        return self._fail("hang", reason, [advice, *errors, *symptoms.describe(), *waits], calls)
+
+    # -- after faults -----------------------------------------------------------------------------
+
+    def check_recovery(self, tear_down: Callable[[], None]) -> Verdict | Doubt | None:
+        """Return an invalid verdict or a doubt if the system does not recover.  `tear_down` tears the run's hosts down."""
+        with self._caller.detach() as events:
+            missing = list_unreadable(self._caller, self._terms.missing)  # first, because a probe may write such a key again
+            stall = self._probe(self._caller, events, may_stop_early=True)
+            tear_down()  # entering the drive once more would cost as much as the probes
+        checks = []
+        if missing:
+            checks.append(partial(self._check_keys, missing))
+        if stall is not None:
+            # A dead system explains its unreadable keys.  In a live one, a lost key explains the unanswered calls.
+            checks.insert(len(checks) if stall.is_provisional else 0, partial(self._check_stall, stall))
+        doubts = []
+        for check in checks:
+            result = check()
+            if isinstance(result, Verdict):
+                return result
+            if result is not None:
+                doubts.append(result)
+        return min(doubts, key=lambda doubt: doubt.severity.rank, default=None)
+
+    def _probe(self, caller: Caller, events: Sequence[Event], *, may_stop_early: bool) -> _Stall | None:
+        """Call rounds until the deadline.  Return None as soon as the system works."""
+        world, deadline = caller.world, self._terms.deadline
+        began, symptoms, stall = world.now, Symptoms(world, events), _Stall()
+        for each in self._rounds.call_all(caller, list_starts(deadline), deadline, self._work):
+            stall.rounds.append(each)
+            self._excuses.recovered.update(result.probe.identity for result in each.results if result.is_answered)
+            if self._is_settled(stall):
+                return None
+            if may_stop_early and each.has_success and len(stall.rounds) > 1:
+                stall.is_provisional = True
+                return stall
+        if not stall.rounds:
+            stall.rounds.append(Round(0.0, is_complete=False))
+        if not self._terms.is_owed or not self._has_reached_deadline(stall.rounds[-1]):
+            return stall
+        stall.symptoms = symptoms.describe()
+        if not stall.symptoms and not any(result.has_reply for result in self._excuses.list_unexcused(stall.rounds[-1])):
+            stall.symptoms = describe_waits([each for each in world.machines.values() if each.role != "client"], fold_idle=True)
+        for start in (factor * deadline for factor in _OVERTIME):
+            if caller.wait(began + start - world.now, _OPTIONAL_WORK):
+                stall.overtime.append(self._rounds.call_long(caller, Round(start)))
+        caller.restart_clients()
+        stall.restarted = self._rounds.call_long(caller, Round(world.now - began))
+        return stall
+
+    def _check_stall(self, stall: _Stall) -> Verdict | Doubt | None:
+        """Compare a stall with the control run."""
+        with self._replay_without_faults() as control, control.detach():
+            for _ in call_control_rounds(control, self._probes, self._rounds, stall.rounds, self._excuses):
+                if self._is_settled(stall):
+                    return self._doubt_excuse(stall)
+            is_compared = not control.world.stopped
+        if not stall.is_provisional:
+            return self._judge(stall, is_compared=is_compared)
+        with self._replay(self._record.schedule, False) as again, again.detach() as events:
+            patient = self._probe(again, events, may_stop_early=False)
+        return None if patient is None else self._check_stall(patient)
+
+    def _is_settled(self, stall: _Stall) -> bool:
+        return any(map(self._excuses.is_whole, stall.rounds)) and not self._list_stuck(stall)
+
+    def _list_stuck(self, stall: _Stall) -> list[Result]:
+        """Return the latest results of the operations that used to succeed, and do so in no round."""
+        stuck = set(self._rounds.expected).difference(self._excuses.refused, *(each.succeeded for each in stall.rounds))
+        return [result for result in stall.rounds[-1].results if result.probe.operation in stuck]
+
+    def _doubt_excuse(self, stall: _Stall) -> Doubt | None:
+        """Return a warning if a system that worked at first is excused only because it stops working without faults too."""
+        if self._probes.latest_ok and all(each.is_dead for each in stall.rounds):
+            return _doubt_exhaustion(self._describe_errors(Excuses().list_unexcused(stall.rounds[-1]))[0])
+        return None
+
+    def _judge(self, stall: _Stall, *, is_compared: bool) -> Verdict | Doubt:
+        """Return the verdict or the doubt on a stall that the control run does not excuse."""
+        excuses, last = self._excuses, stall.rounds[-1]
+        if any(map(excuses.is_whole, stall.rounds)):
+            error = self._describe_errors(self._list_stuck(stall))[0]
+            message = f"An operation did not succeed again within {last.start:,.0f} virtual seconds after the faults ({error})."
+            return Doubt("stuck-operation", Severity.WARNING, message, "To fail such a run, make the operation `final` and add Progress().")
+        rounds = Counter(identity for each in stall.rounds for identity in {one.probe.identity for one in excuses.list_unexcused(each)})
+        results = sorted(excuses.list_unexcused(last), key=lambda result: -rounds[result.probe.identity])
+        if not results:
+            return _doubt_confirmation("the run stopped while its recovery was checked")
+        errors = self._describe_errors(results)
+        subject = "no call succeeded" if last.is_dead else f"{self._caller.describe(results[0].probe)} was not answered"
+        problem = f"{subject} within {last.start:,.0f} virtual seconds after the faults had ended"
+        if doubt := self._doubt_failure(f"{problem} ({errors[0]})", is_certain=is_compared and self._has_reached_deadline(last)):
+            return doubt
+        if enough := next(filter(excuses.is_whole, stall.overtime), None):
+            advice = _advise_deadline(enough.start)
+        elif stall.restarted is not None and excuses.is_whole(stall.restarted):
+            return _doubt_clients(errors[0])
+        else:
+            advice = _advise_blocking(stall.overtime[-1].start if stall.overtime else None)
+        calls = [call for call in self._probes.calls if last.is_dead or call.function == results[0].probe.operation]
+        return self._fail("no-recovery", problem, [*errors, advice, *stall.symptoms], calls)
+
+    def _check_keys(self, missing: Sequence[Value]) -> Verdict | Doubt | None:
+        """Return an invalid verdict if a key stays unreadable, although it is readable after the same calls without faults."""
+        with self._replay_without_faults() as control, control.detach():
+            due = list_due_keys(control, self._probes, missing)
+        if not due:
+            return None
+        deadline = self._terms.deadline
+        with self._replay(self._record.schedule, False) as again, again.detach() as events:
+            symptoms = Symptoms(again.world, events)
+            waited, failed = await_keys(again, due, list_starts(deadline), self._work)
+            if failed is None:
+                return None
+            key, lines = due[0], symptoms.describe()
+            longer, still_failed = await_keys(again, due, [(factor - 1) * deadline for factor in _OVERTIME], _OPTIONAL_WORK)
+            again.restart_clients()
+            blames_clients = still_failed is not None and await_keys(again, due, [0.0], None)[1] is None
+        error = f"{failed.probe.operation} of {key!r}: {failed.error}"
+        problem = f"the acknowledged key {key!r} was still unreadable {waited:,.0f} virtual seconds after the faults"
+        if doubt := self._doubt_failure(f"{problem} ({error})", is_certain=waited >= deadline and failed.end is not None):
+            return doubt
+        if blames_clients:
+            return _doubt_clients(error)
+        advice = "the key is readable after the same calls without faults" if still_failed else _advise_deadline(deadline + longer)
+        calls = [call for call in self._probes.calls if key in self._probes.copy(call).arguments.values()]
+        return self._fail("unreadable-key", problem, [error, advice, *lines], calls)
+
+    # -- results ----------------------------------------------------------------------------------
+
+    def _replay_without_faults(self) -> AbstractContextManager[Caller]:
+        terms = self._terms
+        return self._replay(make_control(self._record, self._caller.operations, terms.began, terms.began + terms.caught_up), True)
+
+    def _has_reached_deadline(self, last: Round) -> bool:
+        return last.is_complete and last.start >= self._terms.deadline
+
+    def _describe_errors(self, results: Iterable[Result]) -> list[str]:
+        errors: dict[str, str] = {}
+        for result in results:
+            errors.setdefault(result.probe.operation, f"{self._caller.describe(result.probe)} keeps ending with: {result.error}")
+        return list(errors.values())[:_SHOWN]
+
+    def _doubt_failure(self, problem: str, *, is_certain: bool) -> Doubt | None:
+        """Return the reason why a problem that the control run does not have is not a violation, or None."""
+        if not self._terms.is_owed:
+            remedy = "More hosts than `tolerates` had crashed at once.  To fail such a run, set `survives_outages`."
+            return Doubt("no-recovery", Severity.WARNING, f"In the check of recovery, {problem}.", remedy)
+        return None if is_certain else _doubt_confirmation(problem)
+
+    def _fail(self, kind: str, reason: str, lines: Sequence[str], calls: Iterable[Operation]) -> Verdict:
+        """Return a verdict that points at the last of the calls that succeeded, at the next one, and at the start of the recovery phase."""
+        shown: list[Operation] = []
+        for call in calls:
+            if call.ok:
+                shown = [call]
+            elif not shown or shown[-1].ok:
+                shown.append(call)
+        events = [event.index for event in self._record.history if isinstance(event, Incident) and event.kind in ("calm", "restart")]
+        if kind == "hang":
+            events = [shown[-1].invoked]
+        evidence = Evidence(kind, tuple(lines), tuple(call.id for call in shown), tuple(events[-1:]), self._hosts)
+        return Verdict("NoHang", Status.INVALID, reason, evidence)
+
+
+def judge_overdue(overdue: Overdue, record: Record) -> Verdict:
+    """Return the verdict on a call that had to end by itself.  A probe is not in the history, so the evidence cannot point at it."""
+    invoke = overdue.invoke
+    calls = [call for call in record.history.operations if call.id == invoke.operation]
+    when = f"at {invoke.time:.3f} s" if calls else "after the recovery phase"
+    reason = f"the call of {invoke.function} by {invoke.process} {when} did not end by itself within {overdue.timeout:g} s"
+    lines = ("the operation has `must_end`, so its client needs a timeout of its own", *overdue.stack)
+    evidence = Evidence("overdue", lines, tuple(call.id for call in calls), tuple(call.invoked for call in calls))
+    return Verdict("NoHang", Status.INVALID, reason, evidence)
+
+
+def _advise_deadline(seconds: float) -> str:
+    return f"the system recovers later: the run passes with `recovery_time = {seconds:.0f}`"
+
+
+def _advise_blocking(tried: float | None) -> str:
+    longer = "" if tried is None else f"a `recovery_time` of {tried:,.0f} s fails too; "
+    return f"{longer}the calls work without faults; if one may block for ever, declare `may_block`"
+
+
+def _doubt_clients(error: str) -> Doubt:
+    message = f"After faults, calls were answered again only when the clients were restarted ({error})."
+    return Doubt("stuck-operation", Severity.WARNING, message, "Let the operation reconnect after an error.")
+
+
+def _doubt_exhaustion(error: str) -> Doubt:
+    message = f"Calls stop succeeding for good even without faults ({error}), so recovery was not checked."
+    return Doubt("no-recovery", Severity.WARNING, message, "Add an operation that always works, such as a read.")
+
+
+def _doubt_confirmation(problem: str) -> Doubt:
+    message = f"The system could not be simulated until its deadline: {problem}."
+    return Doubt("recovery-unconfirmed", Severity.UNKNOWN, message, "Lower `recovery_time`.")

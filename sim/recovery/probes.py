@@ -1,0 +1,62 @@
+"""Choose the arguments of probes from the calls that a run has made."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from itertools import count
+from random import Random
+
+from ...properties.history import Operation, Value
+from ..execution.keys import is_pool, list_values, name_arguments
+from ..execution.placeholders import fill
+from ..execution.unique_values import renew_unique
+from ..scenario import OperationSpec
+from .caller import Probe
+
+__all__ = ["Probes"]
+
+
+class Probes:
+    """Makes probes that resemble `calls`.  Their `unique` values are numbered from 1, so that probes which differ only there are equal.
+
+    Attributes:
+        calls: The calls of the run, in order of invocation.
+        names: The operations to probe: those that are drawn, final, called or `required`, unless they may block.
+        latest_ok: The latest successful call of each operation.
+    """
+
+    def __init__(self, operations: Mapping[str, OperationSpec], calls: Sequence[Operation], required: Iterable[str] = ()) -> None:
+        self.operations = operations
+        self.calls = [call for call in calls if call.function in operations]
+        self.latest_ok = {call.function: call for call in self.calls if call.ok}
+        self._used: dict[str, list[Operation]] = {}
+        for call in self.calls:
+            self._used.setdefault(call.function, []).append(call)
+        wanted = [spec for spec in operations.values() if spec.weight > 0 or spec.final or spec.name in self._used]
+        self.names = list(dict.fromkeys([*(spec.name for spec in wanted if not spec.may_block), *required]))
+        # The first values of a strategy need Hypothesis, which should not run inside the world.
+        unused = [operations[name] for name in self.names if name not in self._used]
+        self._simplest = {spec.name: {name: list_values(source)[0] for name, source in spec.arguments.items()} for spec in unused}
+
+    def copy(self, call: Operation) -> Probe:
+        """Return the probe that repeats a call on its client."""
+        arguments = name_arguments(self.operations[call.function], call.argument)
+        return self._create(call.function, arguments, call.process.partition(".")[0])
+
+    def repeat(self, name: str, client: str) -> Probe:
+        """Return a probe like the latest successful call of an operation, or else like its latest call."""
+        if name not in self._used:
+            return self._create(name, {key: fill(value, count(1)) for key, value in self._simplest[name].items()}, client)
+        return self.copy(self.latest_ok.get(name, self._used[name][-1]))._replace(client=client)
+
+    def vary(self, name: str, client: str, random: Random) -> Probe:
+        """Return a probe like a random call of an operation, with other values from the lists of its arguments."""
+        example = self.copy(random.choice(self._used[name])) if name in self._used else self.repeat(name, client)
+        arguments = dict(example.arguments)
+        for key, pool in self.operations[name].arguments.items():
+            if is_pool(pool):
+                arguments[key] = fill(random.choice(pool), count(1), random.choice)
+        return self._create(name, arguments, client)
+
+    def _create(self, name: str, arguments: Mapping[str, Value], client: str) -> Probe:
+        return Probe(name, renew_unique(self.operations[name], arguments, count(1)), client)

@@ -1,0 +1,75 @@
+"""Decide whether a run owes recovery, and within what time.  Both follow from the scenario and from the faults that have struck."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from enum import Enum, auto
+
+from ...properties.history import Incident
+from ..budget import impaired
+from ..fault import Fault
+from ..record import Strike
+from ..scenario import Scenario
+from ..world import World
+
+__all__ = ["Recovery", "classify_recovery", "find_deadline", "measure_longest_outage"]
+
+_DEADLINE = 600.0
+"""The default virtual seconds for a recovery.  Few leases and failure detectors take longer."""
+
+_BACK_OFF = 2.0
+"""The further seconds for each second of the longest outage.  A delay that doubles can become as long as the outage, plus its jitter."""
+
+_OUTAGE_TAGS = ("crash", "halt", "cut", "restart")
+
+
+class Recovery(Enum):
+    """What a scenario promises after the faults of one run."""
+
+    OWED = auto()
+    POSSIBLE = auto()
+    """Too many hosts have lost their memory at once, but they are back."""
+    IMPOSSIBLE = auto()
+    """Too many hosts are removed or have damaged disks."""
+
+
+def classify_recovery(world: World, scenario: type[Scenario]) -> Recovery:
+    """Decide whether the system must recover, once all faults have ended."""
+    damaged = impaired(world)
+    if len(damaged) > scenario.survives() or (damaged and len(damaged) == len(world.system)):
+        return Recovery.IMPOSSIBLE
+    # One crash is always owed, or a single server with the default `tolerates` would never have to restart.
+    if scenario.survives_outages or _count_crashed_at_once(world) <= max(scenario.survives(), 1):
+        return Recovery.OWED
+    return Recovery.POSSIBLE
+
+
+def _count_crashed_at_once(world: World) -> int:
+    """Return the most system hosts that faults have kept down at the same time."""
+    down: set[str] = set()
+    most = 0
+    for event in world.event_log.history:
+        if type(event) is not Incident or event.host not in world.system:
+            continue
+        if event.kind in ("kill", "power-loss", "sigterm"):
+            down.add(event.host)
+            most = max(most, len(down))
+        elif event.kind == "restart":
+            down.discard(event.host)
+    return most
+
+
+def find_deadline(scenario: Scenario | type[Scenario], longest_outage: float) -> float:
+    """Return the virtual seconds within which the system must recover."""
+    return scenario._declared_deadline() or _DEADLINE + _BACK_OFF * round(longest_outage)
+
+
+def measure_longest_outage(strikes: Iterable[Strike], now: float) -> float:
+    """Return the most seconds for which one fault has kept a host down, paused or cut off."""
+    longest = 0.0
+    for strike in strikes:
+        tags = Fault.registry.get(strike.fault, Fault).tagged()
+        if strike.struck and not tags.isdisjoint(_OUTAGE_TAGS):
+            ended = now if strike.ended is None else strike.ended
+            longest = max(longest, ended - strike.time)
+    return longest

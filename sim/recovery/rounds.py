@@ -1,0 +1,142 @@
+"""Plan and call rounds of probes.
+
+The first round is short, because a healthy system needs no other.  Later rounds add many calls of the operations that did not succeed in it.
+Clients that choose a host at random would otherwise miss a dead one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from itertools import cycle, islice
+from math import inf
+from random import Random
+
+from ...properties.history import OK
+from .caller import Caller, Probe, Result
+from .probes import Probes
+
+__all__ = ["Round", "Rounds", "list_starts"]
+
+_MOST_REPEATS = 30
+"""The distinct unsuccessful calls that a round repeats."""
+
+_COPIES = 16
+"""The further calls of a suspect operation in a long round.  Random choices among three hosts miss one in 0.15 % of such rounds."""
+
+_RETRIES = 6
+"""The other arguments that the short round tries for a refused operation."""
+
+_SHARES = (0.0, 0.0, 1 / 300, 1 / 60, 1 / 20, 1 / 5, 0.9, 1.0)
+"""The start of each round, as a share of the deadline.  The round at 0.9 lets clients replace the connections that a long wait has closed."""
+
+
+def list_starts(deadline: float) -> list[float]:
+    """Return the virtual seconds after which the rounds start."""
+    return [share * deadline for share in _SHARES]
+
+
+@dataclass
+class Round:
+    """The results of a round that began after `start` seconds.  It is not complete if the deadline or the end of the run cut it short."""
+
+    start: float
+    results: list[Result] = field(default_factory=list)
+    is_complete: bool = True
+
+    @property
+    def has_success(self) -> bool:
+        """True if a host has reported success."""
+        return any(result.is_success for result in self.results)
+
+    @property
+    def is_dead(self) -> bool:
+        """True if calls went wrong, and no host reported success.  A system that answers only "no leader" does not work."""
+        return not self.has_success and any(result.outcome is not OK for result in self.results)
+
+    @property
+    def succeeded(self) -> set[str]:
+        """The operations of which a call was `ok`."""
+        return {result.probe.operation for result in self.results if result.outcome is OK}
+
+
+class Rounds:
+    """The probes of one run, which its control run repeats.
+
+    Args:
+        probes: The calls of the run.
+        clients: The names of its clients.
+        since: The virtual time from which its own successes count for the first round.
+        refused: The ids of its calls that a host refused.
+
+    Attributes:
+        expected: The operations that should succeed again.  That excludes one like a compare-and-set, which is refused between successes.
+    """
+
+    def __init__(self, probes: Probes, clients: Sequence[str], since: float, refused: Container[int]) -> None:
+        self._probes = probes
+        self._clients = clients
+        failed: dict[tuple[str, str], Probe] = {}
+        for call in reversed(probes.calls):
+            if not call.ok and call.function in probes.names and len(failed) < _MOST_REPEATS:
+                probe = probes.copy(call)
+                failed.setdefault(probe.identity, probe)
+        working = {name for name, call in probes.latest_ok.items() if call.invoked_at >= since}
+        covered = working.union(name for name, _ in failed)
+        self._short = [*failed.values(), *(probes.repeat(name, clients[0]) for name in probes.names if name not in covered)]
+        self._long: list[Probe] = []
+        earlier = {name: call.id for name, call in probes.latest_ok.items() if name not in working}
+        varying = {call.function for call in probes.calls if call.id in refused and call.id < earlier.get(call.function, 0)}
+        self.expected = [name for name in probes.names if name in earlier and name not in varying]
+
+    def call_all(self, caller: Caller, starts: Iterable[float], deadline: float = inf, work: int | None = None) -> Iterator[Round]:
+        """Yield a short round and then long ones, until a wait costs more than `work`.  No round runs into the one at the deadline."""
+        began = caller.world.now
+        for number, start in enumerate(starts):
+            if not caller.wait(began + start - caller.world.now, work):
+                return
+            until = began + deadline if start < deadline else inf
+            if number == 0:
+                first = self.call_each(caller, self._short, Round(start), until)
+                if not self._long:
+                    self._retry_refused(caller, first)
+                    self._long = self._lengthen(first)
+                yield first
+            elif caller.world.now < until:
+                yield self.call_long(caller, Round(start), until)
+
+    def call_long(self, caller: Caller, into: Round, until: float = inf) -> Round:
+        """Call a long round.  If nothing succeeds, also call each operation on all clients at once, as a barrier needs."""
+        self.call_each(caller, self._long, into, until)
+        if into.is_complete and into.is_dead:
+            for name in self._probes.names:
+                into.results += caller.call(*(self._probes.repeat(name, client) for client in self._clients))
+        return into
+
+    def call_each(self, caller: Caller, probes: Iterable[Probe], into: Round, until: float = inf) -> Round:
+        """Call the probes one after another.  Stop at the time `until`, unless all so far were answered."""
+        for probe in probes:
+            if caller.world.now > until and not all(result.is_answered for result in into.results):
+                into.is_complete = False
+                break
+            into.results += caller.call(probe)
+        if caller.world.stopped:
+            into.is_complete = False
+        return into
+
+    def _retry_refused(self, caller: Caller, first: Round) -> None:
+        """Add calls with other arguments to the short round, if a working system has refused an operation.  That saves a long round."""
+        random = Random(0)
+        for name in self.expected * _RETRIES:
+            if name not in first.succeeded and first.has_success and all(result.is_answered for result in first.results):
+                self._short.append(self._probes.vary(name, self._clients[0], random))
+                first.results += caller.call(self._short[-1])
+
+    def _lengthen(self, first: Round) -> list[Probe]:
+        """Return the probes of the long rounds.  Each client calls each operation, because it may hold the lock that another waits for."""
+        probes, random = self._probes, Random(0)
+        suspects = {result.probe.operation for result in first.results if result.outcome is not OK}
+        long = [*self._short, *(probes.repeat(name, client) for name in probes.names for client in self._clients[:_COPIES])]
+        for client in islice(cycle(self._clients), _COPIES):
+            long += [probes.vary(name, client, random) for name in probes.names if name in suspects]
+        return long

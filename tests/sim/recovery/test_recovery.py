@@ -1,0 +1,360 @@
+"""A system that does not work again after its faults fails, and one that is slow, blocks or refuses by design does not."""
+
+import logging
+from types import FunctionType
+
+import pytest
+import trio
+from hypothesis import strategies as st
+
+from killpoint import Failed, Scenario, ScenarioError, Schedule, Unknown, any_key, faults, operation, unique
+from killpoint.explore.campaign.coverage import make_empty_tally
+from killpoint.report.campaigns.stats import Tally
+from killpoint.sim.recovery import caller
+from killpoint.sim.schedule import Boundary, Call, Inject
+from killpoint.sim.session import run
+
+KILL = Inject(1.0, faults.Kill(target="db", duration=0.1))
+PUT = Call(0.0, "c1", "put", {"key": "k1", "value": 1})
+
+
+async def ask(client, *request):
+    reply = await client.request("db", request, timeout=0.5)
+    if reply == "refused":
+        raise Failed(reply)
+    if reply != "done":
+        raise Unknown(reply)
+
+
+class Store(Scenario):
+    @operation(key=any_key, value=unique)
+    async def put(self, client, key, value):
+        await ask(client, "put", key)
+
+    @operation(key=any_key)
+    async def get(self, client, key):
+        await ask(client, "get", key)
+
+
+_put, _get = Store.put, Store.get
+
+
+def copy(method):
+    """Return a method that can be declared anew."""
+    return FunctionType(method.__code__, method.__globals__)
+
+
+def play(program, *actions, others=(), **members):
+    hosts = dict.fromkeys(("db", *others), program)
+    schedule = Schedule("Store", 0, actions or (PUT, KILL), budget="unlimited")
+    return run(schedule, type("Store", (Store,), {"hosts": hosts, **members}), trace=True)
+
+
+def after_restart(reply, *, verbs=("put", "get"), seconds=1e9):
+    async def serve(host):
+        until = trio.current_time() + seconds
+        while True:
+            message = await host.receive()
+            is_broken = host.incarnation > 1 and message.body[0] in verbs and trio.current_time() < until
+            message.reply(reply if is_broken else "done")
+
+    return serve
+
+
+async def in_memory(host):
+    keys = set()
+    while True:
+        message = await host.receive()
+        verb, key = message.body
+        if verb == "put":
+            keys.add(key)
+        message.reply("done" if key in keys else "status 404")
+
+
+def summarize(record):
+    return record.status, [doubt.code for doubt in record.doubts]
+
+
+@pytest.mark.parametrize("reply", ["status 500", "refused"])
+def test_a_system_that_stays_broken_fails_with_its_error(reply):
+    failure = play(after_restart(reply)).failure
+    assert failure.signature == ("NoHang", "no-recovery")
+    assert f"put(key='k1', value=...) keeps ending with: {reply}" in failure.evidence.lines
+
+
+def test_the_report_names_the_exception_that_a_host_keeps_logging():
+    async def serve(host):
+        while True:
+            message = await host.receive()
+            try:
+                message.reply({1: "done"}[host.incarnation])
+            except KeyError:
+                logging.exception("the request failed")
+
+    assert any("KeyError at" in line and "in serve" in line for line in play(serve).failure.evidence.lines)
+
+
+def test_opting_out_changes_only_the_verdict():
+    checked, unchecked = (play(after_restart("status 500"), check_hangs=check) for check in (True, False))
+    assert summarize(unchecked) == ("valid", [])
+    assert (checked.digest, checked.ended, checked.trace) == (unchecked.digest, unchecked.ended, unchecked.trace)
+
+
+@pytest.mark.parametrize(("seconds", "declared"), [(0, None), (60, None), (590, None), (3600, 4000), (9, 10)])
+def test_a_system_that_waits_for_a_lease_recovers(seconds, declared):
+    assert summarize(play(after_restart("refused", seconds=seconds), recovery_time=declared)) == ("valid", [])
+
+
+@pytest.mark.parametrize(("seconds", "declared", "enough"), [(700, None, 1200), (3600, None, 6000), (30, 10, 100)])
+@pytest.mark.parametrize("verbs", [["put"], ["get"], ["put", "get"]])
+def test_a_system_that_misses_the_deadline_fails_and_the_report_names_one_that_passes(seconds, declared, enough, verbs):
+    program = after_restart("status 500", seconds=seconds, verbs=verbs)
+    assert f"passes with `recovery_time = {enough}`" in str(play(program, recovery_time=declared).failure)
+    assert summarize(play(program, recovery_time=enough)) == ("valid", [])
+
+
+def test_probes_that_time_out_do_not_prolong_a_short_deadline():
+    async def starts_slowly(host):
+        await trio.sleep(0 if host.incarnation == 1 else 14)
+        await after_restart("done")(host)
+
+    assert play(starts_slowly, get=None, recovery_time=5).status == "invalid"
+
+
+@pytest.mark.parametrize("seconds", [0, -1, "600", True])
+def test_a_wrong_deadline_is_refused(seconds):
+    with pytest.raises(ScenarioError, match="`recovery_time` is a number of virtual seconds"):
+        play(in_memory, recovery_time=seconds)
+
+
+def test_an_older_scenario_may_have_a_method_named_like_the_deadline():
+    assert play(after_restart("done"), recovery_time=lambda self: "mine").status == "valid"
+
+
+def test_a_lost_key_fails_although_writing_it_again_would_work():
+    failure = play(in_memory).failure
+    assert failure.signature == ("NoHang", "unreadable-key")
+    assert "get of 'k1': status 404" in failure.evidence.lines
+
+
+def test_a_key_that_was_never_written_may_be_missing():
+    assert summarize(play(in_memory, Call(0.0, "c1", "get", {"key": "k9"}), KILL)) == ("valid", [])
+
+
+def test_an_update_does_not_promise_that_its_key_exists():
+    @operation(key=any_key, value=unique)
+    async def update(self, client, key, value):
+        await client.request("db", ("update", key), timeout=0.5)
+
+    refused = Call(1.01, "c1", "put", PUT.arguments)
+    assert play(in_memory, KILL, refused, Call(2.0, "c1", "update", {"key": "k1", "value": 2}), update=update).status == "valid"
+
+
+def test_a_key_that_expires_without_faults_is_no_failure():
+    async def expiring(host):
+        while True:
+            with trio.move_on_after(2):
+                await in_memory(host)
+
+    assert play(expiring).status == "valid"
+
+
+def test_one_operation_that_stays_broken_fails_and_is_named():
+    assert play(after_restart("status 500", verbs=["put"])).failure.reason.startswith("put(key='k1', value=...) was not answered")
+
+
+def test_one_operation_that_hosts_refuse_for_ever_is_a_warning():
+    assert summarize(play(after_restart("refused", verbs=["put"]))) == ("valid", ["stuck-operation"])
+
+
+def test_an_operation_that_may_block_is_not_probed():
+    put = operation(key=any_key, value=unique, may_block=True)(copy(_put))
+    assert summarize(play(after_restart("status 500", verbs=["put"]), put=put)) == ("valid", [])
+
+
+def test_a_broken_key_fails_beside_honest_errors_of_the_same_operation():
+    async def serve(host):
+        while True:
+            message = await host.receive()
+            verb, key = message.body
+            if verb == "put":
+                await host.disk.write(key, b"1")
+            if verb == "get" and key == "k1" and host.incarnation > 1:
+                message.reply("status 500")
+            else:
+                message.reply("done" if await host.disk.exists(key) else "status 404")
+
+    keys = ["k1", "k2"]
+    members = {"put": operation(key=keys, value=unique)(copy(_put)), "get": operation(key=keys)(copy(_get))}
+    reads = [Call(0.5, "c1", "get", {"key": "k2"}), KILL, Call(2.0, "c1", "get", {"key": "k1"})]
+    assert play(serve, PUT, *reads, **members).failure.reason.startswith("get(key='k1') was not answered")
+
+
+def test_honest_errors_do_not_wait_for_the_deadline():
+    times = []
+
+    async def serve(host):
+        while True:
+            message = await host.receive()
+            times.append(host.world.now)
+            message.reply("status 404" if message.body == ("get", "k9") else "done")
+
+    assert summarize(play(serve, PUT, Call(0.5, "c1", "get", {"key": "k9"}), KILL)) == ("valid", [])
+    assert max(times) < 10
+
+
+async def durable_keys(host):
+    while True:
+        message = await host.receive()
+        verb, key = message.body
+        if verb == "put":
+            await host.disk.write(key, b"1")
+        elif verb == "drop" and await host.disk.exists(key):
+            await host.disk.remove(key)
+            await host.killpoint("dropped")
+        message.reply("done" if verb != "get" or await host.disk.exists(key) else "refused")
+
+
+@pytest.mark.parametrize("name", ["delete", "store_in_attic", "publish"])
+@pytest.mark.parametrize("is_acknowledged", [True, False])
+def test_a_removal_excuses_its_key_whatever_its_name_and_outcome(name, is_acknowledged):
+    @operation(key=any_key, reason=unique)
+    async def drop(self, client, key, reason):
+        await ask(client, "drop", key)
+
+    kill = KILL if is_acknowledged else Inject(0.4, KILL.fault, Boundary("db", "dropped"))
+    actions = sorted([PUT, kill, Call(0.5, "c2", name, {"key": "k1", "reason": 2})], key=lambda action: action.at)
+    record = play(durable_keys, *actions, **{name: drop})
+    assert record.history.operations[1].ok is is_acknowledged
+    assert record.failure is None
+
+
+@pytest.mark.parametrize("name", ["create_release", "set_expiry", "archive", "delete"])
+def test_no_name_excuses_a_lost_key(name):
+    members = {"put": None, name: operation(key=any_key, value=unique)(copy(_put))}
+    assert play(in_memory, Call(0.0, "c1", name, PUT.arguments), KILL, **members).failure.signature == ("NoHang", "unreadable-key")
+
+
+def test_a_client_that_never_reconnects_is_a_warning():
+    async def put(self, client, key, value):
+        if client.memory.get("broken"):
+            raise Unknown("the connection is closed")
+        client.memory["broken"] = True
+        await ask(client, "put", key)
+        client.memory["broken"] = False
+
+    record = play(after_restart("done"), KILL, Call(1.01, "c1", "put", PUT.arguments), put=put, get=None, clients=1)
+    assert summarize(record) == ("valid", ["stuck-operation"])
+
+
+def crash(*others):
+    return PUT, KILL, *(Inject(1.05, faults.Kill(target=name, duration=0.1)) for name in others)
+
+
+@pytest.mark.parametrize(
+    ("also_crashed", "members", "expected"),
+    [
+        ((), {}, ("invalid", [])),
+        ((), {"tolerates": 0}, ("invalid", [])),
+        (("n2",), {}, ("valid", ["no-recovery"])),
+        (("n2",), {"tolerates": 0}, ("valid", ["no-recovery"])),
+        (("n2",), {"tolerates": 2}, ("invalid", [])),
+        (("n2", "n3"), {"survives_outages": True}, ("invalid", [])),
+    ],
+)
+def test_recovery_is_owed_unless_too_many_hosts_have_crashed_at_once(also_crashed, members, expected):
+    assert summarize(play(after_restart("status 500"), *crash(*also_crashed), others=["n2", "n3"], **members)) == expected
+
+
+def test_a_failure_to_recover_replaces_the_warning_of_other_runs():
+    tally = Tally()
+    tally.add(play(after_restart("status 500"), *crash("n2"), others=["n2", "n3"]))
+    assert "no-recovery" in [doubt.code for doubt in tally.doubts]
+    tally.add(play(after_restart("status 500")))
+    assert "no-recovery" not in [doubt.code for doubt in tally.doubts]
+
+
+@pytest.mark.parametrize(("outage", "seconds", "fails"), [(1.0, 1000, True), (600.0, 1000, False), (600.0, 2000, True)])
+def test_the_default_deadline_grows_with_the_longest_outage(outage, seconds, fails):
+    kill = Inject(1.0, faults.Kill(target="db", duration=outage))
+    record = play(after_restart("status 500", seconds=seconds), PUT, kill, Call(outage + 2, "c1", "get", {"key": "k1"}))
+    assert (record.failure is not None) == fails
+
+
+def test_a_system_without_any_intact_host_owes_nothing():
+    assert summarize(play(in_memory, PUT, Inject(1.0, faults.RemoveHost(target="db")), tolerates=1)) == ("valid", [])
+
+
+def test_a_system_that_also_refuses_without_faults_is_no_failure():
+    async def sells_one(host):
+        (await host.receive()).reply("done")
+        while True:
+            (await host.receive()).reply("refused")
+
+    pause = Inject(1.0, faults.Pause(target="db", duration=0.1))
+    assert summarize(play(sells_one, PUT, pause, get=None)) == ("valid", ["no-recovery"])
+
+
+def test_a_system_that_is_too_busy_to_wait_for_is_unconfirmed(monkeypatch):
+    async def ticks(host):
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(after_restart("status 500"), host)
+            while True:  # noqa: ASYNC110
+                await trio.sleep(0.1)
+
+    monkeypatch.setattr(caller, "MOST_WORK", 100)
+    record = play(ticks)
+    assert record.failure is None
+    assert [(doubt.code, doubt.severity) for doubt in record.doubts] == [("recovery-unconfirmed", "unknown")]
+
+
+def test_an_uncalled_operation_with_a_strategy_is_probed():
+    @operation(size=st.integers())
+    async def resize(self, client, size):
+        await ask(client, "put", size)
+
+    assert "resize(size=0) keeps ending with: status 500" in play(after_restart("status 500"), resize=resize).failure.evidence.lines
+
+
+@pytest.mark.parametrize(("silent_from", "status"), [(2, "invalid"), (3, "valid")])
+def test_one_silent_replica_is_noticed_although_the_others_answer(silent_from, status):
+    async def serve(host):
+        while True:
+            message = await host.receive()
+            if host.incarnation < silent_from:
+                message.reply("done")
+
+    @operation(key=any_key, value=unique)
+    async def put(self, client, key, value):
+        await client.request(("db", "other", "db")[value % 3], "put", timeout=0.5)
+
+    calls = [Call(2.0 + number, "c1", "put", {"key": f"k{number}", "value": number + 1}) for number in range(6)]
+    assert summarize(play(serve, KILL, *calls, others=["other"], put=put, get=None)) == (status, [])
+
+
+def test_an_operation_that_waits_for_new_work_catches_a_dead_worker():
+    async def serve(host):
+        jobs = set()
+        while True:
+            message = await host.receive()
+            verb, job = message.body
+            if verb == "submit" and host.incarnation == 1:
+                jobs.add(job)
+            message.reply(job in jobs if verb == "is done" else "done")
+
+    @operation(job=unique, final=True, timeout=30)
+    async def complete(self, client, job):
+        await ask(client, "submit", job)
+        while not await client.request("db", ("is done", job), timeout=0.5):  # noqa: ASYNC110
+            await trio.sleep(1)
+
+    assert play(serve).status == "valid"
+    assert play(serve, complete=complete).failure.reason.startswith("complete(job=...) was not answered")
+
+
+@pytest.mark.parametrize("code", ["stuck-clients", "stuck-operation"])
+def test_a_retired_code_waives_its_successor(code):
+    scenario = type("Store", (Store,), {"hosts": {"db": after_restart("refused", verbs=["put"])}, "waive": [code]})
+    tally = make_empty_tally(scenario)
+    tally.add(run(Schedule("Store", 0, (PUT, KILL), budget="unlimited"), scenario))
+    assert "stuck-operation" in [doubt.code for doubt in tally.waived]

@@ -1,0 +1,165 @@
+"""Changes that should not matter leave the verdicts of small generated systems alone."""
+
+import os
+from dataclasses import dataclass, replace
+
+import pytest
+import trio
+from hypothesis import given, seed, settings
+from hypothesis import strategies as st
+
+from killpoint import Call, Failed, Inject, Scenario, Schedule, Unknown, any_key, faults, operation, unique
+from killpoint.properties import Compose, Converges, NoCrash, UniqueIds
+from killpoint.sim.session import run
+
+pytestmark = pytest.mark.medium
+
+HARMLESS = ("none", "waits for a lease")
+BUGS = ("silent", "errors", "no leader", "one tenant", "no writes", "loses keys", "too slow", "repeats ids", "diverges")
+WRITES = ("put", "create_release", "archive", "delete", "set_expiry", "fetch", "x")
+READS = ("get", "lookup", "peek", "obtain")
+
+
+@dataclass(frozen=True)
+class System:
+    """A store on the first of several hosts.  `bug` is its behaviour after a restart."""
+
+    bug: str
+    size: int
+    tolerates: int
+    missing: type = Failed
+    write: str = "put"
+    read: str = "get"
+    prefix: str = "n"
+    has_idle_operation: bool = False
+    has_timer: bool = False
+    is_composed: bool = False
+
+
+def choose_error(bug, age, verb, argument):
+    if bug == "errors" or (bug == "one tenant" and argument == "birch") or (bug == "no writes" and verb == "write"):
+        return Unknown
+    if bug == "no leader" or (bug == "waits for a lease" and age < 60) or (bug == "too slow" and age < 3000):
+        return Failed
+    return None
+
+
+def build(system):
+    hosts = [f"{system.prefix}{number}" for number in range(1, system.size + 1)]
+
+    async def serve(host):
+        bug, began = system.bug if host.incarnation > 1 else "none", trio.current_time()
+        host.observe(schema=2 if bug == "diverges" and host.name == hosts[0] else 1)
+        folder = f"{host.incarnation}" if bug == "loses keys" else "data"
+        if bug == "silent":
+            await trio.sleep_forever()
+        count = 0
+        while True:
+            message = await host.receive()
+            verb, argument = message.body
+            error = choose_error(bug, trio.current_time() - began, verb, argument)
+            if error is None and verb == "write":
+                await host.disk.write(f"{folder}-{argument}", b"1")
+            if error is None and verb == "read" and not await host.disk.exists(f"{folder}-{argument}"):
+                error = system.missing
+            count += verb == "generate"
+            message.reply((error and error.__name__, (1 if bug == "repeats ids" else host.incarnation, count)))
+
+    async def main(host):
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(serve, host)
+            while system.has_timer and host.name == hosts[0]:  # noqa: ASYNC110
+                await trio.sleep(0.5)
+
+    async def ask(client, *request):
+        error, result = await client.request(hosts[0], request, timeout=0.5)
+        if error:
+            raise Failed if error == "Failed" else Unknown
+        return result
+
+    async def write(self, client, key, value):
+        await ask(client, "write", key)
+
+    async def read(self, client, key):
+        await ask(client, "read", key)
+
+    async def generate(self, client, tenant):
+        return await ask(client, "generate", tenant)
+
+    async def think(self, client):
+        await trio.sleep(0.05)
+
+    properties = [NoCrash(), UniqueIds(), Converges("schema")]
+    members = {
+        "hosts": dict.fromkeys(hosts, main),
+        "tolerates": system.tolerates,
+        "properties": [Compose(*properties)] if system.is_composed else properties,
+        system.write: operation(key=any_key, value=unique)(write),
+        system.read: operation(key=any_key)(read),
+        "generate": operation(tenant=["ash", "birch"])(generate),
+        "think": operation()(think) if system.has_idle_operation else None,
+    }
+    return type("Generated", (Scenario,), members), hosts
+
+
+def check(system, crashes, extra):
+    """Return the status of a run that calls everything before and after the crashes, and whether it has doubts."""
+    scenario, hosts = build(system)
+    steps = [("generate", "ash"), ("write", "k1"), ("read", "k2"), *extra, "crash", ("generate", "birch"), ("write", "k9")]
+    actions = []
+    for time, step in enumerate(steps):
+        if step == "crash":
+            actions += [Inject(time, faults.Kill(target=name, duration=0.1)) for name in hosts[:crashes]]
+            continue
+        verb, argument = step
+        arguments = {"generate": {"tenant": argument}, "read": {"key": argument}, "write": {"key": argument, "value": time}}[verb]
+        actions.append(Call(time, "c1", getattr(system, verb, verb), arguments))
+    if system.has_idle_operation:
+        actions.append(Call(len(steps) - 1, "c2", "think"))
+    record = run(Schedule("Generated", 0, tuple(actions), budget="unlimited"), scenario)
+    return record.status.value, bool(record.doubts)
+
+
+systems = st.builds(System, st.sampled_from(HARMLESS + BUGS), st.integers(2, 3), st.integers(0, 3), st.sampled_from([Failed, Unknown]))
+crash_counts = st.integers(1, 3)
+extras = st.lists(st.tuples(st.sampled_from(["read", "write"]), st.sampled_from(["k1", "k2", "k3"])), max_size=3)
+changes = st.fixed_dictionaries(
+    {},
+    optional={
+        "write": st.sampled_from(WRITES),
+        "read": st.sampled_from(READS),
+        "prefix": st.sampled_from(["leader", "db", "client"]),
+        **dict.fromkeys(["has_idle_operation", "has_timer", "is_composed"], st.just(True)),
+    },
+)
+quick = settings(max_examples=400 if os.environ.get("NIGHTLY") else 30, deadline=None, database=None)
+
+
+@seed(1)
+@quick
+@given(systems, changes, crash_counts, extras)
+def test_a_system_fails_exactly_if_it_is_broken_and_owes_recovery(system, change, crashes, extra):
+    system = replace(system, **change)
+    is_owed = min(crashes, system.size) <= max(system.tolerates, 1)
+    if system.bug in HARMLESS:
+        expected = "valid", False
+    elif is_owed or system.bug in ("repeats ids", "diverges"):
+        expected = "invalid", False
+    else:
+        expected = "valid", True
+    assert check(system, crashes, extra) == expected
+
+
+@seed(2)
+@quick
+@given(systems, changes, crash_counts, extras)
+def test_names_idle_work_and_wrappers_change_no_verdict(system, change, crashes, extra):
+    assert check(replace(system, **change), crashes, extra) == check(system, crashes, extra)
+
+
+@seed(3)
+@quick
+@given(systems, crash_counts, extras)
+def test_a_weaker_promise_never_turns_a_pass_into_a_failure(system, crashes, extra):
+    statuses = [check(replace(system, tolerates=tolerates), crashes, extra)[0] for tolerates in range(4)]
+    assert statuses == sorted(statuses, key=["valid", "invalid"].index)
