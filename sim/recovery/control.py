@@ -7,11 +7,11 @@ too, and looks again.  That shows whether an operation removes a key, whatever i
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from math import inf
 
-from ...properties.history import FAIL, Operation, Value
+from ...properties.history import FAIL, OK, Operation, Value
 from ..execution.keys import name_arguments, takes_keys
 from ..execution.nested_values import list_leaves
 from ..faults import CompromiseKey
@@ -21,9 +21,9 @@ from ..schedule import Action, Call, Inject, Noise, Schedule
 from .caller import Caller, Probe, Result
 from .probes import Probes
 from .read_back import read_key
-from .rounds import Round, Rounds
+from .rounds import Round, Rounds, Subject
 
-__all__ = ["Excuses", "call_control_rounds", "list_due_keys", "make_control"]
+__all__ = ["Excuses", "call_control_rounds", "call_suspects", "list_due_keys", "make_control"]
 
 _MOST_SUSPECTS, _MOST_CHANGES = 20, 100
 """The calls or keys that are checked after each uncertain call, and the number of those calls."""
@@ -41,7 +41,7 @@ class Excuses:
         answered: The calls that got one.
         recovered: The calls that got one in the faulty run, in any round.
         examined: The calls that were repeated after each uncertain call.
-        refused: The operations that never succeeded in some long round.
+        refused: The calls that were refused, and the operations that never succeeded in some long round.
         is_dead: Whether no host reported success in some long round.
     """
 
@@ -49,7 +49,7 @@ class Excuses:
     answered: set[tuple[str, str]] = field(default_factory=set)
     recovered: set[tuple[str, str]] = field(default_factory=set)
     examined: set[tuple[str, str]] = field(default_factory=set)
-    refused: set[str] = field(default_factory=set)
+    refused: set[Subject] = field(default_factory=set)
     is_dead: bool = False
 
     def add(self, control: Round, *, is_long: bool) -> None:
@@ -58,6 +58,8 @@ class Excuses:
             return
         for result in control.results:
             (self.answered if result.is_answered else self.unanswered).add(result.probe.identity)
+            if result.outcome is not OK:
+                self.refused.add(result.probe.identity)
         if is_long:
             self.refused |= {result.probe.operation for result in control.results} - control.succeeded
             self.is_dead = self.is_dead or control.is_dead
@@ -96,11 +98,16 @@ def call_control_rounds(control: Caller, probes: Probes, rounds: Rounds, faulty:
     _repeat_unknown(control, probes)
     excuses.add(rounds.call_long(control, Round(0.0)), is_long=True)
     yield
-    if faulty[-1].is_dead and not excuses.is_dead:
-        return  # no single call can excuse that
-    distinct = {result.probe.identity: result.probe for result in excuses.list_unexcused(faulty[-1])}
-    suspects = [probe for identity, probe in distinct.items() if identity not in excuses.examined][:_MOST_SUSPECTS]
+
+
+def call_suspects(control: Caller, probes: Probes, rounds: Rounds, results: Sequence[Result], excuses: Excuses) -> Iterator[None]:
+    """Look for an order of the uncertain calls in which these `results` occur without faults.  Yield after each step.
+
+    This needs a new control run.  If the first of two calls wins for good, as with `ship` and `cancel`, the suspect must not come first.
+    """
+    suspects = list({result.probe.identity: result.probe for result in results}.values())[:_MOST_SUSPECTS]
     excuses.examined.update(probe.identity for probe in suspects)
+    _repeat_unknown(control, probes, without={probe.identity for probe in suspects})
     excuses.add(rounds.call_each(control, suspects * _CONFIRMATIONS, Round(0.0)), is_long=False)
     yield
     for change in _list_changes(probes, [value for probe in suspects for value in probe.arguments.values()]):
@@ -121,11 +128,11 @@ def list_due_keys(control: Caller, probes: Probes, keys: Sequence[Value]) -> lis
     return due
 
 
-def _repeat_unknown(control: Caller, probes: Probes) -> None:
-    """Make all calls whose outcome is unknown.  Together they may use up a stock, or evict a key."""
-    for call in probes.calls:
-        if call.pending:
-            control.call(probes.copy(call))
+def _repeat_unknown(control: Caller, probes: Probes, without: Container[Subject] = ()) -> None:
+    """Make the calls whose outcome is unknown.  Together they may use up a stock, or evict a key."""
+    for probe in (probes.copy(call) for call in probes.calls if call.pending):
+        if probe.identity not in without:
+            control.call(probe)
 
 
 def _list_changes(probes: Probes, values: Sequence[Value]) -> list[Probe]:

@@ -23,7 +23,7 @@ from ..execution.stuck import describe_waits
 from ..record import Doubt, Record, Severity
 from ..schedule import Schedule
 from .caller import Caller, Result
-from .control import Excuses, call_control_rounds, list_due_keys, make_control
+from .control import Excuses, call_control_rounds, call_suspects, list_due_keys, make_control
 from .probes import Probes
 from .read_back import await_keys, list_unreadable
 from .rounds import Round, Rounds, list_starts
@@ -181,19 +181,30 @@ class HangCheck:
                 if self._is_settled(stall):
                     return self._doubt_excuse(stall)
             is_compared = not control.world.stopped
+        if suspects := self._list_suspects(stall):
+            with self._replay_without_faults() as control, control.detach():
+                if any(self._is_settled(stall) for _ in call_suspects(control, self._probes, self._rounds, suspects, self._excuses)):
+                    return None
         if not stall.is_provisional:
             return self._judge(stall, is_compared=is_compared)
         with self._replay(self._record.schedule, False) as again, again.detach() as events:
             patient = self._probe(again, events, may_stop_early=False)
         return None if patient is None else self._check_stall(patient)
 
+    def _list_suspects(self, stall: _Stall) -> list[Result]:
+        """Return the problems of single calls that no control run has examined."""
+        last, excuses = stall.rounds[-1], self._excuses
+        if last.is_dead and not excuses.is_dead:
+            return []
+        return [each for each in (*excuses.list_unexcused(last), *self._list_stuck(stall)) if each.probe.identity not in excuses.examined]
+
     def _is_settled(self, stall: _Stall) -> bool:
         return any(map(self._excuses.is_whole, stall.rounds)) and not self._list_stuck(stall)
 
     def _list_stuck(self, stall: _Stall) -> list[Result]:
-        """Return the latest results of the operations that used to succeed, and do so in no round."""
+        """Return the latest results of the operations and calls that used to succeed, and do so in no round."""
         stuck = set(self._rounds.expected).difference(self._excuses.refused, *(each.succeeded for each in stall.rounds))
-        return [result for result in stall.rounds[-1].results if result.probe.operation in stuck]
+        return [result for result in stall.rounds[-1].results if not stuck.isdisjoint((result.probe.operation, result.probe.identity))]
 
     def _doubt_excuse(self, stall: _Stall) -> Doubt | None:
         """Return a warning if a system that worked at first is excused only because it stops working without faults too."""
@@ -206,10 +217,10 @@ class HangCheck:
         excuses, last = self._excuses, stall.rounds[-1]
         if any(map(excuses.is_whole, stall.rounds)):
             error = self._describe_errors(self._list_stuck(stall))[0]
-            message = f"An operation did not succeed again within {last.start:,.0f} virtual seconds after the faults ({error})."
+            message = f"A call did not succeed again within {last.start:,.0f} virtual seconds after the faults ({error})."
             return Doubt("stuck-operation", Severity.WARNING, message, "To fail such a run, make the operation `final` and add Progress().")
-        rounds = Counter(identity for each in stall.rounds for identity in {one.probe.identity for one in excuses.list_unexcused(each)})
-        results = sorted(excuses.list_unexcused(last), key=lambda result: -rounds[result.probe.identity])
+        counts = Counter(result.probe.identity for each in stall.rounds for result in excuses.list_unexcused(each))
+        results = sorted(excuses.list_unexcused(last), key=lambda result: -counts[result.probe.identity])
         if not results:
             return _doubt_confirmation("the run stopped while its recovery was checked")
         errors = self._describe_errors(results)
@@ -222,8 +233,8 @@ class HangCheck:
         elif stall.restarted is not None and excuses.is_whole(stall.restarted):
             return _doubt_clients(errors[0])
         else:
-            advice = _advise_blocking(stall.overtime[-1].start if stall.overtime else None)
-        calls = [call for call in self._probes.calls if last.is_dead or call.function == results[0].probe.operation]
+            advice = _advise_declaration(results[0], stall.overtime[-1].start if stall.overtime else None)
+        calls = [call for call in self._probes.calls if last.is_dead or self._probes.copy(call).identity == results[0].probe.identity]
         return self._fail("no-recovery", problem, [*errors, advice, *stall.symptoms], calls)
 
     def _check_keys(self, missing: Sequence[Value]) -> Verdict | Doubt | None:
@@ -295,7 +306,7 @@ def judge_overdue(overdue: Overdue, record: Record) -> Verdict:
     calls = [call for call in record.history.operations if call.id == invoke.operation]
     when = f"at {invoke.time:.3f} s" if calls else "after the recovery phase"
     reason = f"the call of {invoke.function} by {invoke.process} {when} did not end by itself within {overdue.timeout:g} s"
-    lines = ("the operation has `must_end`, so its client needs a timeout of its own", *overdue.stack)
+    lines = ("the operation has `must_end`, so its client needs a shorter timeout of its own", *overdue.stack)
     evidence = Evidence("overdue", lines, tuple(call.id for call in calls), tuple(call.invoked for call in calls))
     return Verdict("NoHang", Status.INVALID, reason, evidence)
 
@@ -304,9 +315,11 @@ def _advise_deadline(seconds: float) -> str:
     return f"the system recovers later: the run passes with `recovery_time = {seconds:.0f}`"
 
 
-def _advise_blocking(tried: float | None) -> str:
+def _advise_declaration(result: Result, tried: float | None) -> str:
     longer = "" if tried is None else f"a `recovery_time` of {tried:,.0f} s fails too; "
-    return f"{longer}the calls work without faults; if one may block for ever, declare `may_block`"
+    if result.has_reply:
+        return f"{longer}the call works without faults; if this reply can be right, let the operation return or raise `Failed`"
+    return f"{longer}the call works without faults; if it may block for ever, declare `may_block`"
 
 
 def _doubt_clients(error: str) -> Doubt:

@@ -12,11 +12,14 @@ from itertools import cycle, islice
 from math import inf
 from random import Random
 
-from ...properties.history import OK
+from ...properties.history import OK, Operation
 from .caller import Caller, Probe, Result
 from .probes import Probes
 
-__all__ = ["Round", "Rounds", "list_starts"]
+__all__ = ["Round", "Rounds", "Subject", "list_starts"]
+
+Subject = str | tuple[str, str]
+"""The name of an operation, or the `identity` of one of its calls."""
 
 _MOST_REPEATS = 30
 """The distinct unsuccessful calls that a round repeats."""
@@ -55,9 +58,10 @@ class Round:
         return not self.has_success and any(result.outcome is not OK for result in self.results)
 
     @property
-    def succeeded(self) -> set[str]:
-        """The operations of which a call was `ok`."""
-        return {result.probe.operation for result in self.results if result.outcome is OK}
+    def succeeded(self) -> set[Subject]:
+        """The calls that were `ok`, and their operations."""
+        probes = [result.probe for result in self.results if result.outcome is OK]
+        return {subject for probe in probes for subject in (probe.operation, probe.identity)}
 
 
 class Rounds:
@@ -70,7 +74,7 @@ class Rounds:
         refused: The ids of its calls that a host refused.
 
     Attributes:
-        expected: The operations that should succeed again.  That excludes one like a compare-and-set, which is refused between successes.
+        expected: The operations and calls that should not be refused for ever.
     """
 
     def __init__(self, probes: Probes, clients: Sequence[str], since: float, refused: Container[int]) -> None:
@@ -85,9 +89,18 @@ class Rounds:
         covered = working.union(name for name, _ in failed)
         self._short = [*failed.values(), *(probes.repeat(name, clients[0]) for name in probes.names if name not in covered)]
         self._long: list[Probe] = []
-        earlier = {name: call.id for name, call in probes.latest_ok.items() if name not in working}
-        varying = {call.function for call in probes.calls if call.id in refused and call.id < earlier.get(call.function, 0)}
-        self.expected = [name for name in probes.names if name in earlier and name not in varying]
+        self.expected: list[Subject] = []
+        for name in probes.names:
+            calls = [call for call in probes.calls if call.function == name]
+            least = 0 if probes.operations[name].final else 1
+            if name not in working and _is_reliable(calls, refused, least):
+                self.expected.append(name)
+            if any(call.id in refused for call in calls):
+                by_identity: dict[Subject, list[Operation]] = {}
+                for call in calls:
+                    by_identity.setdefault(probes.copy(call).identity, []).append(call)
+                # One success says little about a call such as `create`, which succeeds only once.
+                self.expected += [each for each in failed if _is_reliable(by_identity.get(each, ()), refused, least=2)]
 
     def call_all(self, caller: Caller, starts: Iterable[float], deadline: float = inf, work: int | None = None) -> Iterator[Round]:
         """Yield a short round and then long ones, until a wait costs more than `work`.  No round runs into the one at the deadline."""
@@ -127,7 +140,7 @@ class Rounds:
     def _retry_refused(self, caller: Caller, first: Round) -> None:
         """Add calls with other arguments to the short round, if a working system has refused an operation.  That saves a long round."""
         random = Random(0)
-        for name in self.expected * _RETRIES:
+        for name in [each for each in self.expected if isinstance(each, str)] * _RETRIES:
             if name not in first.succeeded and first.has_success and all(result.is_answered for result in first.results):
                 self._short.append(self._probes.vary(name, self._clients[0], random))
                 first.results += caller.call(self._short[-1])
@@ -140,3 +153,10 @@ class Rounds:
         for client in islice(cycle(self._clients), _COPIES):
             long += [probes.vary(name, client, random) for name in probes.names if name in suspects]
         return long
+
+
+def _is_reliable(calls: Sequence[Operation], refused: Container[int], least: int) -> bool:
+    """Return True if at least `least` calls succeeded, all before the first refusal.  A compare-and-set is refused between successes."""
+    successes = [call.id for call in calls if call.ok]
+    latest = max(successes, default=0)
+    return len(successes) >= least and not any(call.id in refused and call.id < latest for call in calls)

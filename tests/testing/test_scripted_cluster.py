@@ -117,7 +117,7 @@ def test_a_failed_assertion_names_a_saved_schedule():
 def test_liveness_is_checked_if_the_script_stayed_within_the_budget(killed, budget, checked):
     cluster = Cluster(Stuck, budget=budget, check=False)
     cluster.kill(killed)
-    assert bool(cluster.finish().failure is not None) is checked
+    assert (cluster.finish().failure.name != "NoHang") is checked
 
 
 @pytest.mark.parametrize(

@@ -358,3 +358,45 @@ def test_a_retired_code_waives_its_successor(code):
     tally = make_empty_tally(scenario)
     tally.add(run(Schedule("Store", 0, (PUT, KILL), budget="unlimited"), scenario))
     assert "stuck-operation" in [doubt.code for doubt in tally.waived]
+
+
+def test_the_loser_of_two_calls_with_unknown_outcomes_is_excused():
+    async def serve(host):
+        decided = None
+        while True:
+            message = await host.receive()
+            decided = decided or message.body[0]
+            message.reply("done" if message.body[0] in (decided, "get") else "status 409")
+
+    @operation()
+    async def ship(self, client):
+        await ask(client, "ship")
+
+    @operation()
+    async def cancel(self, client):
+        await ask(client, "cancel")
+
+    pause = Inject(0.0, faults.Pause(target="db", duration=1.0))
+    calls = Call(0.1, "c1", "cancel"), Call(0.2, "c2", "ship")
+    assert summarize(play(serve, pause, *calls, put=None, get=None, ship=ship, cancel=cancel)) == ("valid", [])
+
+
+def test_one_argument_that_hosts_refuse_for_ever_is_a_warning():
+    async def serve(host):
+        while True:
+            message = await host.receive()
+            message.reply("refused" if host.incarnation > 1 and message.body[1] == "pay" else "done")
+
+    pages = ["pay", "pay", "pay", "home"]
+    calls = [Call(number * 0.6, "c1", "get", {"key": page}) for number, page in enumerate(pages)]
+    record = play(serve, *calls[:2], KILL, *calls[2:], put=None, get=operation(key=pages)(copy(_get)))
+    assert summarize(record) == ("valid", ["stuck-operation"])
+    assert "get(key='pay')" in record.doubts[0].message
+
+
+def test_a_final_operation_that_hosts_refuse_for_ever_is_a_warning():
+    @operation(final=True)
+    async def audit(self, client):
+        await ask(client, "audit")
+
+    assert summarize(play(after_restart("refused", verbs=["audit"]), audit=audit)) == ("valid", ["stuck-operation"])

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import trio
-from killpoint.sim.execution.hangs import CycleWatch, report_busy, report_stuck
+from killpoint.sim.execution.stuck import CycleWatch, report_busy, report_stuck
 
 from killpoint import Scenario, operation
 from killpoint.report.text import failing_lines
