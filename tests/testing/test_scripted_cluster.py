@@ -113,11 +113,11 @@ def test_a_failed_assertion_names_a_saved_schedule():
     assert [row["function"] for row in killpoint.load(path).operations] == ["read"]
 
 
-@pytest.mark.parametrize(("killed", "budget", "checked"), [("n1", None, True), ("all", None, False), ("n1", "unlimited", False)])
-def test_liveness_is_checked_if_the_script_stayed_within_the_budget(killed, budget, checked):
+@pytest.mark.parametrize(("killed", "budget", "checked"), [("n1", None, True), ("all", None, False), ("n1", "unlimited", True)])
+def test_recovery_is_owed_if_the_script_crashed_few_hosts(killed, budget, checked):
     cluster = Cluster(Stuck, budget=budget, check=False)
     cluster.kill(killed)
-    assert (cluster.finish().failure.name != "NoHang") is checked
+    assert (cluster.finish().failure is not None) is checked
 
 
 @pytest.mark.parametrize(
