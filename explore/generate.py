@@ -41,13 +41,13 @@ from ..sim.schedule import UNLIMITED, Action, Inject, Schedule
 from ..sim.session import LINGER
 from .calibration import RUNS, Calibration, InjectionPoint, Target
 from .inspection.arguments import argument_drawer, draw_argument
-from .nemeses.base import Nemesis, NemesisLike
+from .nemeses.base import MAIN, Nemesis, NemesisLike
 from .nemeses.calls import Arguments, drop_placeholders
 from .nemeses.context import MAX_ACTIONS, Context, fault_mix, find_contract
-from .nemeses.default import DEFAULT, DIRECTED, LONG, find_share, is_directed, is_long, select_rehearsed
+from .nemeses.default import DEFAULT, DIRECTED, LONG, SHARES, is_directed
 from .nemeses.long_runs.nemesis import can_run_long, long_runs
-from .nemeses.rehearsed.nemesis import REHEARSED
-from .nemeses.selection import LASTING, THEFT, is_built_in, requested, select
+from .nemeses.selection import is_built_in, requested, select
+from .nemeses.shares import Share
 from .nemeses.starts import limit_starts
 from .nemeses.window import fit_to_duration, fit_to_programs
 from .support.errors import NemesisRefusedError
@@ -167,13 +167,8 @@ def generate_named(
         if own is not None:
             return Generated(own, ())
         return _draw_opening(calibration, seed, mutant, budget)[number]
-    live = DIRECTED if directed else None
-    if may_direct and is_long(number):
-        live = LONG
-    if may_direct and live is None:
-        live = select_rehearsed(seed, number)
     return draw_schedule(
-        calibration, seed, number, mutant=mutant, budget=budget, where=where, nemesis=nemesis, arguments=arguments, live=live
+        calibration, seed, number, mutant=mutant, budget=budget, where=where, nemesis=nemesis, arguments=arguments, may_run=may_direct
     )
 
 
@@ -187,17 +182,17 @@ def draw_schedule(
     where: Sequence[InjectionPoint] | None = None,
     nemesis: str | NemesisLike | None = None,
     arguments: Arguments | None = None,
-    live: str | None = None,
+    may_run: bool = False,
 ) -> Generated:
-    """Draw one schedule like `generate_named`, but never of an opening.  `live` names the live nemesis that the default mix uses."""
+    """Draw one schedule like `generate_named`, but never of an opening.  Only with `may_run` does the default mix use live nemeses."""
     scenario = calibration.scenario
     if (own := scenario._private_hooks().own_schedule(seed, number, budget)) is not None:
         return Generated(own, ())
-    ctx = _make_context(calibration, seed, number, mutant, budget, where, live=live)
+    ctx = _make_context(calibration, seed, number, mutant, budget, where, may_run=may_run)
     ctx.calls.arguments = arguments or ctx.calls.arguments
-    has_default_nemeses = nemesis is None and scenario.mutant(mutant).nemesis is None
-    period = find_share(LONG).one_in if has_default_nemeses else 1
-    ctx.turn = seed + number // (period or 1)  # short searches with different seeds try different plans
+    turns = (share.count_earlier(scenario, number) for share in SHARES if nemesis is None and _may_draw(share, scenario.mutant(mutant)))
+    ctx.earlier = next((turn for turn in turns if turn is not None), number)
+    ctx.turn = seed + ctx.earlier  # short searches with different seeds try different plans
     schedule = apply_nemesis(ctx, DEFAULT if ctx.calibrating else select(scenario.mutant(mutant), nemesis))
     if not ctx.calibrating and schedule.noise.threads:
         schedule = plan_preemptions(schedule, calibration.find_targets(mutant), ctx.stream("planned preemptions"))
@@ -206,6 +201,10 @@ def draw_schedule(
         may_differ = arguments is not None or schedule != ctx.record.schedule
         schedule = schedule.replace(catch_up=schedule.catch_up or may_differ)
     return Generated(schedule, tuple(ctx.used), ctx.record)
+
+
+def _may_draw(share: Share, scenario: type[Scenario]) -> bool:
+    return share.nemesis.part == MAIN and (share.always or scenario.nemesis is None)
 
 
 def check_nemesis(scenario: type[Scenario], nemesis: str | None, *, mutant: str | None = None) -> None:
@@ -239,7 +238,7 @@ def _make_context(
     budget: str | None,
     where: Sequence[InjectionPoint] | None,
     *,
-    live: str | None = None,
+    may_run: bool = False,
 ) -> Context:
     """Return the context from which the nemeses draw schedule `number`."""
 
@@ -247,13 +246,11 @@ def _make_context(
         """Return True if this schedule is among the one in `count` that the nemesis `key` gets."""
         if where is not None or not count:
             return False
-        # These two are evenly spaced, because a hash could leave a short search without any.
-        if key == LASTING:
-            return (number - RUNS) % count == 0
-        if key == THEFT:
-            return (number + 1) % count == 0
-        if key in (DIRECTED, LONG, *REHEARSED):
-            return key == live
+        share = next((each for each in SHARES if each.key == key), None)
+        if share is not None and share.live and share.nemesis.part == MAIN and not may_run:
+            return False
+        if share is not None and share.first is not None:
+            return share.count_earlier(calibration.scenario, number) is not None
         # Unlike a draw, a hash uses up no randomness.  So changing one share leaves the other schedules alone.
         return keyed_integer(seed, key, number) % count == 0
 

@@ -30,7 +30,7 @@ from .explore.nemeses.long_runs.nemesis import long_runs
 from .explore.nemeses.pause_race import pause_race
 from .explore.nemeses.poisson import poisson, targeted
 from .explore.nemeses.quorum_contention import partial_broadcasts, quorum_contention
-from .explore.nemeses.rehearsed.nemesis import late_writes, recovery_faults
+from .explore.nemeses.rehearsed.nemesis import late_writes, recovery_faults, unsynced_writes
 from .explore.nemeses.slow_disk import slow_disk
 from .explore.nemeses.stale_leader import stale_leader
 
@@ -69,6 +69,7 @@ __all__ = [
     "stale_leader",
     "stop_writing",
     "targeted",
+    "unsynced_writes",
     "when",
     "with_background",
     "with_rewrites",

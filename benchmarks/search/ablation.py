@@ -1,6 +1,6 @@
-"""Switch each built-in nemesis off in turn, and measure what the default search loses, for docs/benchmarks/track-record.md.
+"""Switch built-in nemeses off, alone and in groups, and measure what the default search loses, for docs/benchmarks/track-record.md.
 
-    python -m benchmarks.search.ablation [--seeds 3] [--seconds 20] [--jobs 2] [--keep FOLDER] [SCENARIO ...]
+    python -m benchmarks.search.ablation [--seeds 3] [--seconds 20] [--jobs 2] [--keep FOLDER] [--without NAME+NAME ...] [SCENARIO ...]
 
 Schedules are drawn independently, so a search without a nemesis is the default search without the schedules that use it.  One pass over the
 numbered schedules therefore serves all nemeses.  It ends when each of those searches has found the bug or has spent its CPU seconds.
@@ -34,6 +34,8 @@ from killpoint.sim.session import run
 
 NOTHING = "nothing"
 """The row of the search with all nemeses."""
+GROUPS = ("bridge-restart+double-crash+fault-pairs+leader-churn+pause-race", "slow-disk+late-messages+partial-broadcasts")
+"""Nemeses that can stand in for each other, so that removing only one shows no loss."""
 TUNING = [name for name in PROTOCOLS if name not in HELD_OUT]
 
 STORIES = {
@@ -55,7 +57,7 @@ Bug = tuple[str, str, int]
 """A scenario's name, a mutant, and the seed of its searches."""
 
 Searches = dict[str, Search]
-"""The searches for one bug, by the name of the nemesis that is off."""
+"""The searches for one bug, by the names of the nemeses that are off."""
 
 
 def load_bug(name: str, mutant: str, keep: Path) -> tuple[type[Scenario], str | None]:
@@ -71,13 +73,13 @@ def search_bug(bug: Bug, options: argparse.Namespace) -> Searches:
     """Run all searches for one bug, or return their saved result."""
     system, planted, seed = bug
     kept = options.keep / f"{system}-{planted}-{seed}-{options.seconds:g}.json"
-    if kept.exists():
-        return msgspec.json.decode(kept.read_bytes(), type=Searches)
+    if kept.exists() and list(saved := msgspec.json.decode(kept.read_bytes(), type=Searches)) == options.without:
+        return saved
     scenario, mutant = load_bug(system, planted, options.keep)
     _ = calibrate(scenario).points  # calibrate outside the measured time
     gc.collect()
     gc.freeze()  # as in a search
-    searches = {name: Search() for name in (NOTHING, *available())}
+    searches = {name: Search() for name in options.without}
     for number in itertools.count():
         running = [name for name, each in searches.items() if not each.found and each.seconds < options.seconds]
         if not running or number >= 10_000:
@@ -86,7 +88,7 @@ def search_bug(bug: Bug, options: argparse.Namespace) -> Searches:
             continue
         began = time.process_time()
         schedule, used, record = generate_named(scenario, seed, number, mutant=mutant)
-        served = [searches[name] for name in running if name not in used]
+        served = [searches[name] for name in running if set(name.split("+")).isdisjoint(used)]
         if not served:
             continue
         failed = (record or run(schedule, scenario)).failure is not None
@@ -108,7 +110,7 @@ def list_bugs(names: list[str], seeds: int) -> list[Bug]:
 def print_table(results: dict[Bug, Searches]) -> None:
     """Print one row for each nemesis.  A miss counts with its full time."""
     table = Table("without", "found", "CPU seconds", "lost, or twice as slow")
-    for name in (NOTHING, *available()):
+    for name in next(iter(results.values())):
         found = sum(searches[name].found for searches in results.values())
         seconds = sum(searches[name].seconds for searches in results.values())
         worse = [f"`{mutant}`" for (_, mutant, _), searches in results.items() if is_worse(searches[name], searches[NOTHING])]
@@ -130,7 +132,9 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=20.0, help="the CPU seconds of one search")
     parser.add_argument("--jobs", type=int, default=2)
     parser.add_argument("--keep", type=Path, default=ROOT / "build" / "ablation")
+    parser.add_argument("--without", action="append", metavar="NAME+NAME", help="a row of the table (default: each nemesis, and two groups)")
     options = parser.parse_args()
+    options.without = [NOTHING, *(options.without or (*available(), *GROUPS))]
     options.keep.mkdir(parents=True, exist_ok=True)
     bugs, results = list_bugs(options.names, options.seeds), {}
     with ProcessPoolExecutor(options.jobs) as pool:

@@ -28,7 +28,7 @@ from .plans import Intent, Plan
 from .swarm import SLOW_NETWORK, Swarm, add_tcp_noise, draw_noise
 from .timing import WITH_CLIENTS, add_process_delays, add_timing_noise
 
-__all__ = ["MAX_ACTIONS", "Context", "NotApplicableError", "Rounds", "fault_mix", "find_contract"]
+__all__ = ["MAX_ACTIONS", "Context", "NotApplicableError", "Rounds", "allows_extra_faults", "fault_mix", "find_contract"]
 
 MAX_ACTIONS = 200
 """A schedule ends after this many actions, so a nemesis may yield for ever."""
@@ -54,6 +54,11 @@ class Rounds(Protocol):
 def fault_mix(scenario: type[Scenario], mutant: str | None) -> FaultMix:
     """Return the kinds of fault to draw.  A planted bug may add kinds that the correct system does not promise to survive."""
     return scenario.faults if getattr(scenario, "chosen_faults", False) else scenario.mutant(mutant).faults
+
+
+def allows_extra_faults(scenario: type[Scenario], mutant: str | None) -> bool:
+    """Return False if the scenario has turned `extra_faults` off, or its mix was chosen with `--faults`."""
+    return scenario.mutant(mutant).extra_faults is not False and not getattr(scenario, "chosen_faults", False)
 
 
 def find_contract(scenario: type[Scenario], mutant: str | None) -> Contract:
@@ -124,15 +129,17 @@ class Context:
         self.budget_is_free = budget is None
         self.kinds: list[Kind] = list(fault_mix(scenario, mutant))
         self.contract = find_contract(scenario, mutant)
-        self.adds_faults = bool(self.kinds) and not getattr(scenario, "chosen_faults", False)
-        """Whether faults outside the mix may be added.  They are not if the mix is empty or was chosen with `--faults`."""
+        self.adds_faults = bool(self.kinds) and allows_extra_faults(scenario, mutant)
+        """Whether faults outside the mix may be added."""
         self.swarm = Swarm(random, self.kinds, operations, lambda: calibration.points if where is None else where)
         self.place = Placement(self.cast, self.swarm)
         self.calls = CallDrawer(scenario, operations, self.swarm.weights, arguments, KeyDrawer(self._operations, self.stream("keys")))
         self.backgrounds: list[Callable[[Context], Iterable[Action] | None]] = []
         """The background nemeses that have not drawn their faults yet."""
         self.turn = seed
-        """Selects among plans that are taken in turn.  In a search, it grows by one from each long run to the next."""
+        """Selects among plans that are taken in turn.  It is the search's seed plus `earlier`."""
+        self.earlier = seed
+        """The number of schedules that this one's main nemesis has had before, if its row is counted."""
         self.record: Record | None = None
         """The run that the director has made to draw this schedule."""
         self.used: list[str] = []

@@ -5,6 +5,7 @@ The run itself makes the calls that decide (`sim/recovery/availability.py`), so 
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from math import inf
 from random import Random
 
@@ -17,6 +18,7 @@ from ..calibration import log_uniform
 from ..inspection.cost import is_protocol, list_apps
 from .base import built_in
 from .context import Context
+from .director.allowed_faults import AllowedFaults
 from .kinds import aim
 
 __all__ = ["lasting_fault"]
@@ -44,6 +46,11 @@ _WITH_HISTORY, _MOST_EARLIER = 0.4, 3
 _HELD, _HOLD_SECONDS, _HOLD_CALLS = 0.25, (3.0, 150.0), (10, 300)
 """The share of runs in which the fault ages under load before the check, and the ranges.  Some stalls follow a timeout or a full queue."""
 
+_LAGGING = 0.25
+"""The share of later runs in which the quorum needs hosts that had fallen behind."""
+_MISSED_CALLS = 40
+"""The calls that those hosts miss.  That passes the low thresholds for a snapshot that tests set."""
+
 
 @built_in("`Available()` in `liveness`, and kills, pauses or partitions")
 def lasting_fault(ctx: Context) -> list[Action] | None:
@@ -54,7 +61,15 @@ def lasting_fault(ctx: Context) -> list[Action] | None:
         return None
     random = ctx.stream("lasting fault")
     patience = find_patience(promises[0], scenario)
-    fault = _draw_lasting(ctx, random, patience)
+    # A short search has few of these runs, so the first two are the decisive ones: a deaf leader, and then followers that lag.
+    is_lagging = ctx.earlier == 1 or (ctx.earlier > 1 and random.random() < _LAGGING)
+    lagging = ctx.hosts[len(ctx.hosts) - scenario.survives() :] if is_lagging and ctx.has_calls else ()
+    if lagging:
+        fault = _draw_lasting(ctx, random, patience, lambda: _choose_follower(ctx), preferred="")
+    elif ctx.earlier == 0:
+        fault = _draw_lasting(ctx, random, patience, lambda: (*ctx.cast.roles, *ctx.hosts)[0], preferred="inbound")
+    else:
+        fault = _draw_lasting(ctx, random, patience, lambda: _draw_target(ctx, random))
     if fault is None and getattr(ctx.scenario, "chosen_faults", False):
         return None
     ctx.header = ctx.header.replace(keeps_fault=True, budget=QUORUM_SAFE, noise=Noise(tasks=ctx.header.noise.tasks))
@@ -63,7 +78,9 @@ def lasting_fault(ctx: Context) -> list[Action] | None:
     actions: list[Action] = [*_draw_calls(ctx, random, at / 2, at, _WARM_UP_CALLS)]
     if fault is None:  # the run then reports that the declaration leaves nothing to check
         return actions
-    if random.random() < _WITH_HISTORY:
+    if lagging:
+        at = _add_lag(ctx, random, actions, lagging, at, recovery)
+    elif ctx.earlier > 0 and random.random() < _WITH_HISTORY:
         at = _add_history(ctx, random, actions, at, recovery)
         if not set(fault._list_targets()).isdisjoint(ctx.cast.roles):  # during an election, no host has the role
             at += recovery / 2
@@ -75,11 +92,11 @@ def lasting_fault(ctx: Context) -> list[Action] | None:
     return actions
 
 
-def _draw_lasting(ctx: Context, random: Random, patience: float) -> Fault | None:
-    """Return a declared fault that may outlast the patience, or None."""
+def _draw_lasting(ctx: Context, random: Random, patience: float, target: Callable[[], str], preferred: str | None = None) -> Fault | None:
+    """Return a declared fault that may outlast the patience, or None.  It has the `preferred` shape if the mix allows that."""
     by_shape: dict[tuple[str, str], Fault] = {}
     for kind in ctx.with_tag(*_TAGS) * _SAMPLES:
-        drawn = aim(draw_from_mix(kind, random, ctx.cast), _draw_target(ctx, random), 0.0, ctx.place.can_retarget)
+        drawn = aim(draw_from_mix(kind, random, ctx.cast), target(), 0.0, ctx.place.can_retarget)
         if isinstance(drawn, Partition) and not can_last(drawn, ctx.clients):
             drawn = vary_fault(drawn, system=True, outsiders=False, clients=False)
         fitted = ctx.contract.fit(Inject(0.0, drawn))
@@ -91,6 +108,7 @@ def _draw_lasting(ctx: Context, random: Random, patience: float) -> Fault | None
             by_shape.setdefault((fitted.fault.kind(), shape), fitted.fault)
     if not by_shape:
         return None
+    by_shape = {key: fault for key, fault in by_shape.items() if key[1] == preferred} or by_shape
     weights = [_SHAPE_WEIGHTS.get(shape, 1) for _, shape in by_shape]
     return random.choices(list(by_shape.values()), weights)[0]
 
@@ -101,6 +119,28 @@ def _draw_target(ctx: Context, random: Random) -> str:
     if ctx.cast.roles:
         return ctx.leader
     return random.choice((ctx.hosts[0], ctx.hosts[0], ctx.hosts[-1]))
+
+
+def _choose_follower(ctx: Context) -> str:
+    """Return a target that is unlikely to lead.  A new leader would begin anew to help the hosts that lag."""
+    if len(ctx.cast.roles) > 1:
+        return ctx.cast.roles[1]
+    return ctx.hosts[(len(ctx.hosts) - 1) // 2]
+
+
+def _add_lag(ctx: Context, random: Random, actions: list[Action], hosts: Sequence[str], at: float, recovery: float) -> float:
+    """Append an outage of the hosts under load from `at` on.  Return the time at which they should have caught up."""
+    allowed, seconds = AllowedFaults(ctx.kinds, ctx.cast, random), round(2 * recovery, 3)
+    if allowed.can_split(hosts):
+        actions.append(Inject(round(at, 4), Partition(target=hosts[0], companions=tuple(hosts[1:]), duration=seconds)))
+    else:
+        faults = [allowed.draw_for(host, "crash", seconds) for host in hosts]
+        actions += [Inject(round(at, 4), fault) for fault in faults if fault is not None]
+    pattern = _draw_calls(ctx, random, at, at, _WARM_UP_CALLS)
+    actions.append(Load.repeat(round(at, 4), pattern, _MISSED_CALLS, round(0.8 * seconds / _MISSED_CALLS, 4)))
+    if ctx.earlier == 1:  # the first values of settings are the simplest, and seldom make a host fall far behind
+        ctx.header = ctx.header.replace(settings={name: values[-1] for name, values in ctx.scenario.settings.items()})
+    return at + seconds + 2 * recovery
 
 
 def _draw_calls(ctx: Context, random: Random, start: float, end: float, count: int) -> list[Call]:

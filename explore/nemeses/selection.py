@@ -5,26 +5,16 @@ from __future__ import annotations
 from difflib import get_close_matches
 
 from ...sim.scenario import Scenario, ScenarioError
-from .base import BACKGROUND, MAIN, REWRITE, Nemesis, NemesisLike, any_of, as_nemesis, first_of, when, with_background, with_rewrites
+from .base import BACKGROUND, MAIN, REWRITE, Nemesis, NemesisLike, any_of, as_nemesis, first_of, with_background, with_rewrites
 from .catalog import BUILT_IN
-from .default import DEFAULT, DEFAULT_MAIN
+from .default import DEFAULT, DEFAULT_MAIN, SHARES
 from .installed import INSTALLED, installed_nemeses
-from .key_theft import key_theft
-from .lasting_fault import lasting_fault
 from .poisson import poisson
+from .shares import surround
 
 __all__ = ["available", "is_built_in", "requested", "select"]
 
-THEFT = "theft"
-"""The key for which `generate` selects every third schedule exactly, instead of one in three at random."""
-
-LASTING = lasting_fault.name
-"""The key for which `generate` selects the first schedule after the opening, and every eighth from there.  So short searches have one."""
-
-# A scenario's own nemesis does not replace these runs, because nothing else checks `Available`.
-_LASTING = when(lambda ctx: ctx.selects(LASTING, 8), lasting_fault)
-_THEFTS = when(lambda ctx: ctx.selects(THEFT, 3) and ctx.record is None, key_theft)
-_STANDARD = with_rewrites(first_of(_LASTING, DEFAULT), _THEFTS)
+_STANDARD = surround(DEFAULT, SHARES)
 
 
 def available(scenario: type[Scenario] | None = None) -> dict[str, Nemesis]:
@@ -50,7 +40,7 @@ def select(scenario: type[Scenario], nemesis: str | NemesisLike | None = None) -
         ScenarioError: a name is unknown.
     """
     if nemesis is None:
-        return _STANDARD if scenario.nemesis is None else with_rewrites(first_of(_LASTING, scenario.nemesis, poisson), _THEFTS)
+        return _STANDARD if scenario.nemesis is None else surround(first_of(scenario.nemesis, poisson), SHARES)
     if not isinstance(nemesis, str):
         return first_of(nemesis, poisson)
     named = _look_up(scenario, nemesis)

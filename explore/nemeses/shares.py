@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from .base import BACKGROUND, MAIN, REWRITE, Nemesis, first_of, when, with_background, with_rewrites
+from ...sim.scenario import Scenario
+from .base import BACKGROUND, MAIN, REWRITE, Nemesis, NemesisLike, first_of, when, with_background, with_rewrites
 from .context import Context
 
-__all__ = ["Share", "combine", "combine_mains", "combine_timed"]
+__all__ = ["Share", "combine", "combine_mains", "combine_timed", "surround"]
 
 _FROZEN_KEYS = {
     "bridge-restart": "bridge",
@@ -28,6 +29,10 @@ class Share:
 
     Attributes:
         one_in: Selects one schedule in N by a hash of its number, or none with 0.  Changing it leaves the other schedules alone.
+        first: If given, the schedules are counted instead of hashed, so that a short search has its share.  The row gets these numbers,
+            and then every Nth.
+        rarity: Returns a scenario's factor for N in such a row.
+        always: Whether the row applies beside a scenario's own nemesis too, because no other nemesis does its work.
         only_if: A further condition.
         probability: Selects with the schedule's own randomness.  Adding such a row changes all schedules, so prefer `one_in`.
         also_if: Selects a schedule whatever the other conditions are.
@@ -37,6 +42,9 @@ class Share:
 
     nemesis: Nemesis
     one_in: int | None = None
+    first: tuple[int, ...] | None = None
+    rarity: Callable[[type[Scenario]], int] = lambda _scenario: 1
+    always: bool = False
     only_if: Callable[[Context], object] | None = None
     probability: float | None = None
     also_if: Callable[[Context], object] | None = None
@@ -46,6 +54,16 @@ class Share:
     def key(self) -> str:
         """The string that `Context.selects` hashes for this row."""
         return _FROZEN_KEYS.get(self.nemesis.name, self.nemesis.name)
+
+    def count_earlier(self, scenario: type[Scenario], number: int) -> int | None:
+        """Return how many schedules a counted row gets before `number`, or None if it does not get that one."""
+        period = (self.one_in or 0) * self.rarity(scenario)
+        if self.first is None or not period:
+            return None
+        if number in self.first:
+            return self.first.index(number)
+        later, rest = divmod(number - max(self.first, default=-1), period)
+        return len(self.first) + later - 1 if later > 0 and not rest else None
 
     def selects(self, ctx: Context) -> bool:
         """Return True if the nemesis should be tried for this schedule."""
@@ -71,6 +89,12 @@ def combine(shares: Sequence[Share]) -> Nemesis:
     )
 
 
+def surround(nemesis: NemesisLike, shares: Sequence[Share]) -> Nemesis:
+    """Return a nemesis with the rows that always apply."""
+    always = [share for share in shares if share.always]
+    return with_rewrites(first_of(*_list_part(always, MAIN), nemesis), *_list_part(always, REWRITE))
+
+
 def combine_mains(shares: Sequence[Share]) -> Nemesis:
     """Return the main nemeses alone.  The first that is selected and applies draws the schedule."""
     return first_of(*_list_part(shares, MAIN))
@@ -78,7 +102,7 @@ def combine_mains(shares: Sequence[Share]) -> Nemesis:
 
 def combine_timed(shares: Sequence[Share]) -> Nemesis:
     """Return the main nemeses that need no run, with the backgrounds and without the rewrites."""
-    timed = [share for share in shares if not share.live]
+    timed = [share for share in shares if not share.live and not share.always]
     return with_background(combine_mains(timed), *_list_part(shares, BACKGROUND))
 
 

@@ -60,7 +60,6 @@ class BaseMachine(RuleBasedStateMachine):
     shrinks_schedules: ClassVar[bool] = False
     """True if Killpoint's shrinker, and not Hypothesis's, shrinks a violated property."""
     _opening_rule: ClassVar[str]
-    _background_switch: ClassVar[str] = "the scenario's `nemesis` or --killpoint-nemesis NAMES"
     """The summary's advice on how to turn the background nemeses off."""
     _machine_run: ClassVar[MachineRun | None] = None
 

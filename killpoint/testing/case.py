@@ -95,7 +95,7 @@ def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) 
         AuthorError: a property, fault or nemesis raised an exception.  The message names the schedule.
     """
     config.options.notes["seed"] = str(config.seed)
-    progress = Progress(config, kind.expected(), kind._background_switch)
+    progress = Progress(config, kind.expected())
     tally = progress.tally
     tally.is_strict = config.options.strict
     tally.given_doubts += regressions.doubts

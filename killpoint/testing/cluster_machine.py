@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from ..explore.generate import calibrate
 from ..explore.nemeses.base import BACKGROUND, Nemesis
 from ..explore.nemeses.calls import drop_placeholders
-from ..explore.nemeses.context import Context, fault_mix, find_contract
+from ..explore.nemeses.context import Context, allows_extra_faults, fault_mix, find_contract
 from ..explore.nemeses.default import find_share
 from ..explore.nemeses.director.nemesis import hand_overs, play_phases
 from ..explore.nemeses.keys import KeyDrawer
@@ -53,6 +53,8 @@ PHASES = st.integers(1, 16)
 
 _LASTING_PERIOD = 3
 """One in this many variants of a quorum-safe run ends with a lasting fault.  The simplest variant, 0, does not."""
+_LASTING_PLANS = 4
+"""Those runs are drawn like this many first ones of a search, so that half of them have the decisive plans."""
 _LONG_ONE_IN = 13
 """One run in this many may take the rule `run_long`, once.  Hypothesis picks it in about a third of those."""
 
@@ -96,7 +98,6 @@ class ClusterMachine(BaseMachine):
     """
 
     _opening_rule = "start"
-    _background_switch = "`inject_background = None`"
 
     def __init_subclass__(cls) -> None:
         """Add the rules that fit the scenario."""
@@ -370,6 +371,7 @@ class ClusterMachine(BaseMachine):
             return
         ctx = drawer.make_context(header.seed)
         ctx.calls.continue_after(cluster._unique, self._key_drawer)
+        ctx.earlier = header.seed // _LASTING_PERIOD % _LASTING_PLANS
         actions = lasting_fault(ctx)
         if actions is not None:
             self._end_with(drop_placeholders(actions))
@@ -497,7 +499,7 @@ def _list_standard_operations(cls: type[ClusterMachine]) -> dict[str, OperationS
 
 def _list_adding_nemeses(cls: type[ClusterMachine]) -> dict[str, Nemesis]:
     """Return the scenario's nemeses by name, or none if the machine may inject only the kinds in the mix."""
-    if not _is_standard(cls, "inject_background") or getattr(cls.scenario, "chosen_faults", False):
+    if not _is_standard(cls, "inject_background") or not allows_extra_faults(cls.scenario, cls.mutant):
         return {}
     return select(cls.scenario.mutant(cls.mutant)).named()
 

@@ -33,8 +33,7 @@ def events_of(record: Record) -> Iterator[str]:
 class Progress:
     """The runs of one test so far.  `tally` starts with the faults, operations and conditions that the scenario declares."""
 
-    def __init__(self, config: Config, tally: Tally, background_switch: str) -> None:
-        self._background_switch = background_switch
+    def __init__(self, config: Config, tally: Tally) -> None:
         self.config = config
         self.tally = tally
         self.statistics = Statistics()
@@ -82,7 +81,7 @@ class Progress:
         notes["errors"] = "\n".join([*describe_errors(tally.errors), *tally.call_error_lines])
         notes["failover"] = describe_failover(tally.failover, has_kills=tally.has_kills)
         notes["guessed"] = describe_guesses(tally.guessed_effects)
-        notes["background"] = tally.describe_background(self._background_switch)
+        notes["background"] = tally.describe_background()
         if not failed:
             notes["checked"] = describe_judged(tally.judged)
             notes["longest"] = tally.describe_longest()

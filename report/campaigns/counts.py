@@ -353,12 +353,12 @@ class Counts(msgspec.Struct):
             parts.append(f"longest history {format_count(self.longest_history, 'call')}")
         return ", ".join(parts)
 
-    def describe_background(self, options: str) -> str:
-        """Return a note on the added faults and the `options` that turn them off, or an empty string if there were none."""
+    def describe_background(self) -> str:
+        """Return a note on the added faults and how to turn them off, or an empty string if there were none."""
         if not self.background_kinds:
             return ""
         kinds = ", ".join(clean(kind, 40) for kind in self.background_kinds)
-        return f"Faults added to the scenario's mix: {kinds}.  To turn off those of the default nemeses, use {options}."
+        return f"Faults added to the scenario's mix: {kinds}.  To turn off those of the default nemeses, set `extra_faults = False`."
 
     @property
     def in_short(self) -> str:

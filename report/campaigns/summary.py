@@ -170,7 +170,7 @@ def _kill_points(tally: Tally) -> Text | None:
 
 def _verdict(tally: Tally) -> list[RenderableType]:
     """Return the notes, the doubts, the reasons of failed properties, and the verdict line."""
-    background = tally.describe_background("--faults KINDS or --nemesis NAMES")
+    background = tally.describe_background()
     notes = (
         "" if tally.has_failed else tally.describe_longest(),
         describe_failover(tally.failover, has_kills=tally.has_kills),

@@ -19,7 +19,7 @@ SCENARIO_SETTINGS = tuple(name for name in inspect.get_annotations(Scenario) if 
 
 _SCENARIO_ONLY = (
     *("name", "hosts", "clients", "outsiders", "spares", "versions", "settings"),  # a marked test is its own host, and has `servers`
-    *("faults", "message_noise", "nemesis", "roles", "phases", "keys", "killpoints"),  # it has no faults
+    *("faults", "message_noise", "extra_faults", "nemesis", "roles", "phases", "keys", "killpoints"),  # it has no faults
     *("tolerates", "survives_outages", "calm", "recovery_time", "persistence", "drills"),  # so it has no recovery
     *("properties", "liveness", "mutants", "minimal"),  # its assertions judge it
     *("run_for", "check_hangs"),  # it passes only by returning

@@ -30,7 +30,7 @@ __all__ = ["REPLICATION_ROLES", "Scenario"]
 REPLICATION_ROLES = ("primary", "replica")
 """The roles of a scenario that names none and has replicated servers."""
 
-_LATER_SETTINGS = ("run_for", "shared_localhost", "minimal", "drills", "waive", "recovery_time")
+_LATER_SETTINGS = ("run_for", "shared_localhost", "minimal", "drills", "waive", "recovery_time", "extra_faults")
 """The settings whose names the scenarios of earlier releases could use for their own methods."""
 
 
@@ -67,6 +67,7 @@ class Scenario:
         killpoints: The kill points that faults can wait for.  By default, those seen in runs are used.
         message_noise: What may happen to a message without a fault of the mix: any of `"loss"`, `"duplicate"` and `"reorder"`.  The
             default is all three.  Random delays count as reordering.
+        extra_faults: Whether the default nemeses may add slow disks and late messages to the mix.  The default is True.
         nemesis: The nemesis that draws schedules, or None for the default.  See `killpoint.nemeses`.
 
     Attributes: Recovery and verdicts
@@ -108,6 +109,7 @@ class Scenario:
     versions: Mapping[str, Mapping[str, Callable[[Any], object]]] = {}
     faults: ClassVar[FaultMix] = FaultMix()
     message_noise: ClassVar[Collection[str]] = ("loss", "duplicate", "reorder")
+    extra_faults: ClassVar[bool] = True
     shared_localhost: ClassVar[bool | None] = None
     nemesis: ClassVar[Callable[..., Any] | None] = None
     properties: Sequence[Property] = ()

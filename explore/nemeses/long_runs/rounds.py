@@ -77,6 +77,7 @@ class LongRun:
         self._traffic = traffic
         self._work = work
         self._until = until
+        self._has_insisted = False
         self._allowed = AllowedFaults(ctx.kinds, ctx.cast, ctx.random)
         self._outage_kinds = [kind for kind in ctx.kinds if any(map(_is_outage, list_examples([kind], ctx.cast)))]
         self._settling = round(_SETTLE_UNITS * (ctx.election_seconds or _DEFAULT_UNIT), 3)
@@ -158,6 +159,8 @@ class LongRun:
         if hosts:
             run.wait(min(self._settling, began + seconds - run.world.now))
         traffic.change_quiet_keys(hosts)
+        if hosts and not self._has_insisted:
+            self._has_insisted = traffic.insist(began + seconds - run.world.now)
         left = began + seconds - run.world.now
         if plan.stress is not Stress.OUTAGE:
             # Slow calls prolong the outage, because the size of the backlog matters here.

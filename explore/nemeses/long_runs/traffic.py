@@ -52,6 +52,10 @@ _TURNS_PER_LOOK = 4
 """The turns between two looks at a load.  Together they cost about one unit of work, even if they are lost."""
 _MOST_UNANSWERED = 24
 """A load ends after this many unanswered calls in a row.  More would age nothing, and each can double a checker's search."""
+_INSISTENCE, _INSISTING_WORK = 2100, 30_000
+"""The most calls of one client during an outage, and their most work.  A power of two overflows a float after 1,024 steps."""
+_SLACK = 1.2
+"""The gap between those calls, as a multiple of their duration.  Another client would take the turn of a busy one."""
 
 
 class Traffic:
@@ -68,6 +72,8 @@ class Traffic:
         self._events_seen = 0
         self._invoked_at: dict[int, float] = {}
         self._latencies: deque[float] = deque(maxlen=_TIMED_CALLS)
+        self._failures: deque[float] = deque(maxlen=_MOST_UNANSWERED // 2)
+        """The durations of the latest unsuccessful calls, unless one has succeeded since."""
         self.succeeded = 0
         self._unanswered = 0
 
@@ -128,6 +134,30 @@ class Traffic:
         self._extra_work += read_back * (self.work - work_before)
         self._next_key = key + 1 + len(self._invoked_at) - calls_before
 
+    def insist(self, seconds: float) -> bool:
+        """Let one client keep calling a system that does not serve, so that its back-off grows.  Return False unless calls fail fast."""
+        if self._is_light or not self._writers or not self._failures:
+            return False
+        gap = round(max(_SLACK * max(self._failures), _LEAST_GAP), 3)
+        calls = min(_INSISTENCE, int(seconds / gap))
+        if calls < _INSISTENCE / 10:
+            return False
+        # A read with an unknown outcome costs a checker nothing.
+        call = replace(self._draw_call(self._readers or self._writers, _BUSY_KEYS[0]), client=self._ctx.clients[0])
+        before, succeeded = self.work, self.succeeded
+        number = self._run.apply(Load.repeat(0.0, [call], calls, gap))
+        if number is None:
+            return False
+        deadline = self._run.world.now + calls * gap
+        while self._run.world.now < deadline and self.succeeded == succeeded and self.work < before + _INSISTING_WORK:
+            if self._run.is_over:
+                break
+            self._run.wait(_TURNS_PER_LOOK * gap)
+            self._count_calls()
+        self._run.session.end_load(number)
+        self._extra_work -= self.work - before  # the rounds keep their budget
+        return self.succeeded == succeeded
+
     def _call_each(self, pattern: Sequence[Call]) -> None:
         """Make each call once, however long the clients stay busy, but for no more than the scenario's `calm`."""
         gap = self._choose_gap(_FIRST_GAP)
@@ -176,6 +206,9 @@ class Traffic:
         if end.outcome is OK:
             self.succeeded += 1
             self._latencies.append(end.time - self._invoked_at[end.operation])
+            self._failures.clear()
+        else:
+            self._failures.append(end.time - self._invoked_at[end.operation])
         self._unanswered = self._unanswered + 1 if end.outcome is INFO else 0
 
     def _draw_call(self, specs: Sequence[OperationSpec], key: int, avoided: Collection[str] = ()) -> Call:

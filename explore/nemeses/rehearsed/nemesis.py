@@ -17,8 +17,9 @@ from ..director.live_run import LiveRun
 from .late_write import can_hold_back, play_late_writes
 from .recovery import can_crash, play_recoveries
 from .rehearsal import Rehearsal, sample_faults
+from .unsynced import can_lose_writes, play_unsynced
 
-__all__ = ["REHEARSED", "late_writes", "play_rounds", "recovery_faults"]
+__all__ = ["REHEARSED", "late_writes", "play_rounds", "recovery_faults", "unsynced_writes"]
 
 _ROUNDS, _EXPENSIVE_ROUNDS = 6, 3
 """The most rounds of a schedule.  Apps, servers and systems with a leader get fewer, because their waits cost more."""
@@ -45,7 +46,17 @@ def late_writes(ctx: Context) -> Sequence[Action] | None:
     return _run_schedule(ctx, REHEARSED["late-writes"])
 
 
-REHEARSED = {"recovery-faults": _Player(can_crash, play_recoveries), "late-writes": _Player(can_hold_back, play_late_writes)}
+@built_in("operations, a fault tagged crash, and hosts that use their disks")
+def unsynced_writes(ctx: Context) -> Sequence[Action] | None:
+    """Keep writing, and cut the power within a record that spans two sectors, after a rename, or between two overlapping writes."""
+    return _run_schedule(ctx, REHEARSED["unsynced-writes"])
+
+
+REHEARSED = {
+    "recovery-faults": _Player(can_crash, play_recoveries),
+    "late-writes": _Player(can_hold_back, play_late_writes),
+    "unsynced-writes": _Player(can_lose_writes, play_unsynced),
+}
 
 
 def play_rounds(name: str, ctx: Context, session: Session, operations: Mapping[str, OperationSpec], phases: int) -> None:

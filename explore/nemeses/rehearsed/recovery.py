@@ -3,6 +3,7 @@
 Recovery code runs once, and often lacks the retries of the main loop.  Its few sites hide among the usual checks of a start, and exist only
 if the crash has interrupted some work.  So a round first crashes a host at several sites of its work, and compares the recoveries with
 normal service and with other starts.  It then repeats one of these crashes, and injects the second fault at a site that was unusual.
+If the recovery still completes, the round goes on to its next site, so that one run can strike a database at each statement.
 """
 
 from __future__ import annotations
@@ -24,7 +25,9 @@ __all__ = ["can_crash", "play_recoveries"]
 _REHEARSALS = 4
 """The most crashes that look for a site which depends on interrupted work.  Each costs a start."""
 _ATTEMPTS = 2
-"""The most repetitions of a crash.  Other calls or other timing may lead to a recovery without the chosen site."""
+"""The most repetitions of a crash that miss their site.  Other calls or other timing may lead to a recovery without it."""
+_MOST_STATEMENTS = 10
+"""The most requests to servers that one round interrupts in turn.  Each costs a start."""
 _PREFERENCE = 0.9
 """The probability of taking the more promising of two choices.  The rest covers the programs for which that guess is wrong."""
 _AT_REPAIR = 0.6
@@ -102,6 +105,7 @@ class _Recoveries:
         self._first_start: set[Site] = set()
         self._usual: Counter[Site] = Counter()
         self._written: Attempt | None = None
+        self._interrupted: Site | None = None
 
     def learn_service(self) -> None:
         """Record the sites of the first start and then of normal service."""
@@ -131,11 +135,17 @@ class _Recoveries:
         recovery = self._rehearse(host)
         if recovery is None or not recovery.sites:
             return
-        for _ in range(_ATTEMPTS):
+        aims, misses = self._list_aims(recovery), 0
+        while aims and misses < _ATTEMPTS and not self._run.is_over:
             self._crash(recovery.crash)
-            if self._interrupt(recovery.crash, self._draw_aim(recovery)):
+            if not self._interrupt(recovery.crash, aims.pop(0)):
+                misses += 1
+                aims = aims or [self._draw_aim(recovery)]
+                continue
+            rehearsal.watch(self._window)
+            # Another crash would run the recovery again, and could repair what this one has left undone.
+            if not set(filter(self._is_new, recovery.sites)).issubset(self._list_served(rehearsal.record())):
                 break
-        rehearsal.watch(self._window)
         rehearsal.finish(rehearsal.read(self._written))
         self._write_and_read()
 
@@ -221,6 +231,25 @@ class _Recoveries:
     def _is_new(self, site: Site) -> bool:
         return site not in self._usual and site not in self._first_start
 
+    def _list_aims(self, recovery: _Recovery) -> list[_Aim]:
+        """Return a drawn aim.  If it is a request to a server, the requests from the first unusual one on follow in turn."""
+        drawn = self._draw_aim(recovery)
+        requests = [site for site in recovery.sites if site.peer in self._rehearsal.servers]
+        if drawn.site not in requests:
+            return [drawn]
+        aims = [_Aim(site, requests[: place + 1].count(site)) for place, site in enumerate(requests)]
+        unusual = [place for place, site in enumerate(requests) if self._is_new(site)] or [requests.index(drawn.site)]
+        others = [aim for aim in aims[unusual[0] : unusual[-1] + 2] if aim != drawn]
+        start = self._random.randrange(len(others)) if len(others) > _MOST_STATEMENTS else 0
+        return [drawn, *others[start:], *others[:start]][:_MOST_STATEMENTS]
+
+    def _list_served(self, sites: Sequence[Site]) -> list[Site]:
+        """Return the sites of a recovery without the one at which it was interrupted, which counts only if it was repeated."""
+        served = list(sites)
+        if self._interrupted in served:
+            served.remove(self._interrupted)
+        return served
+
     def _draw_aim(self, recovery: _Recovery) -> _Aim:
         """Prefer a site that only a recovery reaches, and then one that every start reaches.  Repetitions add no weight."""
         counts = Counter(recovery.sites)
@@ -251,6 +280,7 @@ class _Recoveries:
     def _interrupt(self, crash: _Crash, aim: _Aim) -> bool:
         """Inject a second fault, and wait for its end.  Return False if the recovery did not reach the aim."""
         rehearsal = self._rehearsal
+        self._interrupted = aim.site
         fault = self._draw_second_fault(aim.site)
         is_after = not self._prefers()
         self._arm(aim, None if is_after else fault)

@@ -11,7 +11,7 @@ from killpoint import Call, ClusterMachine, Inject, PropertyFailedError, Scenari
 from killpoint.explore.campaign.fault_free import find_fault_free_failure
 from killpoint.explore.campaign.loop import search
 from killpoint.explore.generate import check_nemesis, generate_named
-from killpoint.explore.nemeses.default import is_long
+from killpoint.explore.nemeses.default import LONG, find_share
 from killpoint.explore.nemeses.long_runs import nemesis, plans
 from killpoint.properties import Compose, Converges, Durable, NoCrash, Status, Verdict, graph_property
 from killpoint.report.campaigns.stats import Tally, as_json
@@ -287,7 +287,8 @@ def test_merged_tallies_state_the_longest_outage_and_history():
 
 @pytest.mark.slow
 def test_the_default_search_passes_a_thousand_entries():
-    assert [number for number in range(150) if is_long(number)] == [32, 72, 112]
+    numbers = [number for number in range(700) if find_share(LONG).count_earlier(Log, number) is not None]
+    assert numbers == [32, 72, 112, 152, 192, 232, 272, 472, 672]
     record = search(BoundedLog, seed=1, examples=150)
     assert record.nemeses[0] == "long-runs"
 

@@ -9,10 +9,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import trio
-from killpoint.sim.execution.stuck import CycleWatch, report_busy, report_stuck
 
 from killpoint import Scenario, operation
 from killpoint.report.text import failing_lines
+from killpoint.sim.execution.stuck import CycleWatch, report_busy, report_stuck
 from killpoint.sim.session import Session
 
 

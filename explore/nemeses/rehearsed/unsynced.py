@@ -1,0 +1,172 @@
+"""Crash hosts in the few moments at which their files are most fragile.
+
+A record is torn only if it spans two sectors, and small records seldom do.  A file is replaced only at a compaction.  Both need more
+writes than an ordinary schedule has, and then a power loss at one exact point.  So a run keeps writing, and cuts the power:
+
+- at the sync of a write that spans two sectors, keeping a part of it;
+- at the first step after a rename;
+- when a write that has led to a rename is acknowledged, and changes are still unsynced.
+
+Other rounds overlap two writes on a slow disk, and crash as soon as one is acknowledged.  That finds a missing lock around a sync.
+"""
+
+from __future__ import annotations
+
+from itertools import pairwise
+
+from ....sim.budget import affords
+from ....sim.fault import AT_ONCE, Fault, vary_fault
+from ....sim.faults import PowerLoss, SlowDisk
+from ....sim.machine import Machine
+from ....sim.schedule import Boundary
+from ...calibration import log_uniform
+from ...inspection.cost import is_expensive
+from ..context import Context
+from ..director.calls import Attempt
+from .recovery import can_crash
+from .rehearsal import Rehearsal, Site
+
+__all__ = ["can_lose_writes", "play_unsynced"]
+
+_WRITES_PER_ROUND, _EXPENSIVE_WRITES_PER_ROUND = 22, 8
+"""The most writes that wait for a fragile moment.  Six rounds fill two sectors with small records on each of three hosts."""
+_WORK_PER_ROUND = 2500
+"""The most work of those writes, which bounds the cost of a busy system."""
+_TORN = "zeros:1", "zeros:1", "prefix:1", "subset:1", "subset:2"
+"""The parts of a write that survive.  A last sector of zeros passes a check of the length, so only a checksum notices it."""
+_AT_USUAL_SYNC = 0.25
+"""The probability of cutting at a sync if the host's previous one spanned two sectors too.  It lets large records reach a compaction."""
+_AT_RENAME = 0.3
+"""The probability of cutting at once after a rename.  Otherwise the write is acknowledged first."""
+_OVERLAPS = 0.3
+"""The share of rounds that overlap two writes."""
+_SLOWNESS, _SLOW_STEPS = (0.002, 0.03), 4
+"""The range of seconds that a slow disk adds to each operation, and the operations within which the second write begins."""
+
+
+def can_lose_writes(ctx: Context) -> bool:
+    """Return True if the mix crashes single hosts, and hosts use their disks."""
+    return can_crash(ctx) and ctx.swarm.uses_disk
+
+
+def play_unsynced(rehearsal: Rehearsal, rounds: int) -> None:
+    """Play rounds that each end with a crash and reads, and restart all hosts at the end."""
+    player = _Unsynced(rehearsal)
+    rehearsal.await_service()
+    for _ in range(rounds):
+        if not rehearsal.run.is_over:
+            player.play_round()
+    player.crash(*rehearsal.ctx.hosts)  # a recovery that mishandles a torn record may lose the later ones only now
+
+
+class _Unsynced:
+    """The rounds of one run."""
+
+    def __init__(self, rehearsal: Rehearsal) -> None:
+        self._rehearsal = rehearsal
+        self._run = rehearsal.run
+        self._random = rehearsal.ctx.random
+        self._machines = rehearsal.run.world.machines
+        self._hosts = [host for host in rehearsal.ctx.hosts if host not in rehearsal.servers]
+        self._most_writes = _EXPENSIVE_WRITES_PER_ROUND if is_expensive(rehearsal.ctx.scenario) else _WRITES_PER_ROUND
+        self._cuts_power = any(isinstance(fault, PowerLoss) for fault in rehearsal.faults)
+        self._spanning: set[str] = set()
+        self._renaming: set[str] = set()
+        self._has_renamed = False
+        self._recent: list[Attempt | None] = []
+
+    def play_round(self) -> None:
+        """Crash once at a fragile moment, if the writes reach one."""
+        if not self._cuts_power or self._random.random() < _OVERLAPS:
+            self._overlap_writes()
+        else:
+            self._write_until_fragile()
+
+    def crash(self, *hosts: str) -> None:
+        """Crash hosts so that they lose all unsynced changes, and read the latest writes.  One intact host would repair the others."""
+        for host in hosts:
+            fault = self._choose_crash(host, "none")
+            if fault is not None and affords(self._run.world, [host]):
+                self._run.inject(fault)
+        self._read_recent()
+
+    def _choose_crash(self, host: str, keep: str) -> Fault | None:
+        faults = self._rehearsal.list_faults(host, "crash")
+        losses = [vary_fault(fault, keep=keep) for fault in faults if isinstance(fault, PowerLoss)]
+        return next((vary_fault(fault, duration=AT_ONCE) for fault in (*losses, *faults)), None)
+
+    def _read_recent(self) -> None:
+        """Read before any other write can hide a loss.  A read fails while the system recovers."""
+        rehearsal = self._rehearsal
+        self._run.wait(2 * AT_ONCE)
+        for write in self._recent[-2:]:
+            if not rehearsal.finish(rehearsal.read(write)):
+                self._run.wait(rehearsal.ctx.election_seconds or 0.0)
+                rehearsal.finish(rehearsal.read(write))
+
+    def _write_until_fragile(self) -> None:
+        rehearsal, world = self._rehearsal, self._run.world
+        last_work = world.event_log.work + _WORK_PER_ROUND
+        self._has_renamed = False
+        rehearsal.aim(self._cut_if_fragile)
+        for _ in range(self._most_writes):
+            self._recent.append(rehearsal.write())
+            rehearsal.finish(self._recent[-1])
+            rehearsal.record()
+            if rehearsal.has_hit():
+                self._read_recent()
+                return
+            if self._has_renamed and any(world.targeting.has_unsynced(self._machines[host]) for host in self._hosts):
+                rehearsal.aim(None)
+                self.crash(*self._hosts)
+                return
+            if world.event_log.work >= last_work or self._run.is_over:
+                break
+        rehearsal.aim(None)
+
+    def _cut_if_fragile(self, site: Site, boundary: Boundary) -> bool:
+        """Cut the power of a host that is reaching a site, and return True, if this is one of the fragile moments."""
+        if site.host not in self._hosts:
+            return False
+        chance, keep = 0.0, self._random.choice(_TORN)
+        if site.host in self._renaming:
+            self._renaming.remove(site.host)
+            chance, keep = _AT_RENAME, "zeros"
+        elif site.event == "disk:fsync" and _spans_sectors(self._machines[site.host]):
+            chance = _AT_USUAL_SYNC if site.host in self._spanning else 1.0
+            self._spanning.add(site.host)
+        elif site.event == "disk:fsync":
+            self._spanning.discard(site.host)
+        if site.event == "disk:rename":
+            self._renaming.add(site.host)
+            self._has_renamed = True
+        if self._random.random() >= chance:
+            return False
+        fault = self._choose_crash(site.host, keep)
+        if isinstance(fault, PowerLoss):
+            self._run.inject_here(fault, boundary)
+        return isinstance(fault, PowerLoss)
+
+    def _overlap_writes(self) -> None:
+        rehearsal, ctx, random = self._rehearsal, self._rehearsal.ctx, self._random
+        hosts = self._hosts
+        if not affords(self._run.world, hosts):
+            hosts = random.sample(hosts, min(len(hosts), 1))
+        step = round(log_uniform(random, *_SLOWNESS), 4)
+        if ctx.adds_faults or any(isinstance(fault, SlowDisk) for fault in rehearsal.faults):
+            for host in hosts:
+                if self._machines[host].processes is None:  # a process host refuses the fault
+                    self._run.inject(SlowDisk(target=host, seconds=step, duration=round(step * _SLOW_STEPS**2, 4)))
+        writes = [rehearsal.write()]
+        self._run.wait(random.uniform(0.0, _SLOW_STEPS * step))
+        writes.append(rehearsal.write())
+        self._recent += writes
+        awaited = [write for write in writes[random.randrange(2) :] if write is not None]
+        self._run.wait(rehearsal.timeout, lambda: not awaited or any(write.has_ended() for write in awaited))
+        self.crash(*hosts)
+
+
+def _spans_sectors(machine: Machine) -> bool:
+    """Return True if a power loss could keep one part of a file's unsynced data and lose the next."""
+    units = [unit for unit in machine.disk.unsynced().units if unit.data]
+    return any(first.node is second.node and first.sectors[0] != second.sectors[0] for first, second in pairwise(units))
