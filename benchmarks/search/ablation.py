@@ -132,7 +132,9 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=20.0, help="the CPU seconds of one search")
     parser.add_argument("--jobs", type=int, default=2)
     parser.add_argument("--keep", type=Path, default=ROOT / "build" / "ablation")
-    parser.add_argument("--without", action="append", metavar="NAME+NAME", help="a row of the table (default: each nemesis, and two groups)")
+    parser.add_argument(
+        "--without", action="append", metavar="NAME+NAME", help="a row of the table (default: each nemesis, and two groups)"
+    )
     options = parser.parse_args()
     options.without = [NOTHING, *(options.without or (*available(), *GROUPS))]
     options.keep.mkdir(parents=True, exist_ok=True)

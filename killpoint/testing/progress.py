@@ -73,6 +73,8 @@ class Progress:
             f"{tally.virtual_seconds:,.0f} virtual seconds",
             tally.faults_text,
         ]
+        if tally.background_kinds and not failed:
+            parts.append(f"extra faults: {' '.join(tally.background_kinds)}")
         if undecided and not failed:
             parts.append(f"{format_count(undecided, 'verdict')} unknown")
         self._add_own_doubts()

@@ -67,6 +67,8 @@ def _describe_activity(tally: Tally) -> Text:
         parts.append(f"{succeeded:,} of {format_count(called, 'operation')} ok")
     if not tally.has_failed:
         parts.append(tally.describe_longest())
+    if tally.background_kinds and not tally.has_failed:
+        parts.append(f"extra faults: {', '.join(clean(kind, 40) for kind in tally.background_kinds)}")
     return Text(", ".join(filter(None, parts)))
 
 

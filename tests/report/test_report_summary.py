@@ -312,7 +312,7 @@ def test_the_kinds_beyond_the_mix_are_named() -> None:
         "kill was never injected: it was never tried.",
         "slow-disk was never injected: it was never tried.",
     ]
-    assert "mix: duplicate, partial-broadcast.  To turn off those of the default nemeses, use --faults" in drawn(tally, 200)
+    assert "mix: duplicate, partial-broadcast.  To turn off those of the default nemeses, set `extra_faults = False`" in drawn(tally, 200)
     tally.merge(Tally(has_chosen_nemeses=True))
     assert "duplicate was injected 3 times, but never changed anything." in messages(tally)
 

@@ -27,7 +27,7 @@ _REHEARSALS = 4
 _ATTEMPTS = 2
 """The most repetitions of a crash that miss their site.  Other calls or other timing may lead to a recovery without it."""
 _MOST_STATEMENTS = 10
-"""The most requests to servers that one round interrupts in turn.  Each costs a start."""
+"""The most requests to a store that one round interrupts in turn.  Each costs a start."""
 _PREFERENCE = 0.9
 """The probability of taking the more promising of two choices.  The rest covers the programs for which that guess is wrong."""
 _AT_REPAIR = 0.6
@@ -232,9 +232,9 @@ class _Recoveries:
         return site not in self._usual and site not in self._first_start
 
     def _list_aims(self, recovery: _Recovery) -> list[_Aim]:
-        """Return a drawn aim.  If it is a request to a server, the requests from the first unusual one on follow in turn."""
+        """Return a drawn aim.  If it is a request to a store, the requests from the first unusual one on follow in turn."""
         drawn = self._draw_aim(recovery)
-        requests = [site for site in recovery.sites if site.peer in self._rehearsal.servers]
+        requests = [site for site in recovery.sites if self._is_request(site)]
         if drawn.site not in requests:
             return [drawn]
         aims = [_Aim(site, requests[: place + 1].count(site)) for place, site in enumerate(requests)]
@@ -242,6 +242,11 @@ class _Recoveries:
         others = [aim for aim in aims[unusual[0] : unusual[-1] + 2] if aim != drawn]
         start = self._random.randrange(len(others)) if len(others) > _MOST_STATEMENTS else 0
         return [drawn, *others[start:], *others[:start]][:_MOST_STATEMENTS]
+
+    def _is_request(self, site: Site) -> bool:
+        """Return True for a message to a host that runs another program.  The director covers the messages between replicas."""
+        machines = self._run.world.machines
+        return site.peer in machines and machines[site.peer].program != machines[site.host].program
 
     def _list_served(self, sites: Sequence[Site]) -> list[Site]:
         """Return the sites of a recovery without the one at which it was interrupted, which counts only if it was repeated."""

@@ -7,7 +7,7 @@ from typing import ClassVar
 import pytest
 import trio
 
-from killpoint import Call, ClusterMachine, Inject, PropertyFailedError, Scenario, any_key, faults, operation, unique
+from killpoint import Call, ClusterMachine, Failed, Inject, PropertyFailedError, Scenario, any_key, faults, operation, unique
 from killpoint.explore.campaign.fault_free import find_fault_free_failure
 from killpoint.explore.campaign.loop import search
 from killpoint.explore.generate import check_nemesis, generate_named
@@ -264,6 +264,23 @@ def test_consecutive_long_runs_take_the_plans_in_turn(monkeypatch, chosen, numbe
     for number in numbers:
         generate_named(Log, 5, number, nemesis=chosen)
     assert turns == [5, 6, 7]
+
+
+@pytest.mark.medium
+def test_one_client_fails_thousands_of_calls_in_a_row():
+    class Counting(Log):
+        faults = faults.kills()
+        properties = ()
+
+        async def add(self, client, item):
+            if not client.world.machines["db"].alive:  # as a refused connection does, it fails at once
+                client.memory["failures"] = client.memory.get("failures", 0) + 1
+                assert client.memory["failures"] < 2000
+                raise Failed("refused")
+            client.memory["failures"] = 0
+            await super().add(client, item)
+
+    assert "AssertionError" in draw(Counting, 0).failure.reason
 
 
 def test_payloads_count_as_work():

@@ -190,6 +190,13 @@ def test_bad_arguments_are_refused(arguments):
         Available(**arguments)
 
 
+@pytest.mark.parametrize("seed", range(3))
+def test_the_first_lasting_faults_are_the_decisive_ones(seed):
+    assert run(generate(Stubborn, seed, 6), Stubborn).failure.name == "Available"
+    outage, *_, lasting = (action.fault for action in generate(Correct, seed, 10).actions if isinstance(action, Inject))
+    assert (outage.target, lasting.target, lasting.duration) == ("n3", "n2", 0.0)
+
+
 @pytest.mark.slow
 def test_the_default_schedules_find_the_stall_and_pass_the_correction():
     numbers = range(6, 300, 8)
