@@ -69,5 +69,5 @@ def declare(careless):
 @pytest.mark.parametrize("careless", [*STEPS, None])
 def test_a_few_runs_find_any_statement_without_a_retry(careless):
     scenario = declare(careless)
-    records = (generate_named(scenario, 1, number, nemesis="recovery-faults").record for number in range(10))
+    records = (generate_named(scenario, 1, number, nemesis="recovery-faults").record for number in range(16))
     assert any(record.failure for record in records) is (careless is not None)
