@@ -14,7 +14,7 @@ from ..properties._support.phrases import join_first
 from ..properties.history import History, Operation, Value
 from ..properties.verdict import Status
 from ..sim.fault import Fault
-from ..sim.faults import Cancellation, Partition, PowerLoss, RollingRestart
+from ..sim.faults import Cancellation, ConnectionDrop, ConnectionReset, Partition, PowerLoss, RollingRestart
 from ..sim.record import Record, Strike
 from ..sim.recording.trace import TraceEvent
 from ..sim.schedule import (
@@ -355,6 +355,9 @@ def action_text(action: Action, *, at_length: bool = False, cut_short: bool = Fa
     length = "until all faults end" if cut_short else length
     if action.fault._length_field is None:  # such a fault never ends, and ignores its duration
         length = ""
+    if isinstance(action.fault, ConnectionReset | ConnectionDrop):  # the duration bounds only the wait for a segment
+        is_bounded = action.fault.segment and action.fault.duration
+        length = f"if within {duration(action.fault.duration)}" if is_bounded else ""
     what = clean(_describe_fault(action.fault) if at_length else action.fault.describe(), 100)
     if action.boundary is None:
         return what, length

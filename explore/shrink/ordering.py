@@ -17,7 +17,7 @@ import msgspec
 
 from ...sim.execution import count_unused, find_layout, list_leaves
 from ...sim.fault import Fault
-from ...sim.faults import Flap, Kill, Partition, PowerLoss, Preemption, Swizzle
+from ...sim.faults import ConnectionDrop, ConnectionReset, Flap, Kill, Partition, PowerLoss, Preemption, Swizzle
 from ...sim.scenario import OperationSpec, Scenario
 from ...sim.schedule import Call, Inject, Load, MessageNoise, Override, Schedule, StepNoise, TcpNoise, find_last_time
 from .simplify import list_keys
@@ -122,10 +122,12 @@ def _count_parameters(fault: Fault) -> int:
         plain["system"] = fault.system and len(fault.groups()) == 1  # a cut from fewer groups is simpler, whichever they are
     needs_other_build = isinstance(fault, Preemption) and fault.free_threaded  # worse than any other parameter
     placed = len(fault.companions) + len(fault.lost_clients) if isinstance(fault, Partition) else 0
+    skipped = min(fault.segment, 4) if isinstance(fault, ConnectionReset | ConnectionDrop) else 0
     return (
         1
         + needs_other_build
         + placed
+        + skipped
         + sum(getattr(fault, name) != value for name, value in plain.items() if name not in ("duration", "target"))
     )
 

@@ -11,6 +11,7 @@ from ...properties.history import Value
 from ...sim.execution import count_unused, find_keys, map_unique, number_in_order, replace_keys
 from ...sim.fault import ANY, Fault, vary_fault
 from ...sim.faults import Cancellation, Delay, Duplicate, Flap, Kill, Loss, PartialBroadcast, Partition, PowerLoss, Reorder, Swizzle
+from ...sim.faults.connection import ConnectionDrop, ConnectionReset
 from ...sim.record import Strike
 from ...sim.scenario import OperationSpec, Scenario, Unique
 from ...sim.schedule import Action, Call, CollectionNoise, DiskNoise, Inject, MessageNoise, Override, Schedule, TcpNoise
@@ -225,6 +226,13 @@ def _propose_faults(fault: Fault) -> Iterator[Fault]:
         yield vary_fault(fault, after=0.0)
     if isinstance(fault, Cancellation) and fault.awaits > 1:
         yield vary_fault(fault, awaits=1)
+    if isinstance(fault, ConnectionReset) and fault.half_open:
+        yield vary_fault(fault, half_open=False)
+    if isinstance(fault, ConnectionReset | ConnectionDrop):
+        if fault.connection:
+            yield vary_fault(fault, connection=0)
+        for segment in range(min(fault.segment, 4)):
+            yield vary_fault(fault, segment=segment)
     for duration in (0.0, 0.1, 0.2, 0.5, 1.0, 2.0):
         if duration < fault.duration or (duration == 0.0 and fault.duration):
             yield vary_fault(fault, duration=duration)

@@ -19,6 +19,7 @@ from __future__ import annotations
 from ..fault import Cast, Fault, FaultError, FaultMix, FaultOutcome, LimitedDraw
 from .cancellation import Cancellation, cancellations
 from .clock import ClockDrift, ClockFreeze, ClockJump, ClockSkew, ClockStrobe, clocks
+from .connection import ConnectionDrop, ConnectionReset, connections
 from .contract import select_entries
 from .crash import Kill, KillChild, PowerLoss, child_kills, kills, outages, power_losses
 from .disk import (
@@ -93,13 +94,14 @@ __all__ += ["AddHost", "RemoveHost", "RollingRestart", "additions", "chosen", "e
 __all__ += ["PartialBroadcast", "packets", "partial_broadcasts", "partitions", "pauses", "power_losses", "reorderings", "throttles"]
 __all__ += ["Cancellation", "Heal", "NoticeTheft", "Preemption", "Restart", "Resume", "Split", "cancellations"]
 __all__ += ["GracefulStop", "KillChild", "child_kills", "graceful_stops"]
+__all__ += ["ConnectionDrop", "ConnectionReset", "connections"]
 
 
 def every(cast: Cast) -> FaultMix:
     """Return a mix of the built-in kinds that can be drawn at random for the scenario that `cast` describes.
 
     Cancellations are left out.  They test the code of the clients and not the system, so a scenario must ask for them.  So are
-    kills of children, which most hosts do not have.
+    kills of children, which most hosts do not have, and faults of connections, which need TCP.
     """
     mixes = [kills(), power_losses(), pauses(), outages(), partitions(), shapes(), flaps(), swizzles(), packets(), corruptions(), clocks()]
     mixes += [slow_cpus(), memory_shortages(), disk_losses(), disk_swaps(), slow_disks(), full_disks(), disk_errors(), lost_fsyncs()]
@@ -126,7 +128,7 @@ def chosen(names: str, cast: Cast, own: FaultMix | None = None) -> FaultMix:
         return _keep_limits(mix, own or FaultMix(), cast)
     # The scenario's own mix says whether its handlers may be cancelled.
     mix |= FaultMix([kind for kind in own or () if kind[0] == Cancellation.kind()]) or cancellations()
-    mix |= child_kills()
+    mix |= child_kills() | connections()
     wanted = [name.strip() for name in names.split(",")]
     mix |= installed_mix([name for name in wanted if name not in mix.names()])
     mix |= FaultMix([kind for kind in own or () if kind[0] not in mix.names()])

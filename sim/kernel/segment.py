@@ -61,6 +61,12 @@ class Segment(msgspec.Struct):
         return f"{self.kind} {way} {self.sequence} ".encode() + self.data
 
     @property
+    def is_dropped(self) -> bool:
+        """True if the segment belongs to a connection whose segments vanish."""
+        end = self.origin or self.about
+        return end is not None and end.is_dropped
+
+    @property
     def size(self) -> int:
         """The size on the link, in bytes."""
         size = len(self.data) + 40

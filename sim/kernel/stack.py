@@ -245,6 +245,7 @@ class NetworkStack:
                 self._handshake(segment)
         elif connection.other is not caller and caller.attempting:
             # The peer has rebooted and reused its port.  It will answer this ACK with a reset and then retry.
+            connection.is_dropped = False  # the SYN has opened the path between these ports again
             answer = Segment(ACK, segment.target, segment.source, self, origin=connection, about=connection.other, answers=segment)
             self.transmit(answer, self._route_answer(segment))
 
@@ -342,7 +343,7 @@ class NetworkStack:
         other = connection.other
         if self.world.now - connection.heard < after and not unanswered:
             self.keep_alive(connection)
-        elif other is not None and self.reaches(other.stack.machine):
+        elif other is not None and connection.reaches(other):
             if not other.stack.powered or other.reset:
                 connection.fail(ECONNRESET)
                 return

@@ -228,7 +228,7 @@ class StreamSocket(SimSocket):
         if connection is None or connection.other is None or connection.over:
             return False
         other = connection.other
-        return not self.stack.reaches(other.stack.machine) or len(other.buffer) > connection.capacity - self.options["SO_SNDBUF"] // 2
+        return not connection.reaches(other) or len(other.buffer) > connection.capacity - self.options["SO_SNDBUF"] // 2
 
     # -- data -------------------------------------------------------------------------------------
 

@@ -68,14 +68,17 @@ class TcpConnection:
         finished: Whether this end has sent its FIN.
         ended: Whether this end has received the peer's FIN.
         is_cut: Whether a process of the host ended, or was told to, before this end sent its FIN.
+        is_caller: Whether this end has called `connect`.
+        is_broken: Whether a fault has reset this end or dropped the connection.
+        is_dropped: Whether a fault makes all segments of the connection vanish.
         deaf: Whether the program has shut down reading.
         heard: When this end last heard from its peer.
     """
 
     __slots__ = (
         "_ahead", "_blocked", "_held", "_known", "_target", "buffer", "capacity", "closed", "consumed", "deaf", "ended", "error",
-        "expected", "finished", "heard", "idle", "is_cut", "listener", "local", "opened", "other", "remote", "reset", "secret", "sent",
-        "socket", "stack", "user_timeout", "watch",
+        "expected", "finished", "heard", "idle", "is_broken", "is_caller", "is_cut", "is_dropped", "listener", "local", "opened", "other",
+        "remote", "reset", "secret", "sent", "socket", "stack", "user_timeout", "watch",
     )  # fmt: skip
 
     def __init__(self, stack: NetworkStack, local: Endpoint, remote: Endpoint, target: KernelHost) -> None:
@@ -92,6 +95,9 @@ class TcpConnection:
         self.finished = False
         self.ended = False
         self.is_cut = False
+        self.is_caller = False
+        self.is_broken = False
+        self.is_dropped = False
         self.reset = False
         self.error = 0
         self.secret = False
@@ -113,6 +119,7 @@ class TcpConnection:
 
     def connect(self) -> None:
         """Begin the handshake."""
+        self.is_caller = True
         self._transmit(self._segment(SYN))
 
     @property
@@ -128,7 +135,7 @@ class TcpConnection:
     def room(self) -> int:
         """Return how many bytes can be sent now."""
         other = self.other
-        if other is not None and other.consumed > self._known and self.stack.hears(other.stack):
+        if other is not None and other.consumed > self._known and self._hears(other):
             self._known = other.consumed
         return self.capacity - (self.sent - self._known)
 
@@ -263,6 +270,29 @@ class TcpConnection:
             error, self.error = self.error, 0
             raise_errno(error)
 
+    # -- faults -----------------------------------------------------------------------------------
+
+    def interrupt(self) -> None:
+        """Receive a reset from a device on the path.  A timer delivers it, because the host may be in the middle of a call."""
+        self.is_broken = True
+        self.stack.later(0.0, self._on_interrupt)
+
+    def _on_interrupt(self) -> None:
+        if not self.over:
+            self.arrive(Segment(RST, self.remote, self.local, self.stack, about=self))
+
+    def drop(self) -> None:
+        """Hear nothing from the peer from now on."""
+        self.room()  # the reads so far have been acknowledged
+        self.is_broken = self.is_dropped = True
+
+    def reaches(self, other: TcpConnection) -> bool:
+        """Return True if a probe would reach the machine of the other end, and its answer would come back."""
+        return not self.is_dropped and self.stack.reaches(other.stack.machine)
+
+    def _hears(self, other: TcpConnection) -> bool:
+        return not self.is_dropped and self.stack.hears(other.stack)
+
     # -- incoming segments ------------------------------------------------------------------------
 
     def answer(self, call: Segment) -> None:
@@ -392,7 +422,7 @@ class TcpConnection:
 
     def _retransmit(self, segment: Segment, *, handshake: bool) -> None:
         other = self.other
-        if self.reset or (other is not None and other.has(segment) and self.stack.hears(other.stack)):
+        if self.reset or (other is not None and other.has(segment) and self._hears(other)):
             return
         if segment.kind == SYN and not self.attempting:
             return
@@ -413,7 +443,7 @@ class TcpConnection:
 
     def _on_window_update(self) -> None:
         """Unblock the sender after the peer has read data, if the window update can get through."""
-        if self.other is not None and self.stack.hears(self.other.stack):
+        if self.other is not None and self._hears(self.other):
             self._blocked = False
             self.stack.later(self.stack.network.latency, self._wake)
 
@@ -424,14 +454,14 @@ class TcpConnection:
         other = self.other
         if not self._blocked or self.reset or other is None:
             return
-        if self.stack.hears(other.stack):
+        if self._hears(other):
             self.heard = self.stack.world.now
         if self.room() > 0:
             self._blocked = False
             self._wake()
         elif self.stack.world.now - self.heard > min(self.user_timeout, SILENCE):
             self.fail(ETIMEDOUT)
-        elif (other.reset or not other.stack.powered) and self.stack.reaches(other.stack.machine):
+        elif (other.reset or not other.stack.powered) and self.reaches(other):
             self.fail(ECONNRESET)
         else:
             self._probe_later(min(waited * 2, LONGEST_RTO))

@@ -30,6 +30,7 @@ from .corruption import corrupt_value
 from .link_effects import ActiveLinkEffects, LinkEffect
 
 if TYPE_CHECKING:
+    from ..kernel.tcp import TcpConnection
     from ..machine import Machine
 
 __all__ = ["ARRIVAL", "LATENCY", "Network"]
@@ -75,6 +76,9 @@ class Network:
         self._cuts: dict[Link, int] = {}
         self._troubles: dict[Link, ActiveLinkEffects] = {}
         self._affected: Counter[tuple[str, str, str]] = Counter()
+        self._dropped_ends: list[TcpConnection] = []
+        self.traps: list[Callable[[str, str, TcpConnection], str]] = []
+        """The faults that wait for a data segment.  Each gets its sender, receiver and sending end, and may return a reason to drop it."""
         self.latency = LATENCY
         self.localhost = Localhost(shared=world.config.shared_localhost)
         self.sent = 0
@@ -85,6 +89,8 @@ class Network:
         """Break the reference cycles to itself and its world.  See `World.dissolve`."""
         self._world = proxy(self._world)
         del self._arrive
+        self.traps.clear()
+        self._dropped_ends.clear()
 
     def count_affected(self, how: str, links: Iterable[Link]) -> int:
         """Return how many messages on these links were affected so far.
@@ -144,6 +150,32 @@ class Network:
                 troubled.held.clear()
             if not troubled:
                 del self._troubles[link]
+
+    # -- connection faults ------------------------------------------------------------------------
+
+    def drop_connection(self, *ends: TcpConnection) -> None:
+        """Drop all segments of the connection with these ends from now on, including those in flight."""
+        for end in ends:
+            end.drop()
+        self._dropped_ends += ends
+
+    def list_dropped_ends(self) -> list[TcpConnection]:
+        """Return the ends of dropped connections that a program still takes for open."""
+        return [end for end in self._dropped_ends if end.stack.powered and not (end.closed or end.reset)]
+
+    def _intercept(self, message: Delivery) -> bool:
+        """Drop an arriving segment if its connection is dropped, or if a fault has waited for it.  Return True if it is gone."""
+        segment: Segment = message.body
+        if segment.is_dropped:
+            self._drop(message, "connection-drop")
+            return True
+        if segment.origin is None or not segment.data:
+            return False
+        for trap in self.traps:
+            if why := trap(message.sender, message.to, segment.origin):
+                self._drop(message, why)
+                return True
+        return False
 
     # -- messages ---------------------------------------------------------------------------------
 
@@ -319,9 +351,14 @@ class Network:
     def _deliver_segment(self, message: Delivery, target: Machine) -> None:
         """Pass a segment to the kernel of `target`, or drop it if the machine has no power."""
         world, segment = self._world, message.body
+        if self._dropped_ends and segment.is_dropped:  # it never reaches the host, so it is not an injection point
+            self._drop(message, "connection-drop")
+            return
         target.deliveries += 1
         if target.armed and target.alive:
             world.targeting.hit(target, "deliver", peer=message.sender, body=None if segment.secret else segment.data or None)
+        if (self.traps or self._dropped_ends) and self._intercept(message):
+            return
         if not target.powered:
             self._drop(message, "dead")
             return
