@@ -17,9 +17,11 @@ from ..sim.recording.trace import TraceEvent
 from .segments import label_segment, segment_of
 
 __all__ = [
+    "CONNECTION_FAULTS",
     "NAMELESS",
     "call_text",
     "clean",
+    "connection_fault_text",
     "describe_process_call",
     "duration",
     "event_text",
@@ -186,6 +188,20 @@ def _drop(detail: Mapping[str, Value]) -> str:
     return f"from {value_text(detail.get('sender'))}  {_body(detail)}: {value_text(detail.get('why'))}"
 
 
+def _broken_connection(detail: Mapping[str, Value]) -> str:
+    ends = f"from port {value_text(detail.get('from_port'))} to {value_text(detail.get('peer'))}:{value_text(detail.get('port'))}"
+    return f"{ends}, which is not notified" if detail.get("half_open") else ends
+
+
+def connection_fault_text(event: TraceEvent) -> str:
+    """Describe a broken connection as seen from the host that connected: `its connection to db:5432 is reset`."""
+    peer = value_text(event.detail.get("peer"))
+    subject = f"its connection to {peer}:{value_text(event.detail.get('port'))}"
+    if event.kind == "connection-drop":
+        return f"{subject} is dropped silently"
+    return f"{subject} is reset, and {peer} is not notified" if event.detail.get("half_open") else f"{subject} is reset"
+
+
 def process_name(number: int) -> str:
     """Name a process by its number within its host: `child 2`."""
     return f"child {number}" if number else "the main process"
@@ -276,6 +292,9 @@ _CALL_VERBS = {
     "fsync_directory": "syncs the folder",
 }
 
+CONNECTION_FAULTS = ("connection-reset", "connection-drop")
+"""The kinds of event that break one connection."""
+
 _FORMATTERS = {
     "send": _send,
     "deliver": _deliver,
@@ -293,4 +312,5 @@ _FORMATTERS = {
     "suspend": _suspend,
     "cut": _links,
     "heal": _links,
+    **dict.fromkeys(CONNECTION_FAULTS, _broken_connection),
 }

@@ -9,7 +9,7 @@ from itertools import groupby
 from ...sim.record import Record, Strike
 from ...sim.recording.trace import TraceEvent
 from ..failures.statements import Mark, StatementRow
-from ..formatting import link_pairs, seconds, short, value_text
+from ..formatting import CONNECTION_FAULTS, connection_fault_text, link_pairs, seconds, short, value_text
 from ..text import action_text, sites_text
 from .connections import Connection
 from .excerpt import Entry
@@ -35,7 +35,7 @@ def list_faults(record: Record, connections: Collection[Connection]) -> Iterator
     links = {(each.host, each.server) for each in connections}
     hosts = {host for link in links for host in link}
     strikes: dict[int | None, Strike] = {strike.index: strike for strike in record.strikes if strike.struck}
-    shown_as_events = {event.cause for event in record.trace or () if event.kind in (*_HOST_EVENTS, "cut", "heal")}
+    shown_as_events = {event.cause for event in record.trace or () if event.kind in (*_HOST_EVENTS, "cut", "heal", *CONNECTION_FAULTS)}
     for event in record.trace or ():
         host = event.host or ""
         if event.kind in _HOST_EVENTS and host in hosts:
@@ -44,6 +44,8 @@ def list_faults(record: Record, connections: Collection[Connection]) -> Iterator
                 text += f" {sites_text(strikes[event.cause].sites[host])}"
         elif event.kind == "exit" and "error" in event.detail and host in hosts:
             text = "exits with an error"
+        elif event.kind in CONNECTION_FAULTS and host in hosts:
+            text = connection_fault_text(event)
         elif event.kind in ("cut", "heal"):
             pairs = [(a, b) for a, b in link_pairs(event.detail) if (a, b) in links or (b, a) in links]
             if not pairs:

@@ -286,6 +286,11 @@ class TcpConnection:
         self.room()  # the reads so far have been acknowledged
         self.is_broken = self.is_dropped = True
 
+    @property
+    def has_undelivered(self) -> bool:
+        """True if the peer lacks data that this end has sent."""
+        return self.other is not None and self.sent > self.other.expected
+
     def reaches(self, other: TcpConnection) -> bool:
         """Return True if a probe would reach the machine of the other end, and its answer would come back."""
         return not self.is_dropped and self.stack.reaches(other.stack.machine)

@@ -5,12 +5,16 @@ faults end, dead hosts restart and noise stops.  The system then gets `Scenario.
 final operations run.  That time is fixed, because a system with heartbeats never becomes idle.  A long run with `catch_up` also gets
 the deadline of `NoHang`, because a correct host may still wait for its next retry, or copy a backlog.
 
+A silently dropped connection is not repaired.  The deadline allows for TCP to give up on it.  With `catch_up`, so do the read-back and the
+final operations, which may be the first to use it.
+
 The phase is not made of actions.  If it were, the shrinker could delete a restart, and turn a real failure into a run that fails because its
 hosts are down.
 """
 
 from __future__ import annotations
 
+from math import ceil
 from typing import Any
 
 from ...properties.verdict import Verdict
@@ -19,6 +23,7 @@ from ..execution.duration import check_returns, find_finished, is_standalone
 from ..execution.injection import has_active_faults
 from ..execution.keys import list_read_back
 from ..execution.stuck import describe_waits
+from ..kernel.tcp import SILENCE
 from ..recording.monitoring import excuse_progress
 from ..recovery.caller import Caller
 from ..recovery.finals import call_final, list_final_calls
@@ -63,6 +68,8 @@ class RecoveryPhase:
         self._hooks = hooks
         self._injector = injector
         self._caught_up = 0.0
+        self._waits_for_tcp = 0
+        """How often the final calls may still wait for TCP to give up on a dropped connection."""
         self.is_hurried = False
         self.began = 0.0
         self.calmed: float | None = None
@@ -88,6 +95,8 @@ class RecoveryPhase:
         self._let_recover(header)
         self._check_deadlocks()
         self.read_back()
+        while self.unread.keys and self._await_tcp():
+            self.read_back()
         self.call_finals()
         world.supervisor.check_loops()
         world.unretrieved.check(world.machines)
@@ -151,13 +160,30 @@ class RecoveryPhase:
             before = world.now
             self.is_hurried = not self._caller.wait(self._find_deadline())
             self._caught_up = world.now - before
+            self._waits_for_tcp = len(world.network.list_dropped_ends())
         self._hooks.prolong_phase(world)
         if header.until_return and self._scenario._duration() is None:
             self.unfinished = check_returns(world, header.servers, check_hangs=self._scenario.check_hangs)
 
     def _find_deadline(self) -> float:
         strikes = self._world.fault_ends.annotate(self._injector.strikes)
-        return find_deadline(self._scenario, measure_longest_outage(strikes, self.began))
+        deadline = find_deadline(self._scenario, measure_longest_outage(strikes, self.began))
+        ends = self._world.network.list_dropped_ends()
+        if not ends or self._scenario._declared_deadline():
+            return deadline
+        # A program may try the dead connections of its pool one after another.
+        in_a_row = max(sum(end.is_caller for end in ends), 1)
+        return deadline + in_a_row * ceil(SILENCE)
+
+    def _await_tcp(self) -> bool:
+        """Wait until TCP gives up on the data sent over dropped connections.  Return True if another attempt may succeed now."""
+        if not self._waits_for_tcp or self.is_hurried or self._status.stopped:
+            return False
+        if not any(end.has_undelivered for end in self._world.network.list_dropped_ends()):
+            return False
+        self._waits_for_tcp -= 1
+        self.is_hurried = not self._caller.wait(SILENCE + self._scenario.calm)
+        return not self.is_hurried
 
     def state_terms(self) -> Terms:
         """Return the facts that the check `NoHang` needs."""
@@ -168,7 +194,10 @@ class RecoveryPhase:
         for client in self._world.clients[:1]:
             self._caller.await_idle(client)
             for probe in list_final_calls(self._clients.operations, client):
+                success = self._clients.last_success
                 call_final(self._caller, probe)
+                while self._clients.last_success is success and self._await_tcp():
+                    call_final(self._caller, probe)
                 self._check_deadlocks()
 
     def _check_deadlocks(self) -> None:

@@ -9,7 +9,17 @@ from msgspec.structs import replace
 
 from ....properties.history import render
 from ....report.failures.story import StoryRow
-from ....report.formatting import call_text, event_text, format_count, kept_text, seconds, short, value_text
+from ....report.formatting import (
+    CONNECTION_FAULTS,
+    call_text,
+    connection_fault_text,
+    event_text,
+    format_count,
+    kept_text,
+    seconds,
+    short,
+    value_text,
+)
 from ....report.segments import is_bare, label_segment, segment_of
 from ....report.text import action_text, sites_text
 from ....sim.recording.trace import ServerSegment, TraceEvent
@@ -18,6 +28,8 @@ from .selection import ESSENTIAL, FAULT, ITEM, RARE, Candidate, Context
 __all__ = ["describe_message", "propose_calls", "propose_events", "propose_faults", "propose_messages"]
 
 _ENDS = {"kill": "restart", "power-loss": "restart", "pause": "resume"}
+_FEW_CONNECTIONS = 2
+"""The most broken connections of one fault that get a row each."""
 _FEW_MESSAGES = 4
 """The most messages of a type for which a loss gets its own row.  The summary of the sender's reaction may not mention it."""
 
@@ -47,6 +59,12 @@ def propose_faults(context: Context) -> Iterator[Candidate]:
             continue
         what, when = action_text(context.record.schedule.actions[strike.action], at_length=True)
         effects = caused.get(strike.index, [])
+        broken = [effect for effect in effects if effect.kind in CONNECTION_FAULTS]
+        if 0 < len(broken) <= _FEW_CONNECTIONS:  # the connection says more than its choice, and may break long after the injection
+            for effect in broken:
+                row = _make_row(effect, "fault", connection_fault_text(effect), strike.index)
+                yield Candidate(row, {"fault": FAULT})
+            continue
         parts = [what, *(kept_text(effect.detail) for effect in effects if effect.kind == "power-loss")]
         if not strike.losses:
             parts.append(short(strike.detail, 100))
