@@ -10,8 +10,21 @@ import msgspec
 from ...properties.history import Value
 from ...sim.execution import count_unused, find_keys, map_unique, number_in_order, replace_keys
 from ...sim.fault import ANY, Fault, vary_fault
-from ...sim.faults import Cancellation, Delay, Duplicate, Flap, Kill, Loss, PartialBroadcast, Partition, PowerLoss, Reorder, Swizzle
-from ...sim.faults.connection import ConnectionDrop, ConnectionReset
+from ...sim.faults import (
+    Cancellation,
+    ConnectionDrop,
+    ConnectionReset,
+    Delay,
+    Duplicate,
+    Flap,
+    Kill,
+    Loss,
+    PartialBroadcast,
+    Partition,
+    PowerLoss,
+    Reorder,
+    Swizzle,
+)
 from ...sim.record import Strike
 from ...sim.scenario import OperationSpec, Scenario, Unique
 from ...sim.schedule import Action, Call, CollectionNoise, DiskNoise, Inject, MessageNoise, Override, Schedule, TcpNoise
