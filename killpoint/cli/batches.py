@@ -5,6 +5,8 @@ Schedule n depends only on the seed and on n.  Each worker runs a batch of conse
 
 A campaign that stops at the first failure consumes the results in schedule order.  The caller reruns a schedule that failed or raised in
 its own process.  The same failure is therefore found with any number of workers.
+
+One schedule can cost as much as hundreds of others.  So only the results wait for their turn, and the other workers run ahead meanwhile.
 """
 
 from __future__ import annotations
@@ -13,7 +15,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
-from itertools import count
+from itertools import count, islice
 from typing import TypeAlias
 
 from ..explore.campaign.batch import Batch, Campaign
@@ -38,8 +40,14 @@ LOOK_EVERY = 0.1
 LAST_WORD, LAST_WORD_IF_INTERRUPTED = 5.0, 0.3
 """Seconds that workers get to finish their current run when the time is up, and after Ctrl-C."""
 
+_CLOSING_SHARE = 0.8
+"""The share of `LAST_WORD` in which a batch may run to its end, so that the finished batches after it count."""
+
 AHEAD = 3
-"""The number of batches that are queued per worker."""
+"""The number of unfinished batches per worker."""
+
+_MOST_HELD = 250
+"""The number of batches per worker that may wait for an earlier one.  It bounds the memory of their results."""
 
 _Row: TypeAlias = "tuple[int, int, Future[Batch]]"
 """A submitted batch: its first schedule, its exclusive end, and its future."""
@@ -101,46 +109,85 @@ def batches(
     """Run a batch for each (first, end) in `rows`.  Yield its first schedule number and its result or exception.
 
     Results come in submission order if `in_order`, and otherwise as they finish.  After `stop` returns True, partial batches are yielded
-    too.
+    too.  While a failure waits for its turn, no further batch is submitted, and only Ctrl-C ends the wait.
     """
     waiting = iter(rows)
     submitted: list[_Row] = []
     watch = _Watch(pool.size)
     try:
-        while not stop():
-            while len(submitted) < AHEAD * pool.size and (row := next(waiting, None)) is not None:
-                submitted.append((*row, pool.executor.submit(pool.run, campaign, *row)))
+        while True:
+            holds_failure = in_order and any(_has_failure(future) for _start, _end, future in submitted)
+            should_stop = is_interrupted if holds_failure else stop
+            if should_stop():
+                break
+            if not holds_failure:
+                for row in islice(waiting, _count_room(pool, submitted)):
+                    submitted.append((*row, pool.executor.submit(pool.run, campaign, *row)))
             if not submitted:
                 return
-            if not watch.wait_for(submitted[:1] if in_order else submitted, submitted, stop):
-                break
-            place = next(place for place, (_, _, future) in enumerate(submitted) if future.done())
-            start, _end, future = submitted.pop(place)
+            unfinished = _list_unfinished(submitted)
+            ready = [row for row in (submitted[:1] if in_order else submitted) if row[2] not in unfinished]
+            if not ready:
+                watch.report_if_due(submitted)
+                wait(unfinished, LOOK_EVERY, FIRST_COMPLETED)
+                continue
+            start, _end, future = ready[0]
+            submitted.remove(ready[0])
             error = future.exception()
             if error is None and pool.check is not None:
                 pool.check(future.result())
             yield start, future.result() if error is None else error
-        yield from _collect_partial(pool, submitted)
+            watch.note_result()
+        yield from _collect_partial(pool, submitted, in_order=in_order)
     finally:
         for _start, _end, future in submitted:
             future.cancel()
 
 
-def _collect_partial(pool: Pool, submitted: list[_Row]) -> Iterator[tuple[int, Batch]]:
+def _has_failure(future: Future[Batch]) -> bool:
+    return future.done() and future.exception() is None and bool(future.result().failures)
+
+
+def _list_unfinished(rows: Sequence[_Row]) -> list[Future[Batch]]:
+    return [future for _start, _end, future in rows if not future.done()]
+
+
+def _count_room(pool: Pool, submitted: Sequence[_Row]) -> int:
+    """Return the number of batches to submit now."""
+    return min(AHEAD * pool.size - len(_list_unfinished(submitted)), _MOST_HELD * pool.size - len(submitted))
+
+
+def _collect_partial(pool: Pool, submitted: list[_Row], *, in_order: bool) -> Iterator[tuple[int, Batch]]:
     """Stop the workers and yield their partial batches in order."""
     if pool.end is None:
         return
+    began = time.monotonic()
+    overtaken = _list_overtaken(submitted) if in_order else []
     for _start, _end, future in submitted:
-        future.cancel()  # has no effect on a running batch
+        if future not in overtaken:
+            future.cancel()  # has no effect on a running batch
+    _wait_until(overtaken, began + _CLOSING_SHARE * LAST_WORD)  # stopping one would leave a gap, and void all results after it
     pool.end()
     begun = [(start, future) for start, _end, future in submitted if not future.cancelled()]
-    due = time.monotonic() + LAST_WORD
-    while wait([future for _start, future in begun], LAST_WORD_IF_INTERRUPTED).not_done:
-        if is_interrupted() or time.monotonic() >= due:
-            break
+    futures = [future for _start, future in begun]
+    wait(futures, LAST_WORD_IF_INTERRUPTED)
+    _wait_until(futures, began + LAST_WORD)
     for start, future in begun:
         if future.done() and future.exception() is None and future.result().tallies:
             yield start, future.result()
+
+
+def _list_overtaken(submitted: Sequence[_Row]) -> list[Future[Batch]]:
+    """Return the unfinished batches that come before a finished one."""
+    finished = [place for place, (_start, _end, future) in enumerate(submitted) if future.done()]
+    return _list_unfinished(submitted[: max(finished, default=0)])
+
+
+def _wait_until(futures: Sequence[Future[Batch]], due: float) -> None:
+    """Wait for all `futures`, but not beyond the monotonic time `due` or Ctrl-C."""
+    while not is_interrupted() and time.monotonic() < due:
+        if not wait(futures, LOOK_EVERY).not_done:
+            return
 
 
 class _Watch:
@@ -149,19 +196,18 @@ class _Watch:
     def __init__(self, size: int) -> None:
         self._size = size
         self._since: dict[int, float] = {}
+        self.note_result()
 
-    def wait_for(self, wanted: Sequence[_Row], submitted: Sequence[_Row], stop: Callable[[], bool]) -> bool:
-        """Wait for one of the `wanted` batches.  Return True when it is done, or False if `stop` returns True first."""
+    def note_result(self) -> None:
+        """Begin the wait for the next result."""
+        self._due = time.monotonic() + PATIENCE
+
+    def report_if_due(self, submitted: Sequence[_Row]) -> None:
+        """Report what each worker runs, if the next result is overdue."""
         self._record_starts(submitted)
-        due = time.monotonic() + PATIENCE
-        while not wait([future for _, _, future in wanted], LOOK_EVERY, FIRST_COMPLETED).done:
-            if stop():
-                return False
-            if time.monotonic() >= due:
-                self._record_starts(submitted)
-                tell_progress("; ".join(self._describe_workers(submitted)))
-                due += 2 * PATIENCE
-        return True
+        if time.monotonic() >= self._due:
+            tell_progress("; ".join(self._describe_workers(submitted)))
+            self._due += 2 * PATIENCE
 
     def _record_starts(self, submitted: Sequence[_Row]) -> None:
         """Record the start times of running batches.  Batches start in order, so the first `size` unfinished ones are running."""
