@@ -121,8 +121,8 @@ def batches(
             if should_stop():
                 break
             if not holds_failure:
-                for row in islice(waiting, _count_room(pool, submitted)):
-                    submitted.append((*row, pool.executor.submit(pool.run, campaign, *row)))
+                new = islice(waiting, _count_room(pool, submitted))
+                submitted.extend((*row, pool.executor.submit(pool.run, campaign, *row)) for row in new)
             if not submitted:
                 return
             unfinished = _list_unfinished(submitted)

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from ....properties.history import Incident
 from ....properties.verdict import Status
+from ....sim.processes import find_process_hosts
 from ....sim.record import Doubt, Record, Severity
 from ....sim.scenario import OperationSpec, Scenario
 from ....sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Inject, Noise
@@ -36,6 +37,8 @@ _LEAST_WORK = 16_000
 """The least budget without apps and servers: a single host serves over 1,000 calls with it."""
 _MOST_WORK = 700_000
 """The largest budget.  It leaves room below the event limit for catching up and for probes."""
+_MOST_PROCESS_WORK = 120_000
+"""The largest budget with process hosts or servers, where a unit of work takes 0.1 to 0.3 ms.  It covers over 1,000 HTTP requests."""
 
 _UNLIMITED = 0.1
 """The share of runs without a fault budget, beside those with a blackout.  It is small because most need the liveness properties."""
@@ -103,7 +106,7 @@ def _choose_budget(ctx: Context) -> float:
     cycles, place = divmod(ctx.turn, len(FIRST_PLANS))  # each plan gets the next size in the next cycle
     work: float = _SIZES[(cycles + place) % len(_SIZES)] * ctx.calibration.usual_work
     work = work * _EXPENSIVE_SHARE if is_expensive(ctx.scenario) else max(work, _LEAST_WORK)
-    return min(work, _MOST_WORK)
+    return min(work, _MOST_PROCESS_WORK if find_process_hosts(ctx.scenario) else _MOST_WORK)
 
 
 def _is_too_hard(record: Record, scenario: type[Scenario]) -> bool:

@@ -2,12 +2,13 @@
 
 import json
 from contextlib import closing, suppress
+from types import SimpleNamespace
 from typing import ClassVar
 
 import pytest
 import trio
 
-from killpoint import Call, ClusterMachine, Inject, PropertyFailedError, Scenario, any_key, faults, operation, unique
+from killpoint import Call, ClusterMachine, Inject, PropertyFailedError, Scenario, any_key, faults, operation, servers, unique
 from killpoint.explore.campaign.fault_free import find_fault_free_failure
 from killpoint.explore.campaign.loop import search
 from killpoint.explore.generate import check_nemesis, generate_named
@@ -274,6 +275,18 @@ def test_payloads_count_as_work():
             return session.world.event_log.work
 
     assert measure("x" * 10_000) > 5 * measure("x")
+
+
+def test_servers_lower_the_largest_budget():
+    class WithServer(Log):
+        outsiders: ClassVar = {"cache": servers.redis()}
+
+    def list_budgets(scenario, usual_work):
+        calibration = SimpleNamespace(usual_work=usual_work)
+        return [nemesis._choose_budget(SimpleNamespace(scenario=scenario, calibration=calibration, turn=turn)) for turn in range(7)]
+
+    assert max(list_budgets(WithServer, 50_000)) * 5 < max(list_budgets(Log, 50_000))
+    assert list_budgets(WithServer, 2_000) == pytest.approx([0.7 * budget for budget in list_budgets(Log, 2_000)])
 
 
 def test_merged_tallies_state_the_longest_outage_and_history():
