@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from ...properties.verdict import Status
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Call, Load
@@ -33,11 +34,15 @@ def find_fault_free_failure(scenario: type[Scenario], number: int, record: Recor
         return None
     schedule = record.schedule
     if record.loads:
-        schedule = schedule.replace(actions=tuple(_limit_loads(record)), catch_up=True)
+        schedule = schedule.replace(actions=tuple(_limit_loads(record)), catch_up=False)
     calls = tuple(action for action in schedule.actions if isinstance(action, Call))
     if not calls:
         return None
-    again = run(schedule.replace(actions=calls, noise=replace(schedule.noise, loss=0.0), overrides=()), scenario)
+    schedule = schedule.replace(actions=calls, noise=replace(schedule.noise, loss=0.0), overrides=())
+    again = run(schedule, scenario)
+    # A load can leave a backlog.  Ten minutes to work it off may cost more than the run, so only a run that needs them gets them.
+    if record.loads and again.status is not Status.VALID:
+        again = run(schedule.replace(catch_up=True), scenario)
     return again if again.failure is not None else None
 
 

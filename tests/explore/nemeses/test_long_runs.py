@@ -9,6 +9,7 @@ import pytest
 import trio
 
 from killpoint import Call, ClusterMachine, Inject, PropertyFailedError, Scenario, any_key, faults, operation, servers, unique
+from killpoint.explore.campaign import fault_free
 from killpoint.explore.campaign.fault_free import find_fault_free_failure
 from killpoint.explore.campaign.loop import search
 from killpoint.explore.generate import check_nemesis, generate_named
@@ -138,7 +139,21 @@ def test_a_hang_that_needs_only_a_load_is_found_in_a_run_with_faults():
     class Clogged(Mirror):
         hosts: ClassVar = {"primary": serve, "backup": backup}
 
-    assert find_fault_free_failure(Clogged, 32, run(OUTAGE, Clogged)).failure.name == "NoHang"
+    record = find_fault_free_failure(Clogged, 32, run(OUTAGE, Clogged))
+    assert record.failure.name == "NoHang"
+    assert record.schedule.catch_up
+
+
+def test_a_load_that_passes_without_faults_gets_no_time_to_catch_up(monkeypatch):
+    schedules = []
+
+    def note_run(schedule, scenario):
+        schedules.append(schedule)
+        return run(schedule, scenario)
+
+    monkeypatch.setattr(fault_free, "run", note_run)
+    assert find_fault_free_failure(Mirror, 20, run(OUTAGE.replace(catch_up=True), Mirror)) is None
+    assert [schedule.catch_up for schedule in schedules] == [False]
 
 
 def test_checking_the_name_plays_no_long_run(monkeypatch):
