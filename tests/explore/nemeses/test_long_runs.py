@@ -2,12 +2,14 @@
 
 import json
 from contextlib import closing, suppress
+from types import SimpleNamespace
 from typing import ClassVar
 
 import pytest
 import trio
 
-from killpoint import Call, ClusterMachine, Failed, Inject, PropertyFailedError, Scenario, any_key, faults, operation, unique
+from killpoint import Call, ClusterMachine, Failed, Inject, PropertyFailedError, Scenario, any_key, faults, operation, servers, unique
+from killpoint.explore.campaign import fault_free
 from killpoint.explore.campaign.fault_free import find_fault_free_failure
 from killpoint.explore.campaign.loop import search
 from killpoint.explore.generate import check_nemesis, generate_named
@@ -137,7 +139,21 @@ def test_a_hang_that_needs_only_a_load_is_found_in_a_run_with_faults():
     class Clogged(Mirror):
         hosts: ClassVar = {"primary": serve, "backup": backup}
 
-    assert find_fault_free_failure(Clogged, 32, run(OUTAGE, Clogged)).failure.name == "NoHang"
+    record = find_fault_free_failure(Clogged, 32, run(OUTAGE, Clogged))
+    assert record.failure.name == "NoHang"
+    assert record.schedule.catch_up
+
+
+def test_a_load_that_passes_without_faults_gets_no_time_to_catch_up(monkeypatch):
+    schedules = []
+
+    def note_run(schedule, scenario):
+        schedules.append(schedule)
+        return run(schedule, scenario)
+
+    monkeypatch.setattr(fault_free, "run", note_run)
+    assert find_fault_free_failure(Mirror, 20, run(OUTAGE.replace(catch_up=True), Mirror)) is None
+    assert [schedule.catch_up for schedule in schedules] == [False]
 
 
 def test_checking_the_name_plays_no_long_run(monkeypatch):
@@ -291,6 +307,18 @@ def test_payloads_count_as_work():
             return session.world.event_log.work
 
     assert measure("x" * 10_000) > 5 * measure("x")
+
+
+def test_servers_lower_the_largest_budget():
+    class WithServer(Log):
+        outsiders: ClassVar = {"cache": servers.redis()}
+
+    def list_budgets(scenario, usual_work):
+        calibration = SimpleNamespace(usual_work=usual_work)
+        return [nemesis._choose_budget(SimpleNamespace(scenario=scenario, calibration=calibration, turn=turn)) for turn in range(7)]
+
+    assert max(list_budgets(WithServer, 50_000)) * 5 < max(list_budgets(Log, 50_000))
+    assert list_budgets(WithServer, 2_000) == pytest.approx([0.7 * budget for budget in list_budgets(Log, 2_000)])
 
 
 def test_merged_tallies_state_the_longest_outage_and_history():
