@@ -9,6 +9,7 @@ The parts form one pipeline.  Each imports only from those that are listed befor
 5. Run schedules: `campaign`, `drills`, `determinism`.
 6. Shrink a failure: `shrink`.
 7. Report it: `explain`, `findings`.
+8. Test the test: `safeguards`.
 """
 
 import os

@@ -32,6 +32,7 @@ COMMANDS = {
         "drill": "run planned failures and report on each",
         "states": "visit every state of a small system",
         "determinism": "check that a scenario's runs are reproducible",
+        "safeguards": "list the safeguards whose removal a test does not notice",
     },
     "saved results": {
         "shrink": "continue shrinking a failing schedule",
@@ -52,6 +53,7 @@ _SIMULATION = "simulation"
 _OUTPUT = "output"
 _CODES = "exit codes: 0 valid, 1 a property failed, 2 unknown, 3 bad input or usage, 4 internal error, 130 interrupted, 141 broken pipe"
 _DIFF_CODES = "exit codes: 0 the runs are identical, 1 they differ, 3 bad input or usage, 4 internal error, 130 interrupted"
+_SAFEGUARDS_CODES = "exit codes: 0 reported, 1 the scenario already fails, 2 see --strict, 3 bad input, 4 internal error, 130 interrupted"
 _SCENARIO = "a scenario's name (see `killpoint scenarios`), or path/to/file.py:ClassName, or package.module:ClassName"
 _SCRIPT = f"{_SCENARIO}, or the path of a plain script with main() and check()"
 _GAPS = "allow gaps in the event indices, for a history that omits operations on purpose"
@@ -110,6 +112,7 @@ def build_parser() -> argparse.ArgumentParser:
     _add_check_options(add("check", "FILE --model NAME"))
     _add_convert_options(add("convert", "FILE OUT --to FORMAT"))
     _add_determinism_options(add("determinism", "SCENARIO"))
+    _add_safeguards_options(add("safeguards", "SCENARIO", epilog=_SAFEGUARDS_CODES))
     add("scenarios", "", epilog=None)
     mutants = add("mutants", "[SCENARIO]", epilog=None)
     mutants.add_argument("scenario", nargs="?", metavar="SCENARIO", help="list only this scenario's planted bugs")
@@ -155,7 +158,7 @@ def _add_shared_options(name: str, command: _Parser) -> None:
         command.add_argument("--verbose", "-v", action="store_true", help="print a failure in full")
     if name in ("explore", "campaign", "crashes"):
         command.add_argument("--strict", action="store_true", help="exit with 2 on any doubt that is not waived")
-    if name in ("explore", "run", "drill", "crashes", "replay", "diff", "shrink", "determinism"):
+    if name in ("explore", "run", "drill", "crashes", "replay", "diff", "shrink", "determinism", "safeguards"):
         command.get_group(_SIMULATION).add_argument(
             "--escapes",
             choices=("error", "warn"),
@@ -181,6 +184,27 @@ def _add_explore_options(command: _Parser) -> None:
     )
     long.add_argument("--dask", metavar="ADDRESS", help="run on the workers of this dask.distributed scheduler")
 
+    _add_search_options(command)
+
+
+def _add_safeguards_options(command: _Parser) -> None:
+    command.add_argument("scenario", metavar="SCENARIO", help=f"{_SCRIPT}, or a pytest test's id")
+    command.add_argument(
+        "--files", action="extend", nargs="+", type=Path, metavar="PATH", help="only these files and folders (default: all that hosts run)"
+    )
+    command.add_argument("--comparisons", action="store_true", help="also remove comparisons and duplicate checks, which is noisier")
+    command.add_argument("--verbose", "-v", action="store_true", help="also list the safeguards whose removal was noticed")
+    command.add_argument("--strict", action="store_true", help="exit with 2 unless every removal is noticed and the search has no doubt")
+
+    search = command.get_group("the search")
+    search.add_argument("--seed", type=_integer, default=0, metavar="N", help="the campaign's seed (default 0)")
+    search.add_argument("--examples", type=_count, metavar="N", help="stop before schedule N (default: limit each step by CPU time)")
+    search.add_argument("--start", type=_count, default=0, metavar="N", help="start at schedule N of the seed (default 0)")
+    search.add_argument("--jobs", "-j", type=_count, metavar="N", help="run on N processes (default: all cores)")
+    _add_search_options(command)
+
+
+def _add_search_options(command: _Parser) -> None:
     simulation = command.get_group(_SIMULATION)
     simulation.add_argument("--faults", metavar="KINDS", help=_FAULTS)
     simulation.add_argument("--budget", choices=BUDGETS, help=_BUDGET)

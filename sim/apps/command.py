@@ -20,6 +20,7 @@ from pathlib import Path
 from ..base.restart_policy import NEVER, RestartPolicy
 from ..interpose.filesystem.project_files import ProjectFiles, find_project, is_hidden
 from ..processes.errors import ServerError
+from ..processes.guest.killpoint_edits import VARIABLE as EDITS
 from ..processes.protocol import HOME
 from ..processes.read_cache import ReadCache
 from .sources import find_start_folder
@@ -192,7 +193,10 @@ class Command:
         files = hashlib.sha256(ascii(sorted(self.files.items())).encode()).hexdigest()
         options = str(self.target), self.args, files, sorted(self.reload), self.hide
         places = self.entry_point, self.folders, any(name.startswith("../") for name in self.list_visible())
-        return ReadCache((key, options, places, sorted(self.build_environment().items())), self.folders[-1], self.module_path)
+        env = self.build_environment()
+        if EDITS in env:  # all removals of `killpoint safeguards` share the results of its first search, and no other command gets them
+            env[EDITS] = ""
+        return ReadCache((key, options, places, sorted(env.items())), self.folders[-1], self.module_path)
 
     def list_dependencies(self, notes: Mapping[tuple[str, str], None]) -> list[tuple[str, bool]]:
         """Return each real path that the notes of a run name, and whether it was listed."""

@@ -20,6 +20,7 @@
 The rest of the simulator uses only the names below, `Machine.processes` and `Machine.instance`.
 """
 
+from .edits import HELPERS, Mark, apply_edits, take_marks
 from .engine import PROCESS_YIELDS, find_work
 from .faults import find_refusal, list_refused_kinds
 from .guards import list_missing_guards
@@ -27,9 +28,12 @@ from .program import ProcessProgram, find_process_hosts, prepare_process_hosts
 from .scheduling_points import LONGEST_DELAY, read_scheduling_points
 
 __all__ = [
+    "HELPERS",
     "LONGEST_DELAY",
     "PROCESS_YIELDS",
+    "Mark",
     "ProcessProgram",
+    "apply_edits",
     "find_process_hosts",
     "find_refusal",
     "find_work",
@@ -37,4 +41,5 @@ __all__ = [
     "list_refused_kinds",
     "prepare_process_hosts",
     "read_scheduling_points",
+    "take_marks",
 ]

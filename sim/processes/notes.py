@@ -12,6 +12,7 @@ import msgspec
 
 from ..base.decisions import CodeUse
 from ..recording.outcomes import Handling
+from .edits import record_mark
 from .failures import Failures, GuestError
 from .instance import Instance
 from .runtimes import RuntimeWatch
@@ -76,6 +77,8 @@ class Notes:
         elif kind == "error":
             with suppress(msgspec.DecodeError):
                 self.failures.add(msgspec.json.decode(text, type=GuestError))
+        elif kind == "mark" and text.isdecimal():
+            record_mark(self._machine, int(text))
         elif kind == "retrieved":
             self.failures.mark_retrieved(text)
         elif is_dump(note):

@@ -109,6 +109,8 @@ def _run_next_sitecustomize() -> None:
 
 if __name__ == "sitecustomize":
     _use_raw_clock()
+    if "KILLPOINT_EDITS" in os.environ:
+        __import__("killpoint_edits").install_in_guest(note)
     _run_next_sitecustomize()
     killpoint_ids.install()
     killpoint_errors.install(killpoint_ids.HOOKS)

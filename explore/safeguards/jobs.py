@@ -1,0 +1,198 @@
+"""The work of one worker process: load the scenario with some edits, replay schedules, and search.
+
+Each version of the code gets a new interpreter, so that no module, cache or calibration of another version is left in it.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable, Iterator
+from copy import deepcopy
+from dataclasses import dataclass
+from multiprocessing.connection import Connection
+from pathlib import Path
+
+import msgspec
+
+from ...properties.verdict import Status
+from ...report.campaigns.stats import Tally
+from ...sim import codec
+from ...sim.base.user_errors import AuthorError
+from ...sim.processes import Mark, apply_edits, take_marks
+from ...sim.record import Record, Severity
+from ...sim.scenario import Scenario, ScenarioError
+from ...sim.session import run
+from ..campaign.batch import Campaign
+from ..campaign.check_timeout import CheckTimer, check_time_limit, monitor_checks
+from ..campaign.coverage import make_empty_tally
+from ..campaign.loop import search
+from ..campaign.sampling_timer import sample_main_thread
+from ..catalog import find_scenario, with_faults, with_persistence
+from ..storage.schedule_files import encode_run
+
+__all__ = ["Job", "Limit", "Run"]
+
+
+class Run(msgspec.Struct, frozen=True):
+    """The facts about one run that decide whether it needed a safeguard, and whether it noticed a removal.
+
+    Attributes:
+        number: The number of the schedule.
+        schedule: The schedule, as the text of its file.
+        failure: The violation, or "".
+        doubts: The codes of its doubts, and `unknown: NAME` for each undecided property.
+        restarted: The hosts that were killed or started again.
+        unpowered: The hosts that lost power.
+        overlaps: The number of client calls that began during another one.
+        tally: Its counts, if a search has made the run.
+    """
+
+    number: int
+    schedule: str
+    digest: str
+    failure: str
+    doubts: list[str]
+    marks: list[Mark]
+    restarted: list[str]
+    unpowered: list[str]
+    faults: list[str]
+    overlaps: int
+    tally: Tally | None
+
+
+@dataclass(frozen=True)
+class Limit:
+    """The end of a series of runs: after `seconds` of the worker's CPU time, but not before `fewest` runs."""
+
+    seconds: float = float("inf")
+    fewest: int = 0
+
+    def start(self) -> Callable[[], bool]:
+        """Return a function to call before each run.  It returns True when the series is over."""
+        began, runs = time.process_time(), -1
+
+        def is_over() -> bool:
+            nonlocal runs
+            runs += 1
+            return runs >= self.fewest and time.process_time() - began >= self.seconds
+
+        return is_over
+
+
+@dataclass(frozen=True)
+class Job:
+    """A series of runs, which ends early at a failure or a new doubt.
+
+    Attributes:
+        files: The edits for `apply_edits`, or None to run the program as any other command does.
+        replays: The earlier runs to repeat.
+        numbers: The schedules to draw after the replays.
+        known_doubts: The doubts that do not end the job, or None for all.
+    """
+
+    campaign: Campaign
+    files: list[tuple[str, str, str]] | None
+    replays: tuple[Run, ...] = ()
+    numbers: range = range(0)
+    limit: Limit = Limit()
+    known_doubts: frozenset[str] | None = None
+
+    def execute(self, edits_path: Path, parent: Connection) -> None:
+        """Send a `Run` for each run, and then None.
+
+        Raises:
+            AuthorError: The scenario cannot run with this code.
+        """
+        # pytest would load its own cached bytecode for the test's file.
+        os.environ["PYTEST_ADDOPTS"] = f"{os.environ.get('PYTEST_ADDOPTS', '')} --assert=plain"
+        if self.files is not None:
+            apply_edits(self.files, edits_path)
+        campaign = self.campaign
+        scenario = with_persistence(with_faults(find_scenario(campaign.scenario), campaign.faults), campaign.persistence)
+        timer = CheckTimer(lambda _line: None, limit=check_time_limit(campaign.judging))
+        try:
+            with monitor_checks(timer), sample_main_thread(timer.enforce_limit, lambda *_: None):
+                for each in self._replay(scenario):
+                    parent.send(each)
+                    if self.is_decisive(each):
+                        break
+                else:
+                    self._search(scenario, parent)
+        except ScenarioError as error:
+            raise AuthorError(str(error)) from error  # its message then reaches the parent in full
+        parent.send(None)
+
+    def is_decisive(self, each: Run) -> bool:
+        """Return True if a run has a failure or a new doubt."""
+        has_new_doubt = self.known_doubts is not None and not self.known_doubts.issuperset(each.doubts)
+        return bool(each.failure) or has_new_doubt
+
+    def _replay(self, scenario: type[Scenario]) -> Iterator[Run]:
+        is_over = self.limit.start()
+        for earlier in self.replays:
+            if is_over():
+                return
+            schedule = codec.decode(earlier.schedule.encode(), f"schedule {earlier.number}", scenario).schedule
+            yield _summarize(earlier.number, run(schedule, scenario), scenario, None)
+
+    def _search(self, scenario: type[Scenario], parent: Connection) -> None:
+        if not self.numbers:
+            return
+        campaign, is_over, is_decided = self.campaign, self.limit.start(), False
+        empty = make_empty_tally(scenario, campaign.mutant, campaign.nemesis)
+
+        def send(number: int, record: Record) -> None:
+            nonlocal is_decided
+            each = _summarize(number, record, scenario, deepcopy(empty))
+            is_decided = self.is_decisive(each)
+            parent.send(each)
+
+        search(
+            scenario,
+            seed=campaign.seed,
+            first=self.numbers.start,
+            examples=self.numbers.stop,
+            mutant=campaign.mutant,
+            budget=campaign.budget,
+            nemesis=campaign.nemesis,
+            reference=campaign.scenario,
+            each=send,
+            stop=lambda: is_decided or is_over(),
+        )
+
+
+def _summarize(number: int, record: Record, scenario: type[Scenario], tally: Tally | None) -> Run:
+    marks, record = take_marks(record)
+    if tally is not None:
+        tally.add(record)
+    strikes = [strike for strike in record.strikes if strike.struck]
+    unpowered = {host for strike in strikes if strike.fault == "power-loss" or strike.losses for host in strike.hosts}
+    killed = {host for strike in strikes if strike.fault == "kill" for host in strike.hosts}
+    incarnations = {mark.host: mark.incarnation for mark in marks}
+    started_again = {mark.host for mark in marks if mark.incarnation != incarnations[mark.host]}
+    doubts = [doubt.code for doubt in record.doubts if doubt.severity is not Severity.NOTE]
+    doubts += [f"unknown: {verdict.name}" for verdict in record.verdicts if verdict.status is Status.UNKNOWN]
+    failure = record.failure
+    return Run(
+        number=number,
+        schedule=encode_run(record, scenario),
+        digest=record.digest,
+        failure="" if failure is None else f"{failure.name} fails: {failure.reason}",
+        doubts=doubts,
+        marks=marks,
+        restarted=sorted(unpowered | killed | started_again),
+        unpowered=sorted(unpowered),
+        faults=[strike.fault for strike in strikes],
+        overlaps=_count_overlaps(record),
+        tally=tally,
+    )
+
+
+def _count_overlaps(record: Record) -> int:
+    overlaps, busy_until = 0, float("-inf")
+    for operation in record.history.operations:
+        overlaps += operation.invoked < busy_until
+        if operation.completed is not None:
+            busy_until = max(busy_until, operation.completed)
+    return overlaps

@@ -1,0 +1,71 @@
+"""Name the part that a test probably lacks, from the kind of a safeguard and from the events that its search never had."""
+
+from __future__ import annotations
+
+import ast
+import re
+
+from ...report.safeguards import Kind
+from .finder import Need, Safeguard
+from .usage import Usage
+
+__all__ = ["advise_survivor", "advise_unneeded"]
+
+_POWER = "No power loss struck a host that runs this code.  Add faults.power_losses()."
+_CRASHES = "No host that runs this code was restarted.  Add faults.kills() and faults.power_losses()."
+_CLIENTS = "No two calls overlapped.  Add a second client (`clients = 2`), and let both use the same key."
+_PROPERTY = "Check the results with a stronger property, such as Linearizable or Durable, and add an operation that reads this data."
+_CAUSES = {
+    r"Timeout|TooSlow|Deadline": "Add faults.partitions() and faults.pauses(), long enough for the timeout.",
+    r"Connect|Broken|Closed|Operational|Interface|Transport|Incomplete": "Add faults.kills() and faults.partitions() for its peer.",
+    r"Integrity|Unique|Duplicate|Conflict|Serializ|Deadlock|Exists": "Let two clients use the same key, or retry a call with the same id.",
+    r"Decode|Corrupt|Checksum|struct\.error|EOF": "Add faults.power_losses(), which can tear a record, or faults of the disk.",
+    r"OSError|IOError": "Add faults of the disk or the network (see `killpoint faults`).",
+}
+"""The likely way to raise an exception, by a pattern for its name."""
+
+
+def advise_unneeded(safeguard: Safeguard, usage: Usage) -> str:
+    """Return the reason why no run needed a safeguard, and the likely remedy."""
+    scope = safeguard.scope
+    has_restarts = any(each.restarted for each in usage.runs)
+    if not usage.is_passed(scope.mark) and not isinstance(scope.node, ast.Module):
+        faults = "the fault that leads to it" if has_restarts else "faults.kills() if it is part of recovery"
+        return f"No run called {scope.node.name}().  Add an operation that reaches it, or {faults}."
+    if safeguard.kind is Kind.HANDLER:
+        causes = (remedy for pattern, remedy in _CAUSES.items() if re.search(pattern, safeguard.text))
+        return f"No run raised this exception.  {next(causes, 'Add the fault, the operation or the argument that causes it.')}"
+    if safeguard.need is Need.BOTH_RESULTS:
+        if not any(each.overlaps for each in usage.runs):
+            return _CLIENTS
+        if safeguard.kind is Kind.DUPLICATE:
+            return "The check never had both results.  Let a client retry a call with the same id, or add faults.packets()."
+        return "The comparison never had both results.  Add the operation or the fault that makes a message or a value stale."
+    if not usage.is_passed(safeguard.mark):
+        faults = "the fault" if has_restarts else "the crash (faults.kills())"
+        return f"No run reached this line.  Add the operation, the argument or {faults} that leads to it, or lower a size limit."
+    return _POWER if safeguard.need is Need.POWER_LOSS else _CRASHES
+
+
+def advise_survivor(safeguard: Safeguard, usage: Usage) -> str:
+    """Return the likely remedy for a test that passes without a safeguard."""
+    has_overlaps = any(each.overlaps for each in usage.runs)
+    has_restarts = any(each.restarted for each in usage.runs)
+    if safeguard.kind is Kind.TRANSACTION and not has_restarts:
+        return _CRASHES if has_overlaps else f"{_CRASHES}  {_CLIENTS}"
+    if safeguard.kind in (Kind.LOCK, Kind.COMPARISON) and not has_overlaps:
+        return _CLIENTS
+    if safeguard.kind is Kind.PERSIST and not has_restarts:
+        return f"{_CRASHES}  If that is not enough: {_PROPERTY}"
+    if safeguard.kind in (Kind.PERSIST, Kind.ORDER) and not any(each.unpowered for each in usage.runs):
+        return f"{_POWER}  If that is not enough: {_PROPERTY}"
+    match safeguard.kind:
+        case Kind.LOCK:
+            return f"Calls overlapped, but no property objected.  {_PROPERTY}  Let calls meet on one key, in two workers or hosts."
+        case Kind.TRANSACTION:
+            return "No property saw a partial update.  Add an operation that reads all parts of it, and a property that compares them."
+        case Kind.HANDLER:
+            return "The exception escaped, and no property objected.  Add Progress(), and let the operation check the reply."
+        case Kind.COMPARISON | Kind.DUPLICATE:
+            return f"Add a write that must not happen twice or late, such as an append.  {_PROPERTY}"
+    return f"No property missed the data.  {_PROPERTY}  If replicas hide the loss, try --budget unlimited and more --examples."

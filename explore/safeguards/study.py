@@ -1,0 +1,225 @@
+"""Run the passing search, and then remove each safeguard that one of its runs needed.
+
+Two controls keep a broken copy of the program from passing for a good test.  The first runs of the search are repeated on the real files,
+and their digests are compared.  A schedule that notices a removal is repeated on a copy that is made in the same way, but is unchanged.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator
+from dataclasses import replace
+from hashlib import sha256
+from pathlib import Path
+
+from ...properties._support.atomic_write import write_atomically
+from ...report.campaigns.stats import Tally
+from ...report.safeguards import Entry, Outcome, Report, Result
+from ...sim.base.user_errors import AuthorError
+from ...sim.scenario import Scenario
+from ..campaign.batch import Campaign
+from ..storage.schedule_files import sanitize_name
+from ..support.sources import killpoint_digest
+from ..support.user_modules import short_path
+from ..support.workers import WorkerAuthorError
+from .finder import Program, Safeguard
+from .jobs import Job, Limit, Run
+from .progress import Progress
+from .remedies import advise_survivor, advise_unneeded
+from .runner import Ending, Runner, Task
+from .sources import edit_files
+from .usage import Usage
+
+__all__ = ["Study"]
+
+_SEARCH = Limit(seconds=20.0, fewest=30)
+_MOST_SCHEDULES = 300
+"""The end of a search without `--examples`, if its time is not over earlier."""
+_REMOVAL = Limit(seconds=4.0, fewest=10)
+"""The limit of a removal's replays, and again of its new search.  With it, 30 survivors take about five CPU minutes."""
+_COMPARED_RUNS = 3
+_SMALLEST_SHARE = 25
+"""The fewest schedules that are worth another worker, which must calibrate the scenario again."""
+
+
+class Study:
+    """One `killpoint safeguards` command.
+
+    Args:
+        start: The first schedule of the search.
+        examples: The end of the search.  If it is None, CPU time limits the search and each removal.
+        out: The folder for the progress, and for a schedule that the unchanged program fails.
+    """
+
+    def __init__(self, scenario: type[Scenario], campaign: Campaign, program: Program, start: int, examples: int | None, out: Path) -> None:
+        self._scenario = scenario
+        self._campaign = campaign
+        self._program = program
+        self._is_timed = examples is None
+        self._numbers = range(start, examples or start + _MOST_SCHEDULES)
+        self.folder = out.absolute() / "safeguards"
+        options = sha256(ascii((campaign, start, examples, len(program.safeguards))).encode())
+        self._name = f"{sanitize_name(scenario.label())}-{options.hexdigest()[:8]}"
+        self._path = self.folder / f"{self._name}.progress"
+        code = sha256(f"{killpoint_digest()} {scenario.code_digest()}".encode() + b"\0".join(each.data for each in program.sources))
+        self._progress = Progress.load(self._path, code.hexdigest())
+        self.is_resumed = bool(self._progress.runs)
+        self._failed: Run | None = None
+        self._notes: list[str] = []
+
+    def run(self, jobs: int, stop: Callable[[], bool], tell: Callable[[str, int, int], None]) -> Report:
+        """Do the work that is left, and return the report.  `tell` gets the current stage, its finished steps and all its steps.
+
+        Raises:
+            AuthorError: The unchanged program cannot run.
+        """
+        runner = Runner(jobs, self.folder, lambda: stop() or self._failed is not None)
+        progress = self._progress
+
+        def keep(each: Run) -> None:
+            if not each.failure:
+                progress.runs.append(each)
+            tell("searching", len(progress.runs), len(self._numbers))
+
+        if not progress.is_searched:
+            tell("searching", len(progress.runs), len(self._numbers))
+            runner.run(map(self._search, self._share_numbers(jobs)), keep)
+            progress.runs.sort(key=lambda each: each.number)
+            progress.is_searched = not runner.stop()
+            progress.save(self._path)
+        usage = Usage(self._program, progress.runs, has_mutants=bool(self._scenario.mutants))
+        chosen = {place: each for place, each in enumerate(self._program.safeguards) if usage.is_hosts_code(each.scope)}
+        needed = [place for place, each in chosen.items() if not each.is_redundant() and usage.list_needing(each)]
+        tasks = [self._try_removal(place, usage) for place in needed if place not in progress.results]
+        runner.run([self._compare_with_original(), *tasks], lambda _run: tell("removing", len(progress.results), len(needed)))
+        is_interrupted = stop() and self._failed is None
+        if not is_interrupted:
+            self._path.unlink(missing_ok=True)  # the key does not cover data files, so a finished result is never reused
+        has_entries = progress.is_searched and self._failed is None
+        return Report(
+            scenario=self._campaign.scenario,
+            schedules=len(progress.runs),
+            safeguards=[self._describe(place, each, usage) for place, each in chosen.items()] if has_entries else [],
+            left_out=len(self._program.safeguards) - len(chosen) if has_entries else 0,
+            doubts=self._merge_tallies().doubts if has_entries else [],
+            notes=self._notes,
+            interrupted=is_interrupted,
+            failure=None if self._failed is None else self._failed.failure,
+            failure_file=None if self._failed is None else self._save_failure(self._failed),
+        )
+
+    def _share_numbers(self, jobs: int) -> list[range]:
+        """Divide the schedules that have not run among the workers."""
+        done = {each.number for each in self._progress.runs}
+        size = len(self._numbers) if self._is_timed else max(_SMALLEST_SHARE, -(-len(self._numbers) // jobs))
+        shares: list[range] = []
+        for number in self._numbers:
+            if number in done:
+                continue
+            if shares and shares[-1].stop == number and len(shares[-1]) < size:
+                shares[-1] = range(shares[-1].start, number + 1)
+            else:
+                shares.append(range(number, number + 1))
+        return shares
+
+    def _search(self, numbers: range) -> Task:
+        files = edit_files(self._program.sources, self._program.probes)
+        while numbers:
+            ending = yield Job(self._campaign, files, numbers=numbers, limit=_SEARCH if self._is_timed else Limit())
+            last = _require_runs(ending)[-1]
+            if not last.failure:
+                return
+            (original,) = _require_runs((yield Job(self._campaign, None, replays=(last,))))
+            if original.failure:
+                self._failed = original
+                return
+            # A mark is a call, at which a thread can be preempted although the real line allows no switch.
+            self._notes.append(f"Schedule {last.number} was left out, because it fails only while the use of safeguards is counted.")
+            if len(self._notes) > _COMPARED_RUNS:
+                raise AuthorError(f"counting the use of safeguards breaks the program ({last.failure}); choose fewer files with --files")
+            numbers = range(last.number + 1, numbers.stop)
+
+    def _compare_with_original(self) -> Task:
+        counted = self._progress.runs[:_COMPARED_RUNS]
+        originals = _require_runs((yield Job(self._campaign, None, replays=tuple(counted))))
+        if originals and originals[-1].failure:
+            self._failed = originals[-1]
+        elif any(original.digest != each.digest for original, each in zip(originals, counted, strict=True)):
+            self._notes.append("Counting the use of safeguards changed some runs, so a rare use may have been missed.")
+
+    def _try_removal(self, place: int, usage: Usage) -> Task:
+        self._progress.results[place] = yield from self._judge_removal(self._program.safeguards[place], usage)
+        self._progress.save(self._path)
+
+    def _judge_removal(self, safeguard: Safeguard, usage: Usage) -> Generator[Job, Ending, Result]:
+        edits, needing = usage.choose_removal(safeguard), usage.list_needing(safeguard)
+        after = usage.runs[-1].number + 1
+        job = Job(
+            self._campaign,
+            edit_files(self._program.sources, edits),
+            replays=tuple(needing),
+            numbers=range(after, after + max(len(usage.runs) // 2, 1)),  # the removal may have spoiled the aim of the old schedules
+            limit=_REMOVAL if self._is_timed else Limit(),
+            known_doubts=frozenset(doubt for each in usage.runs for doubt in each.doubts),
+        )
+        ending = yield job
+        runs = len(ending.runs)
+        if ending.error is not None and (runs or not isinstance(ending.error, WorkerAuthorError)):
+            return Result(Outcome.UNDECIDED, runs, str(ending.error))
+        if ending.error is None and not job.is_decisive(ending.runs[-1]):
+            return Result(Outcome.UNNOTICED, runs)
+
+        witness = ending.runs[-1] if runs else needing[0]
+        unchanged = edit_files(self._program.sources, edits, is_unchanged=True)
+        control = yield replace(job, files=unchanged, replays=(witness,), numbers=range(0))
+        if control.error is not None:
+            return Result(Outcome.UNDECIDED, runs, f"the unchanged program cannot run schedule {witness.number}: {control.error}")
+        (same,) = control.runs
+        if same.failure:
+            path = self._save_failure(same)
+            return Result(Outcome.UNDECIDED, runs, f"the unchanged program fails too (killpoint replay {path}): {same.failure}")
+        if ending.error is not None or witness.failure:
+            return Result(Outcome.NOTICED, runs, witness.failure or str(ending.error))
+        doubts = [doubt for doubt in witness.doubts if doubt not in same.doubts]
+        if not doubts:
+            return Result(Outcome.UNDECIDED, runs, f"the unchanged program has the same doubts in schedule {witness.number}")
+        return Result(Outcome.WARNED, runs, ", ".join(doubts))
+
+    def _save_failure(self, failed: Run) -> str:
+        path = self.folder / f"{self._name}-{failed.number}.json"
+        write_atomically(path, [failed.schedule.encode()])
+        return short_path(path)
+
+    def _merge_tallies(self) -> Tally:
+        first, *others = [each.tally for each in self._progress.runs if each.tally is not None] or [Tally()]
+        for tally in others:
+            first.merge(tally)
+        return first
+
+    def _describe(self, place: int, safeguard: Safeguard, usage: Usage) -> Entry:
+        result, remedy = self._progress.results.get(place, Result(Outcome.PENDING)), ""
+        if safeguard.is_redundant():
+            result = Result(Outcome.REDUNDANT)
+        elif not usage.list_needing(safeguard):
+            result, remedy = Result(Outcome.UNNEEDED), advise_unneeded(safeguard, usage)
+        elif result.outcome is Outcome.UNNOTICED:
+            remedy = advise_survivor(safeguard, usage)
+        elif result.outcome is Outcome.WARNED:
+            remedy = "A doubt does not fail the test.  Add Progress() with a final operation, or run the test with --strict."
+        return Entry(
+            file=short_path(safeguard.scope.source.path),
+            line=safeguard.node.lineno,
+            function=getattr(safeguard.scope.node, "name", ""),
+            kind=safeguard.kind,
+            code=" ".join(safeguard.text.split()),
+            outcome=result.outcome,
+            runs=result.runs,
+            detail=result.detail,
+            remedy=remedy,
+        )
+
+
+def _require_runs(ending: Ending) -> list[Run]:
+    """Return the runs of a job that had all safeguards, or raise its error."""
+    if ending.error is not None:
+        raise AuthorError(f"the scenario cannot run with all its safeguards: {ending.error}; try it with `killpoint explore`")
+    return ending.runs
