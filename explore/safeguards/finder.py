@@ -47,6 +47,10 @@ class Scope:
     owner: ast.ClassDef | None
     mark: int
 
+    def name_owner(self) -> str:
+        """Return the name of the class, or else of the module."""
+        return self.source.path.stem if self.owner is None else self.owner.name
+
 
 @dataclass(eq=False)
 class Safeguard:
@@ -85,7 +89,7 @@ class Program:
         self.safeguards: list[Safeguard] = []
         self._marks = count()
         self.scopes = [scope for source in sources for scope in self._list_scopes(source)]
-        self._writers = Writers([scope.node for scope in self.scopes if isinstance(scope.node, Function)])
+        self._writers = Writers({scope.node: scope.name_owner() for scope in self.scopes if isinstance(scope.node, Function)})
         self._switches: list[Edit] = []
         for scope in self.scopes:
             self.probes += scope.source.prepend(scope.node.body, f"{HELPERS}.mark({scope.mark})")
@@ -228,10 +232,10 @@ class Program:
                 added = self._add(Kind.ORDER, Need.RESTART, scope, write, removal)
                 added.text += f" before {source.quote(statement)}"
                 pending = None
-            elif any(isinstance(node, ast.Return | ast.Continue | ast.Break | ast.Raise) for node in ast.walk(statement)):
-                pending = None  # the write would be lost, and not only late
             elif isinstance(statement, ast.If) and isinstance(last := statement.body[-1], ast.Expr) and self._writers.is_movable(last):
                 pending = last, statement
+            elif any(isinstance(node, ast.Return | ast.Continue | ast.Break | ast.Raise) for node in ast.walk(statement)):
+                pending = None  # the write would be lost, and not only late
             elif pending is not None and any(isinstance(node, ast.Await | ast.Expr) for node in ast.walk(statement)):
                 pending = None  # this step may depend on the write, as a rename or a close does
 

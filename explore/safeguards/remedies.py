@@ -19,8 +19,8 @@ _CAUSES = {
     r"Timeout|TooSlow|Deadline": "Add faults.partitions() and faults.pauses(), long enough for the timeout.",
     r"Connect|Broken|Closed|Operational|Interface|Transport|Incomplete": "Add faults.kills() and faults.partitions() for its peer.",
     r"Integrity|Unique|Duplicate|Conflict|Serializ|Deadlock|Exists": "Let two clients use the same key, or retry a call with the same id.",
-    r"Decode|Corrupt|Checksum|struct\.error|EOF": "Add faults.power_losses(), which can tear a record, or faults of the disk.",
-    r"OSError|IOError": "Add faults of the disk or the network (see `killpoint faults`).",
+    r"Decode|Corrupt|Checksum|struct\.error|EOF": "Add faults.power_losses(), which can tear a record, or faults.bit_rot().",
+    r"OSError|IOError": "Add faults.disk_errors(), or faults.kills() and faults.partitions() for a peer.",
 }
 """The likely way to raise an exception, by a pattern for its name."""
 
@@ -39,7 +39,7 @@ def advise_unneeded(safeguard: Safeguard, usage: Usage) -> str:
         if not any(each.overlaps for each in usage.runs):
             return _CLIENTS
         if safeguard.kind is Kind.DUPLICATE:
-            return "The check never had both results.  Let a client retry a call with the same id, or add faults.packets()."
+            return "The check never had both results.  Let a client retry a call with the same id, or add faults.duplicates()."
         return "The comparison never had both results.  Add the operation or the fault that makes a message or a value stale."
     if not usage.is_passed(safeguard.mark):
         faults = "the fault" if has_restarts else "the crash (faults.kills())"
@@ -68,4 +68,4 @@ def advise_survivor(safeguard: Safeguard, usage: Usage) -> str:
             return "The exception escaped, and no property objected.  Add Progress(), and let the operation check the reply."
         case Kind.COMPARISON | Kind.DUPLICATE:
             return f"Add a write that must not happen twice or late, such as an append.  {_PROPERTY}"
-    return f"No property missed the data.  {_PROPERTY}  If replicas hide the loss, try --budget unlimited and more --examples."
+    return f"No property missed the data.  {_PROPERTY}  Or the loss is rare: try more --examples, and --budget unlimited."

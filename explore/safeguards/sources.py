@@ -21,7 +21,9 @@ __all__ = ["Edit", "Node", "Source", "edit_files", "list_chosen_files", "list_pr
 
 Node = ast.expr | ast.stmt | ast.ExceptHandler
 
-_BUNDLED = __name__.partition(".")[0] + ".model."
+_PACKAGE = __name__.partition(".")[0]
+_BUNDLED = f"{_PACKAGE}.model."
+_KILLPOINT = Path(sys.modules[_PACKAGE].__path__[0])
 _NOT_PROGRAMS = ("__pycache__", "build", "migrations", "node_modules")
 
 
@@ -112,14 +114,18 @@ def list_program_files(scenario: type[Scenario]) -> set[Path]:
         if isinstance(file, str) and name != "__main__" and (name.startswith(_BUNDLED) or is_user_module(name, file)):
             files.add(Path(file))
     definition, _ = scenario._private_hooks().definition()
-    if definition is not None and is_user_module("", definition):
+    if definition is not None and scenario.__module__.startswith(_BUNDLED):
+        files.update(_walk_folder(Path(definition).parent))
+    elif definition is not None and is_user_module("", definition):
         files |= find_sources(Path(definition).resolve())  # scripts and functions import modules that are not loaded yet
+    roots = set()
     for _, program in scenario._list_programs():
         for file in getattr(program, "source_files", tuple)():
-            files.add(file)
-            if file.suffix == ".py" and is_user_module("", str(file)):
-                root = next(folder for folder in file.parents if not (folder / "__init__.py").exists())
-                files.update(_walk_folder(root))  # frameworks import modules by the names in their settings
+            if file.suffix == ".py" and is_user_module("", str(file)) and not file.is_relative_to(_KILLPOINT):  # not gunicorn's, say
+                files.add(file)
+                roots.add(next(folder for folder in file.parents if not (folder / "__init__.py").exists()))
+    for root in roots:  # frameworks import modules by the names in their settings
+        files.update(_walk_folder(root))
     return {file.resolve() for file in files if file.suffix == ".py"}
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import ast
 import re
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping
 
 __all__ = ["Function", "Writers", "is_sync", "name_callee"]
 
@@ -41,9 +41,14 @@ def is_sync(node: ast.Expr) -> bool:
 
 
 class Writers:
-    """The functions of a program that write durably, by name.  `calls` counts the statements that call each."""
+    """The functions of a program that write durably, by name.  `calls` counts the statements that call each.
 
-    def __init__(self, functions: Sequence[Function]) -> None:
+    Args:
+        functions: Each function, with the name of its class or module.
+    """
+
+    def __init__(self, functions: Mapping[Function, str]) -> None:
+        self._owners = {(owner.lower(), function.name) for function, owner in functions.items()}
         self._defined = {function.name for function in functions}
         self._names: set[str] = set()
         self._impure: set[str] = set()
@@ -54,7 +59,8 @@ class Writers:
             for function in small:
                 self._classify(function)
         statements = [node for function in functions for node in ast.walk(function) if isinstance(node, ast.Expr)]
-        self.calls = Counter(name_callee(node) for node in statements if self.is_writer_call(node))
+        calls = [node for node in statements if self.is_writer_call(node)]
+        self.calls = Counter(name_callee(node) for node in calls if "super()." not in ast.unparse(node))  # an override is the same call
 
     def _classify(self, function: Function) -> None:
         statements = [node for node in ast.walk(function) if isinstance(node, ast.Expr)]
@@ -76,8 +82,12 @@ class Writers:
         call, name = _find_call(node), name_callee(node)
         if call is None or name not in self._names:
             return False
-        is_own = ast.unparse(call.func) in (name, f"self.{name}")
-        return is_own or name not in _CONTAINER_METHODS | _FILE_METHODS
+        if not isinstance(call.func, ast.Attribute) or name not in _CONTAINER_METHODS | _FILE_METHODS:
+            return True
+        # Lists and files have this method too, so the receiver must be named after the writer's class or module.
+        receiver = ast.unparse(call.func.value).rpartition(".")[2].strip("_").lower()
+        is_owner = any(owner.endswith(receiver) for owner, method in self._owners if method == name and len(receiver) > 1)
+        return receiver == "self" or is_owner or (isinstance(node.value, ast.Await) and name in _CONTAINER_METHODS and receiver != "disk")
 
     def is_library_write(self, node: ast.Expr) -> bool:
         """Return True for a statement such as `db.commit()`, `row.save()` or `file.flush()`."""

@@ -1,0 +1,178 @@
+"""`killpoint safeguards` leads from a weak scenario to its missing part."""
+
+import json
+import shutil
+import signal
+import subprocess
+import sys
+import time
+
+import pytest
+
+pytestmark = pytest.mark.slow
+
+STORAGE = """import re
+async def load(disk):
+    return list(map(int, re.findall(b"<([0-9]+)>", await disk.read("log")))) if await disk.exists("log") else []
+
+async def append(disk, item):
+    await disk.append("log", b"<%d>" % item)
+    await disk.fsync("log")
+"""
+SCENARIO = """
+import storage
+from killpoint import Scenario, faults, operation, unique
+from killpoint.properties import Durable
+
+async def serve(host):
+    items = await storage.load(host.disk)
+    await host.disk.append("log", b"")
+    await host.disk.fsync_directory()  # killpoint: redundant
+    while True:
+        message = await host.receive()
+        if message.body is not None:
+            await storage.append(host.disk, message.body)
+            items.append(message.body)
+        message.reply(tuple(items))
+
+class Weak(Scenario):
+    hosts = {"db": serve}
+    tolerates = 1
+    faults = faults.kills()
+    properties = (Durable("add", "read"),)
+
+    @operation(item=unique)
+    async def add(self, client, item):
+        try:
+            await client.request("db", item, timeout=1.0)
+        except KeyError:
+            pass
+
+    @operation(final=True, weight=0)
+    async def read(self, client):
+        return await client.request("db", None, timeout=1.0)
+
+class Broken(Weak):
+    @operation(final=True, weight=0)
+    async def read(self, client):
+        return ()
+"""
+APP = """
+import os
+
+def recover():
+    try:
+        os.unlink("missing")
+    except FileNotFoundError:
+        pass
+
+def never_called(file):
+    os.fsync(file)
+
+recover()
+__import__("time").sleep(1000)
+"""
+APP_SCENARIO = """
+from killpoint import Scenario, app, faults
+
+class Service(Scenario):
+    hosts = {{"web": app("service.py", process={})}}
+    faults = faults.kills()
+    tolerates = 1
+    run_for = 1.0
+"""
+TEST = """
+import threading
+import pytest
+
+@pytest.mark.killpoint
+def test_count():
+    lock, counts = threading.Lock(), [0]
+
+    def add():
+        with lock:
+            seen = min(counts)
+            counts[0] = max(seen, 0) + 1
+
+    threads = [threading.Thread(target=add) for _ in range(2)]
+    for thread in threads:
+        thread.start()
+    for thread in threads:
+        thread.join()
+    assert counts == [2]
+"""
+COMMAND = [sys.executable, "-m", "killpoint", "safeguards"]
+
+
+@pytest.fixture(autouse=True)
+def project(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    for name, text in {"storage.py": STORAGE, "scenario.py": SCENARIO}.items():
+        (tmp_path / name).write_text(text, encoding="utf-8")
+    return tmp_path
+
+
+def run(*words, code=0):
+    ended = subprocess.run([*COMMAND, *words], capture_output=True, text=True, timeout=200, check=False)
+    assert ended.returncode == code, ended.stdout + ended.stderr
+    return ended.stdout
+
+
+def list_outcomes(output):
+    return {(entry["file"], entry["kind"], entry["outcome"]) for entry in json.loads(output)["safeguards"]}
+
+
+def test_a_scenario_without_power_losses_is_told_to_add_them(project):
+    output = run("scenario.py:Weak", "--examples", "10", "--strict", code=2)
+    assert 'storage.py:7  sync  await disk.fsync("log")\n    -> No power loss struck' in output
+    assert "KeyError" not in output  # a client's handler
+    assert "Marked as redundant: 1." in output
+    assert (project / "storage.py").read_text(encoding="utf-8") == STORAGE
+    output = run("scenario.py:Weak", "--examples", "20", "--faults", "power-loss", "--files", "storage.py", "--json")
+    assert list_outcomes(output) == {("storage.py", "sync", "noticed")}
+    assert json.loads(output)["notes"] == []
+
+
+def test_a_failing_scenario_gets_its_schedule(project):
+    report = json.loads(run("scenario.py:Broken", "--json", code=1))
+    assert report["failure"].startswith("Durable")
+    assert (project / report["failure_file"]).is_file()
+
+
+def test_a_program_without_safeguards_gets_a_message(project):
+    (project / "empty.py").touch()
+    assert "has no safeguards" in run("scenario.py:Weak", "--files", "empty.py")
+
+
+@pytest.mark.parametrize("process", [False, True])
+def test_apps_of_both_kinds_are_edited(project, process):
+    if process and (sys.platform != "linux" or not shutil.which("cc")):
+        pytest.skip("process hosts need Linux and a C compiler")
+    (project / "service.py").write_text(APP, encoding="utf-8")
+    (project / "apps.py").write_text(APP_SCENARIO.format(process), encoding="utf-8")
+    output = run("apps.py:Service", "--examples", "2", "--json")
+    assert list_outcomes(output) == {("service.py", "handler", "noticed"), ("service.py", "sync", "unneeded")}
+    assert "No run called never_called()" in output
+    assert json.loads(output)["notes"] == []
+
+
+def test_a_marked_test_notices_its_lock(project):
+    (project / "test_count.py").write_text(TEST, encoding="utf-8")
+    assert list_outcomes(run("test_count.py::test_count", "--examples", "20", "--json")) == {("test_count.py", "lock", "noticed")}
+
+
+@pytest.mark.real_processes
+def test_an_interrupted_command_resumes(project):
+    words = ["scenario.py:Weak", "--examples", "10", "--jobs", "1", "--json"]
+    with subprocess.Popen([*COMMAND, *words], stdout=subprocess.PIPE, text=True) as process:
+        while process.poll() is None and not list(project.glob(".killpoint/safeguards/*.progress")):
+            time.sleep(0.02)
+        process.send_signal(signal.SIGINT)
+        output, _ = process.communicate()
+    assert process.returncode == 130
+    assert ("scenario.py", "persist", "pending") in list_outcomes(output)
+    resumed = subprocess.run([*COMMAND, *words], capture_output=True, text=True, timeout=200, check=True)
+    assert "Resuming" in resumed.stderr
+    assert json.loads(resumed.stdout)["schedules"] == 10
+    assert ("scenario.py", "persist", "noticed") in list_outcomes(resumed.stdout)
+    assert list(project.glob(".killpoint/safeguards/*")) == []
