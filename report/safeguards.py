@@ -39,11 +39,12 @@ class Outcome(StrEnum):
 
 
 class Result(msgspec.Struct, frozen=True):
-    """The outcome of one removal after `runs` runs.  `detail` is the violation, the doubts or the error."""
+    """The outcome of one removal after `runs` runs.  `detail` is the violation, the doubts or the error, and `violated` a property's name."""
 
     outcome: Outcome
     runs: int = 0
     detail: str = ""
+    violated: str = ""
 
 
 class Entry(msgspec.Struct, frozen=True):

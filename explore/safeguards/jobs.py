@@ -41,7 +41,9 @@ class Run(msgspec.Struct, frozen=True):
         number: The number of the schedule.
         schedule: The schedule, as the text of its file.
         failure: The violation, or "".
+        violated: The name of the property that failed, or "".
         doubts: The codes of its doubts, and `unknown: NAME` for each undecided property.
+        succeeded: The operations that had a successful call.
         restarted: The hosts that were killed or started again.
         unpowered: The hosts that lost power.
         overlaps: The number of client calls that began during another one.
@@ -52,11 +54,12 @@ class Run(msgspec.Struct, frozen=True):
     schedule: str
     digest: str
     failure: str
+    violated: str
     doubts: list[str]
     marks: list[Mark]
+    succeeded: list[str]
     restarted: list[str]
     unpowered: list[str]
-    faults: list[str]
     overlaps: int
     tally: Tally | None
 
@@ -179,11 +182,12 @@ def _summarize(number: int, record: Record, scenario: type[Scenario], tally: Tal
         schedule=encode_run(record, scenario),
         digest=record.digest,
         failure="" if failure is None else f"{failure.name} fails: {failure.reason}",
+        violated="" if failure is None else failure.name,
         doubts=doubts,
         marks=marks,
+        succeeded=sorted({operation.function for operation in record.history.operations if operation.ok}),
         restarted=sorted(unpowered | killed | started_again),
         unpowered=sorted(unpowered),
-        faults=[strike.fault for strike in strikes],
         overlaps=_count_overlaps(record),
         tally=tally,
     )

@@ -4,17 +4,20 @@ from __future__ import annotations
 
 import ast
 import re
+from collections.abc import Iterator, Sequence
 
-from ...report.safeguards import Kind
+from ...report.safeguards import Kind, Outcome, Result
+from ...sim.scenario import Scenario
 from .finder import Need, Safeguard
 from .usage import Usage
 
-__all__ = ["advise_survivor", "advise_unneeded"]
+__all__ = ["advise_scenario", "advise_survivor", "advise_unneeded"]
 
 _POWER = "No power loss struck a host that runs this code.  Add faults.power_losses()."
 _CRASHES = "No host that runs this code was restarted.  Add faults.kills() and faults.power_losses()."
 _CLIENTS = "No two calls overlapped.  Add a second client (`clients = 2`), and let both use the same key."
 _PROPERTY = "Check the results with a stronger property, such as Linearizable or Durable, and add an operation that reads this data."
+_DEFAULT_CHECKS = ("", "NoCrash", "NoHang")
 _CAUSES = {
     r"Timeout|TooSlow|Deadline": "Add faults.partitions() and faults.pauses(), long enough for the timeout.",
     r"Connect|Broken|Closed|Operational|Interface|Transport|Incomplete": "Add faults.kills() and faults.partitions() for its peer.",
@@ -23,6 +26,17 @@ _CAUSES = {
     r"OSError|IOError": "Add faults.disk_errors(), or faults.kills() and faults.partitions() for a peer.",
 }
 """The likely way to raise an exception, by a pattern for its name."""
+
+
+def advise_scenario(scenario: type[Scenario], usage: Usage, results: Sequence[Result]) -> Iterator[str]:
+    """Yield the weaknesses that concern the whole test, which the program may have no safeguard to reveal."""
+    if not scenario.operations():
+        return
+    if not any(each.overlaps for each in usage.runs):
+        yield _CLIENTS
+    has_survivors = any(result.outcome is Outcome.UNNOTICED for result in results)
+    if has_survivors and all(result.violated in _DEFAULT_CHECKS for result in results):
+        yield "No removal made one of the scenario's own properties fail.  Check that they compare what clients read with what they wrote."
 
 
 def advise_unneeded(safeguard: Safeguard, usage: Usage) -> str:

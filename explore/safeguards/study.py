@@ -24,7 +24,7 @@ from ..support.workers import WorkerAuthorError
 from .finder import Program, Safeguard
 from .jobs import Job, Limit, Run
 from .progress import Progress
-from .remedies import advise_survivor, advise_unneeded
+from .remedies import advise_scenario, advise_survivor, advise_unneeded
 from .runner import Ending, Runner, Task
 from .sources import edit_files
 from .usage import Usage
@@ -95,6 +95,8 @@ class Study:
         if not is_interrupted:
             self._path.unlink(missing_ok=True)  # the key does not cover data files, so a finished result is never reused
         has_entries = progress.is_searched and self._failed is None
+        if has_entries and not is_interrupted:
+            self._notes += advise_scenario(self._scenario, usage, list(progress.results.values()))
         return Report(
             scenario=self._campaign.scenario,
             schedules=len(progress.runs),
@@ -166,7 +168,7 @@ class Study:
         if ending.error is not None and (runs or not isinstance(ending.error, WorkerAuthorError)):
             return Result(Outcome.UNDECIDED, runs, str(ending.error))
         if ending.error is None and not job.is_decisive(ending.runs[-1]):
-            return Result(Outcome.UNNOTICED, runs)
+            return _judge_pass(needing, ending.runs)
 
         witness = ending.runs[-1] if runs else needing[0]
         unchanged = edit_files(self._program.sources, edits, is_unchanged=True)
@@ -178,7 +180,7 @@ class Study:
             path = self._save_failure(same)
             return Result(Outcome.UNDECIDED, runs, f"the unchanged program fails too (killpoint replay {path}): {same.failure}")
         if ending.error is not None or witness.failure:
-            return Result(Outcome.NOTICED, runs, witness.failure or str(ending.error))
+            return Result(Outcome.NOTICED, runs, witness.failure or str(ending.error), witness.violated)
         doubts = [doubt for doubt in witness.doubts if doubt not in same.doubts]
         if not doubts:
             return Result(Outcome.UNDECIDED, runs, f"the unchanged program has the same doubts in schedule {witness.number}")
@@ -216,6 +218,16 @@ class Study:
             detail=result.detail,
             remedy=remedy,
         )
+
+
+def _judge_pass(before: list[Run], after: list[Run]) -> Result:
+    """Return the result of a removal whose runs all passed.  A search would still warn of an operation that no longer succeeds."""
+    replayed = {each.number for each in after}
+    worked = {name for each in before if each.number in replayed for name in each.succeeded}
+    broken = worked.difference(name for each in after for name in each.succeeded)
+    if broken:
+        return Result(Outcome.WARNED, len(after), f"no call of {', '.join(sorted(broken))} succeeded any more")
+    return Result(Outcome.UNNOTICED, len(after))
 
 
 def _require_runs(ending: Ending) -> list[Run]:

@@ -75,7 +75,10 @@ class Writers:
         name = name_callee(node)
         if self.is_writer_call(node):
             return name in self._impure
-        return name in _CONTAINER_METHODS or (name is not None and ast.unparse(node).startswith(f"self.{name}("))
+        text = ast.unparse(node)
+        if text.startswith(("await ", "os.", "shutil.")):  # a disk's `append` or `remove`, and not a list's
+            return text.startswith(f"await self.{name}(") and name in self._defined
+        return name in _CONTAINER_METHODS or text.startswith(f"self.{name}(")
 
     def is_writer_call(self, node: ast.Expr) -> bool:
         """Return True if a statement calls one of the writers."""

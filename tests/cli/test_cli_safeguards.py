@@ -133,6 +133,25 @@ def test_a_scenario_without_power_losses_is_told_to_add_them(project):
     assert json.loads(output)["notes"] == []
 
 
+def test_a_weak_property_and_a_single_client_are_named(project):
+    weaker = SCENARIO.replace('properties = (Durable("add", "read"),)', "clients = 1").replace("kills()", "power_losses()")
+    (project / "scenario.py").write_text(weaker, encoding="utf-8")
+    output = run("scenario.py:Weak", "--examples", "10", "--files", "storage.py")
+    assert "Removed, and the test still passes:\n  storage.py:7  sync" in output
+    assert "No removal made one of the scenario's own properties fail" in output
+    assert "Add a second client" in output
+
+
+def test_an_operation_that_stops_working_is_a_warning(project):
+    guarded = "try:\n                await storage.append(host.disk, message.body)\n                raise LookupError\n"
+    guarded += "            except LookupError:\n                pass\n            except Exception:\n                continue"
+    changed = SCENARIO.replace("await storage.append(host.disk, message.body)", guarded).replace("tolerates = 1", "check_hangs = False")
+    (project / "scenario.py").write_text(changed, encoding="utf-8")
+    report = json.loads(run("scenario.py:Weak", "--examples", "4", "--files", "scenario.py", "--json"))
+    (handler,) = [entry for entry in report["safeguards"] if entry["code"] == "except LookupError"]
+    assert (handler["outcome"], handler["detail"]) == ("warned", "no call of add succeeded any more")
+
+
 def test_a_failing_scenario_gets_its_schedule(project):
     report = json.loads(run("scenario.py:Broken", "--json", code=1))
     assert report["failure"].startswith("Durable")

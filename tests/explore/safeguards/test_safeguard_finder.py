@@ -52,7 +52,9 @@ def test_a_removal_leaves_the_other_calls(scan, body, kind, calls):
     assert (safeguard.kind, [str(call).removeprefix("call.") for call in x.mock_calls]) == (kind, calls)
 
 
-@pytest.mark.parametrize("body", ["with x.clock, x.block: pass", "sys.stdout.flush()", "log('waiting for update')", "'SELECT 1 FOR UPDATE'"])
+@pytest.mark.parametrize(
+    "body", ["with x.clock, x.block: pass", "sys.stdout.flush()", "log('waiting for update')", "'SELECT 1 FOR UPDATE'"]
+)
 def test_lookalikes_are_not_safeguards(scan, body):
     assert scan(f"def f(x):\n    {body}\n").safeguards == []
 
