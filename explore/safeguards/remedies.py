@@ -18,11 +18,12 @@ _CRASHES = "No host that runs this code was restarted.  Add faults.kills() and f
 _CLIENTS = "No two calls overlapped.  Add a second client (`clients = 2`), and let both use the same key."
 _PROPERTY = "Check the results with a stronger property, such as Linearizable or Durable, and add an operation that reads this data."
 _DEFAULT_CHECKS = ("", "NoCrash", "NoHang")
+_TORN = r"Decode|Corrupt|Checksum|struct\.error|EOF"
 _CAUSES = {
     r"Timeout|TooSlow|Deadline": "Add faults.partitions() and faults.pauses(), long enough for the timeout.",
     r"Connect|Broken|Closed|Operational|Interface|Transport|Incomplete": "Add faults.kills() and faults.partitions() for its peer.",
     r"Integrity|Unique|Duplicate|Conflict|Serializ|Deadlock|Exists": "Let two clients use the same key, or retry a call with the same id.",
-    r"Decode|Corrupt|Checksum|struct\.error|EOF": "Add faults.power_losses(), which can tear a record, or faults.bit_rot().",
+    _TORN: "Add faults.power_losses(), which can tear a record, or faults.bit_rot().",
     r"OSError|IOError": "Add faults.disk_errors(), or faults.kills() and faults.partitions() for a peer.",
 }
 """The likely way to raise an exception, by a pattern for its name."""
@@ -47,6 +48,8 @@ def advise_unneeded(safeguard: Safeguard, usage: Usage) -> str:
         faults = "the fault that leads to it" if has_restarts else "faults.kills() if it is part of recovery"
         return f"No run called {scope.node.name}().  Add an operation that reaches it, or {faults}."
     if safeguard.kind is Kind.HANDLER:
+        if re.search(_TORN, safeguard.text) and any(each.unpowered for each in usage.runs):
+            return "No run raised this exception, although power losses struck.  Try more --examples, longer records, or faults.bit_rot()."
         causes = (remedy for pattern, remedy in _CAUSES.items() if re.search(pattern, safeguard.text))
         return f"No run raised this exception.  {next(causes, 'Add the fault, the operation or the argument that causes it.')}"
     if safeguard.need is Need.BOTH_RESULTS:
