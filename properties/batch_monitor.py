@@ -58,6 +58,8 @@ class BatchMonitor:
         whole: bool = False,
         revealing: RevealingOperations = ANY_OPERATION,
     ) -> None:
+        self.was_undecided = False
+        """Whether a check during the run has ended without a decision."""
         self._revealing = revealing
         self._property = prop
         self._functions = None if whole else prop.functions
@@ -80,6 +82,7 @@ class BatchMonitor:
                 verdict = self.finish()
                 if verdict.status is Status.INVALID and self._is_permanent(verdict):
                     return verdict
+                self.was_undecided |= verdict.status is Status.UNKNOWN
         return None
 
     def so_far(self) -> Verdict | None:

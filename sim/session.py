@@ -26,11 +26,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
+from copy import copy
 
 from msgspec.structs import asdict, replace
 
 from ..properties.history import Outcome, Value
-from ..properties.verdict import Property, Verdict
+from ..properties.verdict import Monitor, Property, Verdict
 from .base.thread_observer import observe_threads
 from .devices.clock import UPTIME
 from .execution.clients import Clients
@@ -50,6 +51,7 @@ from .lifecycle.status import SessionStatus
 from .lifecycle.verdicts import collect_verdicts
 from .machine import Machine
 from .record import Record, Strike
+from .recording.monitoring import start_monitor
 from .recording.trace import TraceEvent
 from .recovery.availability import check_availability, is_service_owed
 from .recovery.caller import Caller
@@ -143,6 +145,7 @@ class Session:
         self._header = header = startup.complete_header(header, kind, reload)
         self._changed = startup.find_changed_settings(header, kind)
         self._calm = False
+        self._limited: list[Monitor] = []
         self._lingers_from: float | None = None
         self._record: Record | None = None
         self._cut_short: bool | None = None
@@ -247,6 +250,23 @@ class Session:
     def keep_faults(self) -> None:
         """Set the schedule's `keeps_fault`."""
         self._header = self._header.replace(keeps_fault=True)
+
+    def limit_checks(self, steps: int) -> None:
+        """Lower the `budget` of the properties that have one, before the first call.  A check that stays within it is not affected."""
+        log = self.world.event_log
+        for place, prop in enumerate(self.properties):
+            budget = getattr(prop, "budget", 0)
+            is_higher = budget is None or (isinstance(budget, int) and budget > steps)
+            if is_higher and hasattr(log.monitors[place], "was_undecided"):  # a user's own `budget` may mean something else
+                limited = copy(prop)
+                object.__setattr__(limited, "budget", steps)  # properties are frozen
+                log.monitors[place] = start_monitor(limited)
+                self._limited.append(log.monitors[place])
+
+    @property
+    def has_undecided_check(self) -> bool:
+        """True once a property has exceeded the limit of `limit_checks`.  A replay of the run may then differ."""
+        return any(getattr(monitor, "was_undecided", False) for monitor in self._limited)
 
     def _owes_service(self) -> bool:
         return is_service_owed(self._caller, self.scenario, self._injector.strikes)

@@ -8,13 +8,15 @@ Cost: one more run for every twentieth schedule, and for each one after which th
 
 from __future__ import annotations
 
+from functools import partial
+
 from msgspec.structs import replace
 
-from ...properties.verdict import Status
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Call, Load
 from ...sim.session import run
+from ..support.catch_up import repeat_with_catch_up
 
 __all__ = ["find_fault_free_failure"]
 
@@ -41,8 +43,8 @@ def find_fault_free_failure(scenario: type[Scenario], number: int, record: Recor
     schedule = schedule.replace(actions=calls, noise=replace(schedule.noise, loss=0.0), overrides=())
     again = run(schedule, scenario)
     # A load can leave a backlog.  Ten minutes to work it off may cost more than the run, so only a run that needs them gets them.
-    if record.loads and again.status is not Status.VALID:
-        again = run(schedule.replace(catch_up=True), scenario)
+    if record.loads:
+        again = repeat_with_catch_up(again, partial(run, scenario=scenario))
     return again if again.failure is not None else None
 
 

@@ -33,7 +33,7 @@ from ..generate import calibrate, generate_named
 from ..nemeses.base import NemesisLike
 from ..nemeses.default import LONG
 from ..nemeses.selection import is_built_in
-from .catch_up import confirm_after_silent_break
+from ..support.catch_up import has_silent_break, repeat_with_catch_up
 from .fault_free import find_fault_free_failure
 from .first_run import check_first_run
 
@@ -88,7 +88,8 @@ def search(
                 record = generated.find_run(schedule) or calibrate(scenario).run(schedule, number)
             else:  # a script or a marked test draws its own schedules, and needs no calibration
                 record = run(schedule, scenario)
-            record = confirm_after_silent_break(record, execute or partial(run, scenario=scenario))
+            if has_silent_break(record):
+                record = repeat_with_catch_up(record, execute or partial(run, scenario=scenario))
             if record.failure is None and not check_watcher.stopped:  # a request to stop should not wait for another run
                 record = find_fault_free_failure(scenario, number, record) or record
             record = msgspec.structs.replace(pin_failure(record, scenario), nemeses=nemeses, failover=calibrate(scenario).report_failover())

@@ -452,6 +452,7 @@ class _OnlineMonitor(BatchMonitor):
             raise add_scenario_advice(self._linearizable, error) from None
         if fate is not ALIVE and fate is WitnessStatus.REFUTED:
             verdict = super().finish()
+            self.was_undecided |= verdict.status is Status.UNKNOWN
             return verdict if verdict.status is Status.INVALID else None
         return None
 

@@ -43,6 +43,9 @@ Without them, the last fault would end as it begins, and an armed fault would ne
 number, so changing it would change the run of every saved schedule.
 """
 
+_PROCESS_WORK = 200_000
+"""The events and wake-ups that catching up may cost with process hosts or servers, where each takes about ten times as long."""
+
 
 class RecoveryPhase:
     """Runs the recovery phase of one world, and keeps the facts that the verdicts need.
@@ -158,7 +161,8 @@ class RecoveryPhase:
         world.advance(self._scenario.calm)
         if header.catch_up:
             before = world.now
-            self.is_hurried = not self._caller.wait(self._find_deadline())
+            has_processes = any(machine.processes is not None for machine in world.machines.values())
+            self.is_hurried = not self._caller.wait(self._find_deadline(), _PROCESS_WORK if has_processes else None)
             self._caught_up = world.now - before
             self._waits_for_tcp = len(world.network.list_dropped_ends())
         self._hooks.prolong_phase(world)

@@ -11,11 +11,12 @@ from msgspec.structs import replace
 from ....properties.history import Incident
 from ....properties.verdict import Status
 from ....sim.processes import find_process_hosts
-from ....sim.record import Doubt, Record, Severity
+from ....sim.record import Record
 from ....sim.scenario import OperationSpec, Scenario
 from ....sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Inject, Noise
 from ....sim.session import Session, run, run_with
 from ...inspection.cost import is_expensive
+from ...support.catch_up import repeat_with_catch_up
 from ..base import built_in
 from ..context import MAX_ACTIONS, Context
 from ..director.allowed_faults import list_examples
@@ -39,6 +40,9 @@ _MOST_WORK = 700_000
 """The largest budget.  It leaves room below the event limit for catching up and for probes."""
 _MOST_PROCESS_WORK = 120_000
 """The largest budget with process hosts or servers, where a unit of work takes 0.1 to 0.3 ms.  It covers over 1,000 HTTP requests."""
+
+_CHECK_STEPS = 150_000
+"""The steps that one check of the history may take, or as many as the run's work.  A search with its full budget can take a minute."""
 
 _UNLIMITED = 0.1
 """The share of runs without a fault budget, beside those with a blackout.  It is small because most need the liveness properties."""
@@ -75,15 +79,20 @@ def long_runs(ctx: Context) -> Sequence[Action] | None:
     _ = ctx.election_seconds  # measuring it takes runs of its own
     ctx.calls.collect_examples()
 
+    gave_up: list[bool] = []
+
     def play(session: Session, *, is_light: bool = False) -> None:
+        if not is_light:
+            session.limit_checks(max(round(work), _CHECK_STEPS))
         live = LiveRun(session, ctx.contract, MAX_ACTIONS, until, background)
         LongRun(ctx, live, Traffic(ctx, live, session.operations, is_light=is_light), work, until).play(plans)
         live.apply_remaining()
         session.end_faults_at(min(round(session.now + 0.001, 4), until))
+        gave_up.append(session.has_undecided_check)
 
     examples = [*list_examples(ctx.kinds, ctx.cast), *(action.fault for action in background if isinstance(action, Inject))]
     record = run_with(play, ctx.header, ctx.scenario, examples)
-    if _is_too_hard(record, scenario):
+    if any(gave_up) or _is_too_hard(record, scenario):
         record = run_with(partial(play, is_light=True), ctx.header, ctx.scenario, examples)
     ctx.record = _confirm(record, ctx.scenario)
     ctx.header = ctx.record.schedule.replace(actions=())
@@ -116,18 +125,7 @@ def _is_too_hard(record: Record, scenario: type[Scenario]) -> bool:
 
 
 def _confirm(record: Record, scenario: type[Scenario]) -> Record:
-    """Repeat a run with time to catch up if only its final state was wrong.  Waiting in every run would triple the cost of an outage."""
-    if record.status is Status.VALID and not record.statistics.unreadable:
-        return record
-    schedule = record.schedule.replace(catch_up=True)
-    if not any(isinstance(event, Incident) and event.kind == "calm" for event in record.history):
-        return replace(record, schedule=schedule)  # the run is the same, but will need the time once its bug is fixed
-    failure = record.failure
-    if failure is not None and not record.may_be_late:
-        return record
-    again = run(schedule, scenario)
-    if failure is None or again.failure is not None:
-        return again
-    message = f"After a long run, {failure.name} failed at the end of `calm`, and held only after time to catch up ({failure.reason})."
-    doubt = Doubt("short-calm", Severity.WARNING, message, "If the system may need that long, raise `calm`, or waive this doubt.")
-    return replace(again, doubts=(*again.doubts, doubt))
+    """Return the run with time to catch up where it needs that."""
+    if record.failure is not None and not any(isinstance(event, Incident) and event.kind == "calm" for event in record.history):
+        return replace(record, schedule=record.schedule.replace(catch_up=True))  # the same run will need the time once its bug is fixed
+    return repeat_with_catch_up(record, partial(run, scenario=scenario))

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Collection, Mapping, Sequence
 from itertools import cycle
+from math import inf
 from statistics import median
 
 from msgspec.structs import replace
@@ -79,7 +80,9 @@ class Traffic:
 
     @property
     def work(self) -> float:
-        """The work of the run so far, including lost turns and the coming read-back."""
+        """The work of the run so far, including lost turns and the coming read-back.  It is infinite once a checker has given up."""
+        if self._run.session.has_undecided_check:
+            return inf
         return self._run.world.event_log.work + self._extra_work
 
     def write_old_keys(self, avoided: Collection[str] = ()) -> None:
@@ -131,7 +134,8 @@ class Traffic:
         work_before, calls_before = self.work, len(self._invoked_at)
         load = Load.repeat(0.0, pattern, min(calls * _TURNS_PER_CALL, MAX_COUNT), gap, fresh_keys=is_fresh)
         self._apply(load, calls, seconds, work)
-        self._extra_work += read_back * (self.work - work_before)
+        if self.work < inf:
+            self._extra_work += read_back * (self.work - work_before)
         self._next_key = key + 1 + len(self._invoked_at) - calls_before
 
     def insist(self, seconds: float) -> bool:
@@ -155,7 +159,8 @@ class Traffic:
             self._run.wait(_TURNS_PER_LOOK * gap)
             self._count_calls()
         self._run.session.end_load(number)
-        self._extra_work -= self.work - before  # the rounds keep their budget
+        if self.work < inf:
+            self._extra_work -= self.work - before  # the rounds keep their budget
         return self.succeeded == succeeded
 
     def _call_each(self, pattern: Sequence[Call]) -> None:

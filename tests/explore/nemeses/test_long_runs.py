@@ -2,6 +2,7 @@
 
 import json
 from contextlib import closing, suppress
+from dataclasses import dataclass
 from types import SimpleNamespace
 from typing import ClassVar
 
@@ -16,6 +17,7 @@ from killpoint.explore.generate import check_nemesis, generate_named
 from killpoint.explore.nemeses.default import LONG, find_share
 from killpoint.explore.nemeses.long_runs import nemesis, plans
 from killpoint.properties import Compose, Converges, Durable, NoCrash, Status, Verdict, graph_property
+from killpoint.properties.batch_monitor import BatchMonitor
 from killpoint.report.campaigns.stats import Tally, as_json
 from killpoint.sim import codec
 from killpoint.sim.recovery import caller
@@ -141,7 +143,6 @@ def test_a_hang_that_needs_only_a_load_is_found_in_a_run_with_faults():
 
     record = find_fault_free_failure(Clogged, 32, run(OUTAGE, Clogged))
     assert record.failure.name == "NoHang"
-    assert record.schedule.catch_up
 
 
 def test_a_load_that_passes_without_faults_gets_no_time_to_catch_up(monkeypatch):
@@ -297,6 +298,28 @@ def test_one_client_fails_thousands_of_calls_in_a_row():
             await super().add(client, item)
 
     assert "AssertionError" in draw(Counting, 0).failure.reason
+
+
+@pytest.mark.medium
+def test_a_long_run_gives_up_its_loads_after_one_costly_check(monkeypatch):
+    budgets = []
+
+    @dataclass(frozen=True)
+    class Hard:
+        name = "Hard"
+        functions = None
+        budget: int = 10**9
+
+        def start(self):
+            return BatchMonitor(self, growth=2)
+
+        def judge(self, operations):
+            is_long = len(list(operations)) > 300
+            budgets.extend([self.budget] * is_long)
+            return Verdict(self.name, Status.UNKNOWN if is_long else Status.VALID, "")
+
+    assert draw(type("Log", (Log,), {"properties": [Hard()]}), 1).status == "valid"
+    assert budgets == [nemesis._CHECK_STEPS] * 2  # the check that gave up, and the final one
 
 
 def test_payloads_count_as_work():
