@@ -15,7 +15,7 @@ from .explore.nemeses.bridge_restart import bridge_restart
 from .explore.nemeses.bursts import bursts
 from .explore.nemeses.context import Context, NotApplicableError
 from .explore.nemeses.default import DEFAULT
-from .explore.nemeses.director.nemesis import chains, hand_overs
+from .explore.nemeses.director.nemesis import chains, hand_overs, stale_leader
 from .explore.nemeses.double_crash import crash_pairs, double_crash
 from .explore.nemeses.evidence import read_again, stop_writing
 from .explore.nemeses.fault_pairs import fault_pairs
@@ -32,7 +32,6 @@ from .explore.nemeses.poisson import poisson, targeted
 from .explore.nemeses.quorum_contention import partial_broadcasts, quorum_contention
 from .explore.nemeses.rehearsed.nemesis import late_writes, recovery_faults, unsynced_writes
 from .explore.nemeses.slow_disk import slow_disk
-from .explore.nemeses.stale_leader import stale_leader
 
 __all__ = [
     "DEFAULT",

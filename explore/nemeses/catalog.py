@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from .default import DEFAULT
-from .director.nemesis import chains
+from .director.nemesis import chains, stale_leader
 from .double_crash import crash_pairs
 from .evidence import read_again, stop_writing
 from .held_messages import held_messages
@@ -12,7 +12,6 @@ from .lasting_fault import lasting_fault
 from .leader_churn import single_failover
 from .leader_pause import leader_pause
 from .quorum_contention import quorum_contention
-from .stale_leader import stale_leader
 
 __all__ = ["BUILT_IN"]
 

@@ -16,10 +16,10 @@ from ..explore.nemeses.leader_churn import single_failover
 from ..explore.nemeses.leader_pause import leader_pause
 from ..explore.nemeses.quorum_contention import CONTENTION
 from ..explore.nemeses.shares import Share, combine_timed
-from ..explore.nemeses.stale_leader import stale_leader
 from ..sim.noise import keyed_integer
 from ..sim.scenario import Scenario
 from ..sim.schedule import Action
+from .stale_leader import stale_leader
 
 __all__ = ["Draft", "Traits", "find_failover", "find_injection_points"]
 

@@ -206,7 +206,7 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     "explore.relapses": ("explore.nemeses.double_crash", {"Relapses": "DoubleCrash", "relapsing": "pair_crashes"}),
     "explore.results": ("explore.campaign.results", {}),
     "explore.retold": ("explore.explain.annotate", {"retold": "annotate_run"}),
-    "explore.rivals": ("explore.nemeses.stale_leader", {"Rivals": "StaleLeader", "DEPOSING": ("partition", "pause", "kill", "power-loss")}),
+    "explore.rivals": ("_compat.stale_leader", {"Rivals": "StaleLeader", "DEPOSING": ("partition", "pause", "kill", "power-loss")}),
     "explore.sampling": ("explore.campaign.profiler", {}),
     "explore.saved": ("explore.findings.regressions", {"Saved": "SavedFailure"}),
     "explore.simpler": (

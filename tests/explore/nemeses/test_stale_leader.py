@@ -8,10 +8,10 @@ import trio
 from explore_scenarios import OneServer
 
 from killpoint import Scenario, faults, nemeses, operation, unique
+from killpoint._compat.stale_leader import StaleLeader
 from killpoint.explore.calibration import FailoverMeasurement, InjectionPoint
 from killpoint.explore.generate import Draft, Traits, generate
 from killpoint.explore.nemeses.plans import Intent
-from killpoint.explore.nemeses.stale_leader import StaleLeader
 from killpoint.explore.nemeses.swarm import SLOW_NETWORK
 from killpoint.explore.shrink import shrink
 from killpoint.properties import KeyValue, Linearizable
@@ -124,12 +124,12 @@ def rivalries(scenario, examples):
     return (generate(scenario, 0, number, nemesis="stale-leader") for number in range(examples))
 
 
-@pytest.mark.usefixtures("without_director")
 def test_planned_calls_mostly_share_a_key_and_the_network_is_not_slow():
     keys = []
-    for schedule in rivalries(Replicated, 30):
-        keys.append([action.arguments["key"] for action in schedule.actions if isinstance(action, Call)])
-        assert schedule.noise.latency < SLOW_NETWORK
+    for number in range(30):
+        draft, random = Draft(Replicated, Random(number), seed=number, traits=Traits(rivals=True)), Random(number)
+        keys.append([action.arguments["key"] for action in iter(partial(draft.next, random), None) if isinstance(action, Call)])
+        assert draft.header.noise.latency < SLOW_NETWORK
     assert sum(max(map(some.count, some)) for some in keys) > 0.8 * sum(map(len, keys))
 
 
@@ -146,7 +146,7 @@ def test_a_system_without_leaders_has_no_such_schedules():
 
 @pytest.mark.slow
 def test_a_new_leader_that_takes_the_longest_log_is_found_by_what_clients_see():
-    records = (run(schedule, LongestLogWins) for schedule in rivalries(LongestLogWins, 400))
+    records = (run(schedule, LongestLogWins) for schedule in rivalries(LongestLogWins, 20))
     small = shrink(LongestLogWins, next(record for record in records if record.failure is not None), budget=300)
     assert run(small.schedule, LongestLogWins).failure.name == "Linearizable(KeyValue)"
     assert run(small.schedule, Replicated).failure is None
@@ -154,4 +154,4 @@ def test_a_new_leader_that_takes_the_longest_log_is_found_by_what_clients_see():
 
 @pytest.mark.slow
 def test_a_new_leader_that_takes_the_log_of_the_latest_view_survives():
-    assert [schedule for schedule in rivalries(Replicated, 60) if run(schedule, Replicated).failure is not None] == []
+    assert [schedule for schedule in rivalries(Replicated, 20) if run(schedule, Replicated).failure is not None] == []

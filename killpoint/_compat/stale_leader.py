@@ -1,4 +1,4 @@
-"""Stale leaders: a deposed leader returns with a log of its own while clients write.
+"""The timed form of `stale-leader`, which the released `Draft` and `Rivals` keep.  The nemesis of that name is a style of the director.
 
 Properties that see only clients notice a bad change of leader only if a write comes at the wrong moment and is read before it is
 overwritten.  So a plan has a few rounds that each depose the leader, deposes one more, and ends with reads.  All its calls are about the
@@ -17,14 +17,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from random import Random
 
-from ...sim.fault import ANY, Cast, Fault, draw_from_mix, vary_fault
-from ...sim.faults import Partition
-from ...sim.schedule import Action, Boundary, Inject
-from ..calibration import FailoverMeasurement, log_uniform
-from .base import built_in
-from .context import Context
-from .kinds import Kind, aim, cut_from_peers, with_tag
-from .plans import Intent, Plan, draw_intents, sort_plan
+from ..explore.calibration import FailoverMeasurement, log_uniform
+from ..explore.nemeses.base import built_in
+from ..explore.nemeses.context import Context
+from ..explore.nemeses.kinds import Kind, aim, cut_from_peers, with_tag
+from ..explore.nemeses.plans import Intent, Plan, draw_intents, sort_plan
+from ..sim.fault import ANY, Cast, Fault, draw_from_mix, vary_fault
+from ..sim.faults import Partition
+from ..sim.schedule import Action, Boundary, Inject
 
 __all__ = ["StaleLeader", "stale_leader"]
 
