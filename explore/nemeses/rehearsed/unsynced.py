@@ -8,6 +8,7 @@ writes than an ordinary schedule has, and then a power loss at one exact point. 
 - when a write that has led to a rename is acknowledged, and changes are still unsynced.
 
 Other rounds overlap two writes on a slow disk, and crash as soon as one is acknowledged.  That finds a missing lock around a sync.
+Half of them write one key twice.
 """
 
 from __future__ import annotations
@@ -159,10 +160,13 @@ class _Unsynced:
                     self._run.inject(SlowDisk(target=host, seconds=step, duration=round(step * _SLOW_STEPS**2, 4)))
         writes = [rehearsal.write()]
         self._run.wait(random.uniform(0.0, _SLOW_STEPS * step))
-        writes.append(rehearsal.write())
+        about = random.choice((None, writes[0]))
+        writes.append(rehearsal.write(about))
         self._recent += writes
         awaited = [write for write in writes[random.randrange(2) :] if write is not None]
         self._run.wait(rehearsal.timeout, lambda: not awaited or any(write.has_ended() for write in awaited))
+        if about is not None:  # either write may win, so only a read before the crash fixes the winner
+            rehearsal.finish(rehearsal.read(about))
         self.crash(*hosts)
 
 
