@@ -18,7 +18,7 @@ from random import Random
 from msgspec.structs import asdict
 
 from ...properties.history import FAIL, OK, History
-from ...properties.verdict import SERVICE_INCIDENT, Service, ServiceDemand, ServiceFinding
+from ...properties.verdict import SERVICE_INCIDENT, Service, ServiceDemand, ServiceFinding, Status, Verdict
 from ..budget import impaired
 from ..execution.unique_values import has_unique
 from ..machine import Machine
@@ -205,8 +205,9 @@ class _Check:
             name = random.choice(names if random.random() < _FOCUS else self._drawn or names)
             is_varied = random.random() < 1 / 2
             self._caller.start(self._probes.vary(name, client, random) if is_varied else self._probes.repeat(name, client))
-        if not self._caller.wait(seconds):
-            self._world.advance(_LEAST_GAP)  # the loops need time to pass
+        if not self._caller.wait(seconds) and not self._world.stopped:  # going on would end the run as a flood
+            reason = "the lasting fault took too many events to simulate; lower `within`"
+            self._world.event_log.give_up(Verdict(self._prop.name, Status.UNKNOWN, reason))
         self._results += self._caller.collect()
         return len(idle)
 

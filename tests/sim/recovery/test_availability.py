@@ -176,6 +176,12 @@ def test_a_failover_of_minutes_passes_unless_the_limit_is_shorter(within, status
     assert keep(Slow, Kill(target="n1")).status is status
 
 
+@pytest.mark.parametrize("limit", ["sim.recovery.caller._LAST_EVENT", "sim.recovery.availability.MOST_WORK"])
+def test_a_limit_on_work_leaves_a_stall_undecided(monkeypatch, limit):
+    monkeypatch.setattr(f"killpoint.{limit}", 1)
+    assert keep(Stubborn).status is Status.UNKNOWN
+
+
 @pytest.mark.medium
 def test_a_script_can_ask_for_the_check():
     with pytest.raises(PropertyFailedError, match="Available"), Cluster(Stubborn) as cluster:  # noqa: PT012
