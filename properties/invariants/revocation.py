@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+import math
+from collections.abc import Iterator
+from dataclasses import KW_ONLY, dataclass
 
 from ..history import Event, HistoryError, Incident, Observe, Value, render
 from ..judged import Judged, Need
@@ -15,28 +17,51 @@ __all__ = ["RevocationEnforced"]
 class RevocationEnforced:
     """No host accepts a token that was signed after its key was revoked.
 
-    Hosts report what they do with `host.observe`.  A token is any hashable value that identifies the signed item.
+    Hosts report what they do with `host.observe`.  A token is any hashable value that identifies the signed item.  A key is any hashable
+    value that identifies one key, such as its `kid`.  A rotated key needs a new value.
 
     - `signed=(key, token)`: by every signer, including the thief.
     - `revoked=key`: once the system promises that the key is no longer accepted.
     - `accepted=(key, token)` or `rejected=(key, token)`: by the host that verifies.
 
-    The order of these events decides, so a thief gains nothing by backdating a token.  The verdict is `unknown` if a key was stolen but the
-    run did not test its revocation, or if a token of a revoked key was accepted and no host reported signing it.
+    The order of these events decides, so a thief gains nothing by backdating a token.
+
+    A name in the scenario's `keys` may stand for whichever key is current.  The stolen keys are those with which the thief then signs.
+    The thief is any outsider that `Scenario.compromise` returns.
+
+    The verdict is `unknown` in these cases:
+
+    - A key was stolen, but the run did not test its revocation.
+    - A host accepted a late token before the revocation applied to it, and rejected none afterwards.
+    - A token of a revoked key was accepted, and no host reported signing it.
 
     A system that has lost more hosts for good than it tolerates need not revoke or verify.  Such a run is not `unknown`, but another run
     of the search must then test a revocation.
 
-    The evidence has the kind `accepted-after-revocation`.  Cost: constant per event.
+    The evidence has the kind `accepted-after-revocation`, or `revocation-overdue` if `within` was exceeded.  Cost: constant per event.
 
     Attributes:
         signed: The name under which hosts observe a signature.  `revoked`, `accepted` and `rejected` name the other observations.
+        per_host: If true, a key is revoked for each host when that host observes `revoked`, as in TUF, JWKS and OCSP.  It stays revoked
+            when the host restarts.
+        within: The seconds that the news may take.  That long after the first observation of `revoked`, the key is revoked for all
+            hosts, whatever the faults.  None means at once, or no limit if `per_host` is true.
+
+    Raises:
+        ValueError: `within` is not a finite number of at least 0.
     """
 
     signed: str = "signed"
     revoked: str = "revoked"
     accepted: str = "accepted"
     rejected: str = "rejected"
+    _: KW_ONLY
+    per_host: bool = False
+    within: float | None = None
+
+    def __post_init__(self) -> None:
+        if self.within is not None and not (isinstance(self.within, int | float) and 0 <= self.within < math.inf):
+            raise ValueError(f"RevocationEnforced: `within` is a finite number of seconds, at least 0, and not {self.within!r}")
 
     @property
     def name(self) -> str:
@@ -54,12 +79,18 @@ class _RevocationMonitor:
     def __init__(self, prop: RevocationEnforced) -> None:
         self._property = prop
         self._signed: dict[tuple[Value, Value], Observe] = {}
+        self._last_signature: dict[tuple[str, Value], int] = {}
+        """The index of each host's last signature with each key."""
         self._revoked: dict[Value, Observe] = {}
-        self._stolen: dict[Value, None] = {}
+        self._learned: dict[tuple[str, Value], Observe] = {}
+        self._thefts: list[Incident] = []
+        self._trusted: set[Value] = set()
         self._tested: set[Value] = set()
+        self._uninformed: dict[tuple[str, Value], None] = {}
+        """The hosts that accepted a late token of a key before its revocation applied to them, and have rejected none since."""
+        self._verifiers: set[str] = set()
         self._unsigned: tuple[Value, Value] | None = None
         self._late_tokens = 0
-        self._has_accepted = False
         self._owes_progress = True
 
     def excuse_progress(self) -> None:
@@ -67,73 +98,132 @@ class _RevocationMonitor:
         self._owes_progress = False
 
     def feed(self, event: Event) -> Verdict | None:
-        if isinstance(event, Incident) and event.kind == "strike" and event.detail.get("fault") == "compromise-key":
-            self._stolen[event.detail["target"]] = None
+        if isinstance(event, Incident):
+            self._note_incident(event)
         if not isinstance(event, Observe):
             return None
         prop = self._property
         if prop.revoked in event.values:
             self._revoked.setdefault(event.values[prop.revoked], event)
+            self._learned.setdefault((event.host, event.values[prop.revoked]), event)
         if (item := _get_observed_item(event, prop.signed)) is not None:
             self._signed.setdefault(item, event)
-        if (item := _get_observed_item(event, prop.rejected)) is not None and self._is_signed_after_revocation(item):
-            self._tested.add(item[0])
-            self._late_tokens += 1
+            self._last_signature[event.host, item[0]] = event.index
+        if (item := _get_observed_item(event, prop.rejected)) is not None:
+            self._note_rejection(item, event)
         if (item := _get_observed_item(event, prop.accepted)) is not None:
-            self._has_accepted = True
-            if self._is_signed_after_revocation(item):
-                return self._violation_verdict(item, event)
-            if item[0] in self._revoked and item not in self._signed:
-                self._unsigned = self._unsigned or item
+            return self._judge_acceptance(item, event)
         return None
 
-    def _is_signed_after_revocation(self, item: tuple[Value, Value]) -> bool:
-        return item[0] in self._revoked and item in self._signed and self._signed[item].index > self._revoked[item[0]].index
+    def _note_incident(self, event: Incident) -> None:
+        if event.kind == "strike" and event.detail.get("fault") == "compromise-key":
+            self._thefts.append(event)
+        elif event.kind == "remove":
+            self._uninformed = {(host, key): None for host, key in self._uninformed if host != event.host}
 
-    def _violation_verdict(self, item: tuple[Value, Value], accepted: Observe) -> Verdict:
+    def _note_rejection(self, item: tuple[Value, Value], event: Observe) -> None:
+        self._verifiers.add(event.host)
+        if self._is_signed_after(item, self._find_revocation(item[0], event)):
+            self._tested.add(item[0])
+            self._uninformed.pop((event.host, item[0]), None)
+            self._late_tokens += 1
+
+    def _judge_acceptance(self, item: tuple[Value, Value], event: Observe) -> Verdict | None:
+        key = item[0]
+        self._verifiers.add(event.host)
+        self._trusted.add(key)
+        revocation = self._find_revocation(key, event)
+        if revocation is not None and self._is_signed_after(item, revocation):
+            return self._violation_verdict(item, revocation, event)
+        if self._is_signed_after(item, self._revoked.get(key)):
+            self._uninformed[event.host, key] = None
+        if key in self._revoked and item not in self._signed:
+            self._unsigned = self._unsigned or item
+        return None
+
+    def _find_revocation(self, key: Value, event: Observe) -> Observe | None:
+        """Return the earliest revocation of `key` that applies to the host of `event` at its time."""
+        prop, first = self._property, self._revoked.get(key)
+        if first is None or self._is_overdue(first, event):
+            return first
+        if prop.per_host:
+            return self._learned.get((event.host, key))
+        return None if prop.within else first
+
+    def _is_overdue(self, revocation: Observe, event: Observe) -> bool:
+        within = self._property.within
+        return within is not None and event.time >= revocation.time + within
+
+    def _is_signed_after(self, item: tuple[Value, Value], revocation: Observe | None) -> bool:
+        return revocation is not None and item in self._signed and self._signed[item].index > revocation.index
+
+    def _violation_verdict(self, item: tuple[Value, Value], revocation: Observe, accepted: Observe) -> Verdict:
+        prop = self._property
         key, token = map(render, item)
-        chain = (
-            (self._revoked[item[0]], f"revokes the key {key}"),
-            (self._signed[item], f"signs {token} with it"),
-            (accepted, f"accepts {token}"),
-        )
-        lines = tuple(f"{event.time:.3f} s  {event.host} {what}" for event, what in chain)
-        evidence = Evidence("accepted-after-revocation", lines, events=tuple(event.index for event, _ in chain), hosts=(accepted.host,))
-        reason = f"{accepted.host} accepted a token that was signed after the key {key} was revoked"
-        return Verdict(self._property.name, Status.INVALID, reason, evidence)
+        chain = ((revocation, f"revokes the key {key}"), (self._signed[item], f"signs {token} with it"), (accepted, f"accepts {token}"))
+        lines = [f"{event.time:.3f} s  {event.host} {what}" for event, what in chain]
+        kind, reason = "accepted-after-revocation", f"{accepted.host} accepted a token that was signed after the key {key} was revoked"
+        has_learned = (accepted.host, item[0]) in self._learned
+        if prop.within and not has_learned:
+            kind = "revocation-overdue"
+            reason += f", {accepted.time - revocation.time:.3f} s after the revocation (the limit is {prop.within:g} s)"
+        elif not prop.per_host and not has_learned and revocation.host in self._verifiers:
+            lines.append("If each verifier reports its own revocation, use RevocationEnforced(per_host=True).")
+        evidence = Evidence(kind, tuple(lines), events=tuple(event.index for event, _ in chain), hosts=(accepted.host,))
+        return Verdict(prop.name, Status.INVALID, reason, evidence)
 
     def finish(self) -> Verdict:
-        gap = self._describe_coverage_gap()
+        prop = self._property
+        if self._unsigned is not None:
+            reason = f"a token of a revoked key was accepted, but no host observed {prop.signed}={render(self._unsigned)}"
+            return Verdict(prop.name, Status.UNKNOWN, reason)
+        gap = next(self._list_coverage_gaps(), None)
+        if gap and self._owes_progress:
+            return Verdict(prop.name, Status.UNKNOWN, gap)
         if gap:
-            return Verdict(self._property.name, Status.UNKNOWN, gap)
-        if any(key not in self._tested for key in self._stolen):
-            return Verdict(self._property.name, Status.VALID, "too many hosts were lost for good to test the revocation")
+            return Verdict(prop.name, Status.VALID, "too many hosts were lost for good to test the revocation")
         reason = "no token that was signed after a revocation was accepted" if self._revoked else "no key was stolen or revoked"
-        return Verdict(self._property.name, Status.VALID, reason)
+        return Verdict(prop.name, Status.VALID, reason)
 
     def count_judged(self) -> Judged:
         prop = self._property
-        observed = {prop.signed: bool(self._signed), prop.revoked: bool(self._revoked), prop.accepted: self._has_accepted}
+        observed = {prop.signed: bool(self._signed), prop.revoked: bool(self._revoked), prop.accepted: bool(self._trusted)}
         needs = tuple(Need.for_observation(name, met=met) for name, met in observed.items())
-        is_excused = self._stolen and not self._owes_progress
+        is_excused = self._thefts and not self._owes_progress
         if is_excused or self._tested:
             needs += (Need("a rejected token that was signed after a revocation", met=bool(self._tested)),)
         return Judged(self._late_tokens, "revoked token", needs)
 
-    def _describe_coverage_gap(self) -> str:
-        """Return why the run does not show that revocation works, or an empty string if it does."""
+    def _list_coverage_gaps(self) -> Iterator[str]:
+        """Yield the reasons why the run does not show that revocation works."""
         prop = self._property
-        if self._unsigned is not None:
-            return f"a token of a revoked key was accepted, but no host observed {prop.signed}={render(self._unsigned)}"
-        if not self._owes_progress:
-            return ""
-        for key in self._stolen:
+        for theft in self._thefts:
+            if theft.detail.get("effect") != "nothing":
+                yield from self._list_theft_gaps(theft)
+        for host, key in self._uninformed:
+            advice = "let the run last longer" if prop.within else "set `within` to limit how long the news may take"
+            yield f"{host} accepted a token of the revoked key {render(key)}, and rejected none once the revocation applied to it; {advice}"
+
+    def _list_theft_gaps(self, theft: Incident) -> Iterator[str]:
+        prop, name = self._property, theft.detail["target"]
+        keys = self._list_used_keys(theft)
+        if name in self._revoked or any(key == name for _, key in self._last_signature):
+            keys.insert(0, name)
+        elif all(key in self._revoked and self._revoked[key].index < theft.index for key in keys):
+            thief = "no outsider that `compromise` returned then signed with a valid key"
+            yield f"the key {render(name)} was stolen, but no host observed {prop.revoked}={render(name)}, and {thief}"
+        for key in keys:
             if key not in self._revoked:
-                return f"the key {render(key)} was stolen, but no host observed {prop.revoked}={render(key)}"
-            if key not in self._tested:
+                yield f"the key {render(key)} was stolen, but no host observed {prop.revoked}={render(key)}"
+            elif key not in self._tested:
                 needed = f"`{prop.signed}` and then `{prop.rejected}` for a token of that key"
-                return f"the revocation of {render(key)} was not tested: after it, no hosts observed {needed}"
-        return ""
+                yield f"the revocation of {render(key)} was not tested: once it applied, no hosts observed {needed}"
+
+    def _list_used_keys(self, theft: Incident) -> list[Value]:
+        """Return the keys with which the thieves signed after a theft.  A key that nobody accepted or revoked may be their own."""
+        thieves = theft.detail.get("thieves", ())
+        used = [key for (host, key), index in self._last_signature.items() if host in thieves and index > theft.index]
+        return [key for key in used if key in self._trusted or key in self._revoked]
 
 
 def _get_observed_item(event: Observe, name: str) -> tuple[Value, Value] | None:

@@ -17,7 +17,7 @@ from ..interpose.filesystem import descriptors, file_locks, files, listing, memo
 from ..interpose.filesystem.os_aliases import list_aliases
 from ..interpose.imported_names import Replacements, restore_originals, search_modules
 from ..interpose.network import dns, polling, socket_class, socket_descriptors
-from ..interpose.packages import cffi_functions, libpq, psutil_calls
+from ..interpose.packages import cffi_functions, cryptography_keys, libpq, psutil_calls
 from ..interpose.process import (
     credentials,
     environment,
@@ -54,7 +54,7 @@ _OTHER_MODULES = (
     *(dns, polling, socket_class),
     *(exit_hooks, file_input, host_signals, interpreter, logged_errors, logs, mutexes, resource_limits, system_info, unsupported),
     *(environment, times, randomness, shared_generators, uuids, object_ids),
-    *(c_calls, foreign, libpq, psutil_calls),
+    *(c_calls, foreign, cryptography_keys, libpq, psutil_calls),
     *(finalize_callbacks, waiters, scopes),
 )
 """The other modules whose `PATCHES` every world installs."""

@@ -13,6 +13,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from ...properties.history import Value
 from ..execution.clients import Clients
 from ..execution.injection import inject_fault, outcome_detail
 from ..fault import ANY, FaultOutcome
@@ -63,13 +64,16 @@ class Injector:
             raise ScenarioError(f"{self._label}: with shared_memory=True, {target} runs on {host}; aim the fault at {host}")
         # A fault can run a host, which can reach the boundary of another fault.  So strikes nest.
         outer = world.strike_index, world.strike_action, world.striking
-        index = world.strike_index = world.incident("strike", None, None, action=number, fault=fault.kind(), target=target)
+        detail: dict[str, Value] = {"action": number, "fault": fault.kind(), "target": target}
+        index = world.strike_index = world.event_log.emit("strike", None, None, detail)
         world.strike_action, world.striking = number, fault
         # Read the phases before the fault can change them.
         phases = {name: str(machine.observed.get("phase", "")) for name, machine in world.machines.items()}
         with world.drive:
             result = delivered or inject_fault(fault, number, world)
         world.strike_index, world.strike_action, world.striking = outer
+        if "theft" in fault.tagged():  # RevocationEnforced reads these from the history when the run ends
+            detail.update(effect=result.effect, thieves=tuple(name for name in result.hosts if world.machines[name].role == "outsider"))
         if world.event_log.trace is not None:
             world.event_log.amend(index, outcome_detail(result))
         if result.effect == "struck":
