@@ -76,12 +76,14 @@ def repository(host):
 
 def mirror(host):
     """Sign each release with the next of the stolen keys."""
-    loot = []
+    loot, seen = [], set()
     while True:
         message = host.receive()
         if isinstance(message.body, tuple):
             pem, files = message.body
-            loot.insert(0, (dict(files), CryptoSigner(load_pem_private_key(pem, None))))
+            if pem not in seen:
+                seen.add(pem)
+                loot.insert(0, (dict(files), CryptoSigner(load_pem_private_key(pem, None))))
         elif not loot:
             message.reply(None)
         else:
@@ -174,6 +176,7 @@ class PowerLosses(Scenario):
     outsiders = {"repository": repository, "mirror": mirror}
     tolerates = 1
     run_for = 2.0
+    calm = 5.0  # the mirror tries one stolen key every 0.4 s
     message_noise = []
     keys = ("online",)
     faults = faults.key_compromise() | faults.power_losses()

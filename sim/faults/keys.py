@@ -17,9 +17,8 @@ __all__ = ["CompromiseKey", "key_compromise"]
 class CompromiseKey(Fault, frozen=True):
     """An attacker steals the private key of `issuer`, and the theft is detected after `duration` seconds.
 
-    The scenario defines what the attacker does (`Scenario.compromise`) and how the system reacts (`Scenario.notice`).  In the issuance
-    cluster, an external host signs backdated documents, and an operator then revokes the key.  Signatures made between the theft and the
-    revocation are suspect.  After the revocation is in the log, none may be accepted, whatever time it claims.
+    The scenario defines what the attacker does (`Scenario.compromise`) and how the system reacts (`Scenario.notice`).
+    `issuer` is a name in the scenario's `keys`.  It may stand for whichever key is current, so a rotated key can be stolen again.
     """
 
     tags: ClassVar[Collection[str]] = ("theft",)

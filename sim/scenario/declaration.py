@@ -301,7 +301,7 @@ class Scenario:
         """Handle the theft of `key`, for example by giving it to an attacker host.  `CompromiseKey` calls this hook.
 
         Returns:
-            The affected hosts.  If there are none, the fault has no effect.
+            The affected hosts.  If there are none, the fault has no effect.  `RevocationEnforced` takes the outsiders for the thieves.
         """
         return ()
 

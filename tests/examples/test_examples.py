@@ -1,7 +1,7 @@
 """The examples give the results that their docstrings and docs/explanation/bugs-found.md describe.
 
 The tests of old releases need the folder of `pip install --target DIR -r examples/bugs/requirements.txt` in KILLPOINT_OLD_PACKAGES.
-Install examples/bugs/raft-requirements.txt there too, with `--no-deps`.
+Install examples/bugs/raft-requirements.txt and tuf-requirements.txt there too, with `--no-deps`.
 """
 
 import json
@@ -109,6 +109,17 @@ def test_the_raft_library_fails(schedule, old_packages):
     code, output = run_killpoint("replay", f"examples/schedules/{schedule}", packages=old_packages)
     assert code == 1, output
     assert RAFT_SCHEDULES[schedule] in output
+
+
+@pytest.mark.parametrize(("schedule", "text"), [("tuf-revoked-key.json", "was revoked"), ("tuf-missing-root.json", "metadata/root.json")])
+def test_the_tuf_updater_fails_and_its_correction_passes(schedule, text, old_packages, tmp_path):
+    code, output = run_killpoint("replay", f"examples/schedules/{schedule}", packages=old_packages)
+    assert code == 1, output
+    assert text in output
+    saved = json.loads((ROOT / "examples/schedules" / schedule).read_text(encoding="utf-8"))
+    (tmp_path / schedule).write_text(json.dumps({**saved, "scenario": "examples/bugs/tuf_updater.py:Corrected"}), encoding="utf-8")
+    code, output = run_killpoint("replay", str(tmp_path / schedule), packages=old_packages)
+    assert code == 0, output
 
 
 def test_oxidedb_passes_without_power_losses(old_packages, tmp_path):

@@ -82,6 +82,18 @@ def test_the_token_service_fails_as_the_tutorial_shows_and_passes_with_the_fix(p
 
 
 @pytest.mark.slow
+def test_the_stale_key_cache_fails_as_the_page_shows_and_passes_with_the_fix(paste, shell):
+    page = "docs/how-to/test-key-rotation.md"
+    paste(page)
+    command, _, shown = blocks(page, "console")[0].removeprefix("$ ").partition("\n")
+    found = shell(command)
+    assert doctest.OutputChecker().check_output(shown, found.stdout, doctest.ELLIPSIS), found.stdout
+    paste(page, *blocks(page, "py"))
+    fixed = shell(command)
+    assert fixed.returncode == 0, fixed.stdout
+
+
+@pytest.mark.slow
 def test_the_crash_report_is_as_the_page_shows_and_its_fix_works(paste, shell):
     page = "docs/how-to/crash-sweep.md"
     paste(page)

@@ -1,6 +1,7 @@
-"""Generate a key of each kind that the installed `cryptography` has, and use it.  As a script, print their fingerprints."""
+"""Generate a key of each kind that the installed `cryptography` has, and use it.  As a script, serve their fingerprints."""
 
 import json
+import socket
 import warnings
 from datetime import UTC, datetime
 from hashlib import sha256
@@ -76,4 +77,5 @@ def fingerprint_keys():
 
 
 if __name__ == "__main__":
-    print(json.dumps(fingerprint_keys()))  # noqa: T201
+    with socket.create_server(("", 8000)) as server, server.accept()[0] as connection:
+        connection.sendall(json.dumps(fingerprint_keys()).encode())
