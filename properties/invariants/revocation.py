@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import KW_ONLY, dataclass
+from typing import cast
 
 from ..history import Event, HistoryError, Incident, Observe, Value, render
 from ..judged import Judged, Need
@@ -164,7 +165,7 @@ class _RevocationMonitor:
         lines = [f"{event.time:.3f} s  {event.host} {what}" for event, what in chain]
         kind, reason = "accepted-after-revocation", f"{accepted.host} accepted a token that was signed after the key {key} was revoked"
         has_learned = (accepted.host, item[0]) in self._learned
-        if prop.within and not has_learned:
+        if prop.within and not (prop.per_host and has_learned):
             kind = "revocation-overdue"
             reason += f", {accepted.time - revocation.time:.3f} s after the revocation (the limit is {prop.within:g} s)"
         elif not prop.per_host and not has_learned and revocation.host in self._verifiers:
@@ -220,8 +221,8 @@ class _RevocationMonitor:
                 yield f"the revocation of {render(key)} was not tested: once it applied, no hosts observed {needed}"
 
     def _list_used_keys(self, theft: Incident) -> list[Value]:
-        """Return the keys with which the thieves signed after a theft.  A key that nobody accepted or revoked may be their own."""
-        thieves = theft.detail.get("thieves", ())
+        """Return the keys with which the thieves signed after a theft.  A key that no host accepted or revoked may be their own."""
+        thieves = cast("Collection[str]", theft.detail.get("thieves", ()))
         used = [key for (host, key), index in self._last_signature.items() if host in thieves and index > theft.index]
         return [key for key in used if key in self._trusted or key in self._revoked]
 

@@ -77,6 +77,7 @@ PER_HOST = {"per_host": True}
         ({"within": 3}, (ISSUER, *forge("k", 1, "accepted"), *forge("k", 2, "accepted")), "invalid", "the limit is 3 s"),
         ({"within": 3}, (ISSUER, *forge("k", 1, "accepted"), *forge("k", 1, "accepted")), "invalid", "the limit is 3 s"),
         ({"within": 9}, (ISSUER, *forge("k", 1, "accepted"), *forge("k", 2, "rejected")), "unknown", "last longer"),
+        ({"within": 1}, (V1, *forge("k", 1, "accepted")), "invalid", "the limit is 1 s"),
         ({"within": 0}, (ISSUER, *forge("k", 1, "accepted")), "invalid", "v1 accepted"),
         ({"within": 9, **PER_HOST}, (ISSUER, V1, *forge("k", 1, "accepted")), "invalid", "v1 accepted"),
         ({"within": 1, **PER_HOST}, (ISSUER, *forge("k", 1, "accepted")), "invalid", "the limit is 1 s"),
