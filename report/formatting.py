@@ -14,6 +14,7 @@ from ..properties._secrets.masking import LONGEST_SECRET, mask, mask_ends, note_
 from ..properties._support.phrases import escape_unprintable
 from ..properties.history import Value, render
 from ..sim.recording.trace import TraceEvent
+from .cells import name_cells
 from .segments import label_segment, segment_of
 
 __all__ = [
@@ -87,8 +88,8 @@ def format_speed(schedules: int, seconds: float) -> str:
 
 
 def clean(text: str, limit: int = 400) -> str:
-    """Return `text` as one printable line.  Mask its secrets, cut its middle if it exceeds `limit`, and escape unprintable characters."""
-    text = mask_ends(text, limit)
+    """Return `text` as one printable line.  Name notebook cells, mask secrets, cut the middle beyond `limit`, and escape the rest."""
+    text = mask_ends(name_cells(text), limit)
     if len(text) > limit:
         text = text[: limit - 20] + " ... " + text[-15:]
     return escape_unprintable(text)

@@ -8,6 +8,7 @@ from pathlib import PurePath
 
 from msgspec import Struct
 
+from ..cells import name_cells
 from ..formatting import clean, format_count, seconds, short
 from .fitting import WIDTH, wrap_line
 from .statements import StatementReport, statement_report_lines
@@ -32,7 +33,7 @@ class SourceLine(Struct, frozen=True):
     function: str
 
     def __str__(self) -> str:
-        return f"{PurePath(self.file).name}:{self.line} {self.function}"
+        return f"{name_cells(PurePath(self.file).name)}:{self.line} {self.function}"
 
 
 class StoryRow(Struct, frozen=True):

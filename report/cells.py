@@ -1,0 +1,29 @@
+"""Name a notebook's cells as its tracebacks do: `In[3]` in place of the kernel's file `1530899669.py`.
+
+Only text for readers changes.  Schedules keep the file's name, which follows from the cell's source and not from the order of execution.
+"""
+
+from __future__ import annotations
+
+import re
+import sys
+
+__all__ = ["name_cells"]
+
+_CELL_FILE = re.compile(r"(?<![\w./-])(?:[\w./-]*/ipykernel_\d+/)?(\d+\.py)\b")
+
+
+def name_cells(text: str) -> str:
+    """Replace the path or the file name of each cell of the running kernel with the cell's name."""
+    if "ipykernel.compiler" not in sys.modules or ".py" not in text:
+        return text
+    return _CELL_FILE.sub(_name_cell, text)
+
+
+def _name_cell(match: re.Match[str]) -> str:
+    shell = sys.modules["IPython"].get_ipython()
+    if shell is None:
+        return match[0]
+    folder = sys.modules["ipykernel.compiler"].get_tmp_directory()
+    label = shell.compile.format_code_name(f"{folder}/{match[1]}")
+    return match[0] if label is None else str(label[1])
