@@ -100,7 +100,8 @@ const readRun = (table) => {
     if (kind[i] === "send") return `${body(i)} to ${field(i, "to")}`;
     if (kind[i] === "drop" && isFlight(i)) return `${body(cause[i])} from ${host(cause[i])}, dropped: ${field(i, "why") || "lost"}`;
     if (isFlight(i)) return `${body(cause[i])} from ${host(cause[i])}${irregularOf.has(i) ? `, ${irregularOf.get(i)}` : ""}`;
-    return fields(i).map(([key, value]) => (kind[i] === "observe" || kind[i] === "suspend" ? `${key}=${value}` : value)).join("  ");
+    const named = ["observe", "suspend", "connection-reset", "connection-drop"].includes(kind[i]);
+    return fields(i).map(([key, value]) => (named ? `${key}=${value}` : value)).join("  ");
   };
   const state = (i) => {                          // the observations of the event's host up to that event
     const known = new Map();

@@ -202,17 +202,22 @@ const paintScenery = (run, view, { inPast, grid, shapes, words, room }) => {
   const MARKS = {
     kill: ["kill", "killed"], "power-loss": ["power", "power loss"], restart: ["up", "restart"], crash: ["crash", "crash:"],
     exit: ["exit", "exited"], pause: ["pause", "paused"], resume: ["play", "resumed"], suspend: ["pause", "statement suspended"],
-    "connection-reset": ["bolt", "connection reset, to"], "connection-drop": ["bolt", "connection dropped, to"],
+    "connection-reset": ["bolt", "reset"], "connection-drop": ["bolt", "dropped silently"],
+  };
+  const tellMark = (i, kind, shape, word) => {
+    if (shape !== "bolt") return `${word} ${run.field(i, kind === "restart" ? "incarnation" : kind === "crash" ? "error" : "peer")}`.trim();
+    const half = run.field(i, "half_open") === "True" ? ", half-open" : "";
+    return `connection to ${run.field(i, "peer")}:${run.field(i, "port")} ${word}${half}`;
   };
   const paintMarks = () => {
     for (let i = 0; i < run.count; i++) {
       const lane = run.lane[i], kind = run.kind[i];
       if (!Object.hasOwn(MARKS, kind) || lane < 0 || !there(lane) || view.folded[i] || (view.alone && !inPast(i))) continue;
       const power = kind === "kill" && run.field(i, "mode") === "power", [shape, word] = MARKS[power ? "power-loss" : kind];
-      const told = `${word} ${run.field(i, kind === "restart" ? "incarnation" : kind === "crash" ? "error" : "peer")}`.trim();
-      const loud = ["kill", "power", "crash"].includes(shape), y = Y[i] + (i === run.violation ? -6 : 3.5);
+      const told = tellMark(i, kind, shape, word);
+      const loud = ["kill", "power", "crash", "bolt"].includes(shape), y = Y[i] + (i === run.violation ? -6 : 3.5);
       mark(words, shape, x(lane), Y[i], faded(i).trim());
-      const options = { style: `mark ${shape}${faded(i)}`, bold: loud, force: loud && close, most: 240 };
+      const options = { style: `mark ${shape}${faded(i)}`, bold: loud, force: loud && close, most: 300 };
       label(words, told, [0, 9, -9].flatMap((down) => [[x(lane) + 11, y + down], [x(lane) - 11, y + down, "end"]]), options);
     }
   };
