@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -29,6 +30,7 @@ from .properties.specification import Specification, SpecificationError
 from .properties.verdict import Status, Verdict
 from .properties.workloads import Workload
 from .report.diagrams.history import history_html
+from .report.diagrams.history_still import history_still
 from .report.page import wrap_in_iframe
 
 __all__ = ["Picture", "draw"]
@@ -39,8 +41,9 @@ PATIENCE = 10.0
 class Picture:
     """The diagram of a history.  Save it as an HTML page, or display it in a notebook."""
 
-    def __init__(self, page: str) -> None:
+    def __init__(self, page: str, still: Callable[[], str] = str) -> None:
         self._page = page
+        self._still = still  # only a notebook needs the static picture
 
     @classmethod
     def of(cls, examined: Examined, title: str, timeout: float | None = None) -> Picture:
@@ -51,13 +54,16 @@ class Picture:
             title: The heading of the page.
             timeout: The most seconds to search for orders, capped at 10.
         """
+        still = partial(history_still, examined.operations, examined.verdict, title)
         if examined.workload:
-            return cls(_transactions_page(examined, title))
+            return cls(_transactions_page(examined, title), still)
         if examined.specification is None:
-            return cls(history_html(examined.history, examined.operations, title=title, verdict=examined.verdict, parts=examined.parts))
+            page = history_html(examined.history, examined.operations, title=title, verdict=examined.verdict, parts=examined.parts)
+            return cls(page, still)
         history, operations = examined.history, examined.operations
         weaker = bool(examined.weaker)
-        return cls(_object_page(history, operations, operations, examined.specification, examined.verdict, title, timeout, weaker=weaker))
+        page = _object_page(history, operations, operations, examined.specification, examined.verdict, title, timeout, weaker=weaker)
+        return cls(page, still)
 
     def html(self) -> str:
         """Return the diagram as a self-contained HTML page."""
@@ -72,7 +78,7 @@ class Picture:
         write_atomically(path, [self._page.encode()])
 
     def _repr_html_(self) -> str:
-        return wrap_in_iframe(self._page, 560)
+        return wrap_in_iframe(self._page, 560) + self._still()
 
     def __repr__(self) -> str:
         return f"<Picture of {len(self._page):,} bytes: show it in a notebook, or save(path)>"
@@ -103,7 +109,7 @@ def draw(
     """
     operations: Sequence[Operation] = history.operations
     if model is None:
-        return Picture(history_html(history, operations, title=title))
+        return Picture(history_html(history, operations, title=title), partial(history_still, operations, None, title))
     if isinstance(model, str):
         return Picture.of(examine(history, Question.of(model), PATIENCE if timeout is None else timeout), title, timeout)
     if isinstance(model, GraphProperty):
@@ -118,7 +124,8 @@ def draw(
     if isinstance(prop, Isolation):
         return Picture.of(Examined(prop.judge(checked), history, checked, workload=prop.workload, level=prop.level), title)
     verdict = prop.judge(checked, _deadline(timeout))
-    return Picture(_object_page(history, operations, checked, prop.specification, verdict, title, timeout))
+    page = _object_page(history, operations, checked, prop.specification, verdict, title, timeout)
+    return Picture(page, partial(history_still, operations, verdict, title))
 
 
 def _deadline(timeout: float | None) -> Callable[[], bool]:

@@ -11,6 +11,7 @@ require("pandas", "killpoint.plots")
 
 from .distributions import failover, failure_rate  # noqa: E402  # after the checks, which give a better message
 from .graphs import graph  # noqa: E402
+from .sweeps import sweep  # noqa: E402
 from .timeseries import availability, latency, throughput  # noqa: E402
 
-__all__ = ["availability", "failover", "failure_rate", "graph", "latency", "throughput"]
+__all__ = ["availability", "failover", "failure_rate", "graph", "latency", "sweep", "throughput"]

@@ -6,7 +6,7 @@ up to a given time to capture the hosts' state.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import closing
 from functools import cached_property
 from html import escape
@@ -31,6 +31,7 @@ from ..properties.graph_events import merge_events
 from ..properties.history import History
 from ..properties.linearizability.checker import Linearizable
 from ..properties.verdict import Evidence, Verdict
+from ..report.diagrams.spacetime import run_title
 from ..report.failures.races import RaceReport
 from ..report.failures.statements import StatementReport
 from ..report.failures.story import Story, StoryRow
@@ -50,6 +51,7 @@ from .failovers import failover_table
 from .references import read
 from .tables import Trace, Verdicts, fault_table, operation_table
 from .times import HALF_A_MICROSECOND, end_of, parse_time
+from .variants import compare, derive_variant, sweep_table
 from .views import Explanation, Timeline
 
 if TYPE_CHECKING:
@@ -80,6 +82,8 @@ class Run:
         # The file's notes describe the run with the file's own mutant, so a variant is not compared with them.
         self._filed = None if varied else filed
         self._varies = filed if varied else None
+        self._original: Record | None = None
+        self._missed: str | None = None
 
     # -- results ----------------------------------------------------------------------------------
 
@@ -141,8 +145,11 @@ class Run:
     def comparison(self) -> str:
         """The result compared with the file: `same failure`, `different failure` or `passes now`.
 
-        If the file records no failure, it is `fails` or `passes`.
+        If the file records no failure, it is `fails` or `passes`.  A result of `what_if` is compared with the run that it came from, and
+        is `unknown` if it has no verdict.
         """
+        if self._original is not None:
+            return compare(self._original, self.record)
         if self.noted is None:
             return "fails" if self.failure is not None else "passes"
         if self.failure is None:
@@ -169,6 +176,8 @@ class Run:
     @cached_property
     def stale(self) -> str | None:
         """A warning if the schedule passes but some faults that originally took effect no longer do, or else None."""
+        if self._original is not None:
+            return self._missed
         if self._varies is not None:
             return variant_warning(self._varies, self.record)
         return None if self._filed is None else stale_warning(self._filed, self.record, self.scenario)
@@ -188,6 +197,61 @@ class Run:
             ScenarioError: The scenario has no such mutant.
         """
         return Run(run(self.schedule.replace(mutant=name), self.scenario, trace=True), self.scenario, self._filed or self._varies)
+
+    def what_if(
+        self,
+        fault: int | str | None = None,
+        /,
+        *,
+        without: int | str | Sequence[int | str] = (),
+        settings: Mapping[str, object] | None = None,
+        **changes: object,
+    ) -> Run:
+        """Run the schedule again without a fault, with a changed fault, or with other settings.
+
+        Args:
+            fault: The fault to change: its `action` in `faults`, or its kind, such as `"pause"`.  A run's only fault needs no name.
+            without: The fault to remove, or a list of them.
+            settings: New values for some of the scenario's settings.
+            **changes: The fault's new time `at`, its `duration`, or its other parameters, such as `target`.  A fault with an injection
+                point is armed at `at`.  A duration of 0 lasts until the recovery phase, and any other delays that phase if necessary.
+
+        Returns:
+            The new run.  Its `comparison` refers to this run, which is not changed.
+
+        Raises:
+            TypeError: Nothing is changed, or the fault has no such parameter.
+            ValueError: No fault or several faults match, a value is invalid, or the scenario has no such setting or host.
+        """
+        removed = without if isinstance(without, list | tuple | range) else [without]
+        variant = derive_variant(self.record, self.scenario, fault, changes, _check_settings(settings), removed)
+        record = variant.execute(self.scenario, trace=True)
+        result = Run(record, self.scenario.fitted(record.schedule.settings))
+        result._original = self.record
+        strike = variant.find_strike(record)
+        if variant.changed is not None and record.failure is None and (strike is None or not strike.struck):
+            result._missed = "The changed fault did not take effect, so this run did not test it."
+        return result
+
+    def sweep(
+        self, fault: int | str | None = None, /, *, settings: Mapping[str, Iterable[object]] | None = None, **changes: Iterable[object]
+    ) -> Table:
+        """Try `what_if` with every combination of values, to see for which of them the failure remains.
+
+        Args:
+            fault: The fault to change, as for `what_if`.
+            settings: A list of values for each setting to vary.
+            **changes: A list of values for `at`, `duration` or another parameter of the fault.
+
+        Returns:
+            One row for each run: its values, its `comparison` with this run, the `effect` of the changed fault, and the failed `property`.
+            `killpoint.plots.sweep` draws the table.
+
+        Raises:
+            TypeError: Nothing is varied, an argument is not a list, or the fault has no such parameter.
+            ValueError: A list is empty, or `what_if` rejects a value.
+        """
+        return sweep_table(self.record, self.scenario, fault, changes, _check_settings(settings))
 
     def shrink(self, *, max_runs: int | None = None) -> Run:
         """Search for a smaller schedule that fails in the same way.
@@ -260,8 +324,7 @@ class Run:
         """
         if prop is None:
             prop = next((each for each in self.scenario.properties if isinstance(each, Linearizable)), None)
-        mutant = f" with {self.schedule.mutant}" if self.schedule.mutant else ""
-        return draw(self.history, prop, title=f"{self.schedule.scenario}{mutant}, seed {self.schedule.seed}")
+        return draw(self.history, prop, title=run_title(self.record))
 
     @property
     def graph(self) -> HistoryGraph:
@@ -421,6 +484,12 @@ class Run:
 
     def _repr_html_(self) -> str:
         return f"<pre>{escape(str(self))}</pre>"
+
+
+def _check_settings(settings: Mapping[str, object] | None) -> Mapping[str, object]:
+    if not isinstance(settings, Mapping | None):
+        raise TypeError(f"settings must be a mapping from the names of settings to values, and not {settings!r:.60}")
+    return settings or {}
 
 
 def load(path: str | Path, scenario: type[Scenario] | None = None) -> Run:

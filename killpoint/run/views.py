@@ -11,7 +11,8 @@ from ..explore.explain.failure import FailureReport
 from ..properties._support.atomic_write import write_atomically
 from ..properties.graph import causal_words
 from ..properties.verdict import Verdict
-from ..report.diagrams.spacetime import spacetime_fragment, spacetime_html
+from ..report.diagrams.spacetime import run_title, spacetime_fragment, spacetime_html
+from ..report.diagrams.spacetime_still import spacetime_still
 from ..report.failures.notes import note_lines
 from ..report.failures.races import RaceReport, race_report_lines
 from ..report.failures.statements import statement_report_html
@@ -55,7 +56,7 @@ class Timeline:
         write_atomically(path, [self.html().encode()])
 
     def _repr_html_(self) -> str:
-        return self._render(spacetime_fragment)
+        return self._render(spacetime_fragment) + spacetime_still(self._record, run_title(self._record), self._until)
 
     def __str__(self) -> str:
         return "\n".join(timeline_lines(self._record.trace or (), until=self._until))

@@ -50,7 +50,7 @@ from ..wire import build_statement_report, label_server_traffic
 from .layout import DiagramLayout, arrange
 from .spacetime_data import Item, evidence_items, table
 
-__all__ = ["MissingTraceError", "spacetime_fragment", "spacetime_html"]
+__all__ = ["MissingTraceError", "run_title", "spacetime_fragment", "spacetime_html"]
 
 _SCRIPTS = ("run.js", "text.js", "scenery.js", "drawing.js", "details.js", "page.js")
 _STATEMENT_ROWS = 200
@@ -87,7 +87,7 @@ def spacetime_html(
     events = sorted((event for event in trace if event.time <= ended), key=lambda event: event.index)
     layout = arrange(events, record.hosts, ended)
     flights = arrows(events)
-    heading = clean(title or _title(record), 200)
+    heading = clean(title or run_title(record), 200)
     data = table(msgspec.structs.replace(record, ended=ended), events, layout, flights)
     items, decisive = evidence_items(record, events)
     statements = build_statement_report(msgspec.structs.replace(record, trace=tuple(events)), _STATEMENT_ROWS, story)
@@ -108,7 +108,8 @@ def spacetime_fragment(record: Record, *, height: int = 820, **options: Any) -> 
     return wrap_in_iframe(spacetime_html(record, **options), height)
 
 
-def _title(record: Record) -> str:
+def run_title(record: Record) -> str:
+    """Return the default heading of a run's diagrams."""
     mutant = f" with {record.schedule.mutant}" if record.schedule.mutant else ""
     return f"{record.schedule.scenario}{mutant}, seed {record.schedule.seed}"
 

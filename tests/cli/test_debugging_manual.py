@@ -40,4 +40,4 @@ def test_a_command_prints_what_the_page_shows(block: str, killpoint: Killpoint, 
 def test_the_python_sessions_print_what_the_page_shows() -> None:
     test = doctest.DocTestParser().get_doctest("\n".join(blocks("pycon")), {}, "debugging.md", None, 0)
     results = doctest.DocTestRunner(optionflags=FLAGS).run(test)
-    assert (results.failed, results.attempted) == (0, 5)
+    assert (results.failed, results.attempted) == (0, 8)
