@@ -1,4 +1,4 @@
-"""Make `pytest --pdb` stop inside the failing host.
+"""Make `pytest --pdb` stop inside the failing host.  PYTEST_DONT_REWRITE
 
 A failed Killpoint test raises its error long after the run has ended, so the traceback shows only reporting code.  This plugin replays the
 saved schedule, and hands the host's frames to pytest's own debugger while the run is stopped at the failure.  `--pdbcls` and output
