@@ -45,7 +45,6 @@ from ..sim.scenario import Scenario
 from ..sim.schedule import Schedule
 from ..sim.session import Session, run
 from ..tables import Table
-from ..visualize import Picture, draw
 from .failovers import failover_table
 from .references import read
 from .tables import Trace, Verdicts, fault_table, operation_table
@@ -55,6 +54,7 @@ from .views import Explanation, Timeline
 if TYPE_CHECKING:
     from ..debugging.diff import Difference
     from ..properties.graph import HistoryGraph, Node
+    from ..visualize import Picture
 
 __all__ = ["Run", "load"]
 
@@ -258,6 +258,8 @@ class Run:
         Returns:
             A `Picture` to save or to display in a notebook.
         """
+        from ..visualize import draw  # noqa: PLC0415  # imports every checker and reader
+
         if prop is None:
             prop = next((each for each in self.scenario.properties if isinstance(each, Linearizable)), None)
         mutant = f" with {self.schedule.mutant}" if self.schedule.mutant else ""
