@@ -12,7 +12,7 @@ import sys
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from . import _unpatched
+from . import _unpatched, _unrewritten
 from ._compat import finder as _finder
 
 if TYPE_CHECKING:
@@ -130,6 +130,7 @@ _HOME = {name: module for module, names in _HOMES.items() for name in names}
 _MODULES = {"faults": "sim.faults", "nemeses": "nemeses", "servers": "servers", "strategies": "strategies", "plots": "plots"}
 _MODULES["loading"] = "run.loading"  # the released path of `SearchResults`, which programs use without importing it
 
+_unrewritten.install()  # first, so that the other finders come before it
 _unpatched.install()
 _finder.install()
 

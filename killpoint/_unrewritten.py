@@ -27,24 +27,14 @@ def _is_spared(name: str) -> bool:
     return name.startswith(f"{__package__}.")
 
 
-def _is_rewriter(finder: object) -> bool:
-    return type(finder).__module__.startswith("_pytest.")
-
-
 class _Finder(MetaPathFinder):
     def find_spec(self, fullname: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
-        if not _is_spared(fullname):
-            return None
-        # A module that pytest would not take is left to the later finders, which may belong to other tools.
-        for rewriter in filter(_is_rewriter, sys.meta_path):
-            if rewriter.find_spec(fullname, path, target) is not None:
-                return PathFinder.find_spec(fullname, path, target)
-        return None
+        return PathFinder.find_spec(fullname, path, target) if _is_spared(fullname) else None  # pytest looks modules up in the same way
 
 
 def install() -> None:
-    """Add the finder just ahead of pytest's import hook.  Do nothing if there is no hook, as under `--assert=plain`."""
+    """Add the finder just ahead of pytest's import hook.  Do nothing if there is no hook, as outside pytest."""
     for place, finder in enumerate(sys.meta_path):
-        if _is_rewriter(finder):
+        if type(finder).__module__.startswith("_pytest."):
             sys.meta_path.insert(place, _Finder())
             return

@@ -11,8 +11,6 @@ from importlib import import_module
 
 import pytest
 
-from . import _unrewritten
-
 OLDEST = 8
 
 
@@ -27,7 +25,6 @@ def _problem() -> str:
     return ""
 
 
-_unrewritten.install()  # first, so that it covers the plugin's own imports
 _PROBLEM = _problem()
 
 pytest_plugins = [] if _PROBLEM else [f"{__package__}.pytest_plugin"]
