@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from ...properties._support.gc_control import gc_frozen
 from ...properties.graph_check import GraphCheck, check_on_graph
 from ...report.formatting import clean
 from ...sim.record import Record
@@ -19,7 +20,8 @@ def confirm_on_graph(record: Record, scenario: type[Scenario]) -> GraphCheck | N
     if failure is None:
         return None
     instance = scenario.mutant(record.schedule.mutant).fitted(record.schedule.settings)()
-    return check_on_graph(failure, [*instance.properties, *instance.liveness], record.history)
+    with gc_frozen():  # importing networkx would start a collection of everything else that was imported
+        return check_on_graph(failure, [*instance.properties, *instance.liveness], record.history)
 
 
 def graph_lines(check: GraphCheck | None) -> list[str]:
