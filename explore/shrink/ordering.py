@@ -22,7 +22,7 @@ from ...sim.scenario import OperationSpec, Scenario
 from ...sim.schedule import Call, Inject, Load, MessageNoise, Override, Schedule, StepNoise, TcpNoise, find_last_time
 from .simplify import list_keys
 
-__all__ = ["DIGITS", "DRAWN", "LONG", "READABLE", "SHORT", "Size", "has_noise", "load", "size"]
+__all__ = ["DIGITS", "DRAWN", "LONG", "READABLE", "SHORT", "Size", "has_noise", "is_smaller", "load", "size"]
 
 Size: TypeAlias = tuple[float, ...]
 
@@ -88,6 +88,14 @@ def size(schedule: Schedule, scenario: type[Scenario]) -> Size:
         sum(key != f"k{number}" for number, key in enumerate(keys, 1)),
         next(count_unused(operations, calls)),  # for the numbers inside unique texts
     )
+
+
+def is_smaller(schedule: Schedule, other: Schedule, scenario: type[Scenario]) -> bool:
+    """Return True if `schedule` has a smaller `size` than `other`.  The loads usually decide, and cost much less."""
+    difference = load(schedule) - load(other)
+    if difference:
+        return difference < 0
+    return size(schedule, scenario) < size(other, scenario)
 
 
 def _count_items(calls: Iterable[Call], operations: Mapping[str, OperationSpec]) -> int:

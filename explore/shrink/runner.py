@@ -23,7 +23,7 @@ from ...sim.session import Session, run
 from ..calibration import InjectionPoint, injection_point_hits
 from ..nemeses.context import find_contract
 from ..support.reasons import same_reason
-from .ordering import size
+from .ordering import is_smaller, size
 
 __all__ = ["BudgetSpent", "CandidateRunner", "Pass"]
 
@@ -93,7 +93,7 @@ class CandidateRunner:
     def attempt(self, candidate: Schedule) -> bool:
         """Run a candidate if it is smaller.  Keep it and return True if it fails in the same way."""
         candidate = self._limit(candidate)
-        return size(candidate, self.scenario) < size(self.schedule, self.scenario) and self._attempt_any_size(candidate)
+        return is_smaller(candidate, self.schedule, self.scenario) and self._attempt_any_size(candidate)
 
     def attempt_each(self, candidates: Iterable[Schedule]) -> bool:
         """Attempt the candidates until one is kept.  Return True if one was."""
@@ -109,7 +109,7 @@ class CandidateRunner:
             for function in passes:
                 function(self)
         finally:
-            if size(self.schedule, self.scenario) >= size(before.schedule, self.scenario):
+            if not is_smaller(self.schedule, before.schedule, self.scenario):
                 self.record = before
             self._checkpoints.pop()
         return self.record is not before

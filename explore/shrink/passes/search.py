@@ -22,7 +22,10 @@ OUTAGES, RESAMPLES = 200, 50
 """The number of candidates in one batch of `lengthen_outages` and of `resample`."""
 
 RESAMPLES_PER_ACTION = 80
-"""The limit on all batches of `resample`, per remaining action.  It is tripled while there are more than `READABLE` actions."""
+"""The limit on all batches of `resample`, per remaining action.  It is tripled while there are more than `READABLE` actions.
+
+A tiny schedule gets only one batch.
+"""
 
 FEW = 3
 """Above this many actions, `resample` also draws tails and large candidates."""
@@ -53,12 +56,23 @@ def _draw_tail(runner: CandidateRunner, number: int) -> Schedule:
     return tail
 
 
+def _is_tiny(runner: CandidateRunner) -> bool:
+    """Return True if the schedule has a load of at most `FEW`, and at most one action besides the calls that the evidence names.
+
+    A smaller failure would have to do without that action, or show the violation with fewer calls.  Resampling rarely finds one.
+    """
+    total = load(runner.schedule)
+    return total <= FEW and total - len(named_calls(runner.record)) <= 1
+
+
 def resample(runner: CandidateRunner, batch: int) -> None:
     """Try retimed schedules, small schedules drawn from the failure's evidence, and tails in turn."""
     length = len(runner.schedule.actions)
     limit = length * RESAMPLES_PER_ACTION
     if length > READABLE:
         limit *= 3
+    if _is_tiny(runner):
+        limit = RESAMPLES
     if load(runner.schedule) <= 1 or batch * RESAMPLES >= limit:
         return
     clues = _collect_clues(runner)

@@ -15,8 +15,9 @@ from replicated_register import ReplicatedRegister
 from killpoint import Client, Host, Scenario, faults, operation, unique
 from killpoint.explore.calibration import InjectionPoint
 from killpoint.explore.generate import generate
+from killpoint.explore.shrink import Shrinker, shrink
 from killpoint.explore.shrink import runner as trials
-from killpoint.explore.shrink import shrink
+from killpoint.explore.shrink.passes.search import resample
 from killpoint.explore.shrink.resample import (
     TRAIN,
     VOLLEY,
@@ -225,6 +226,19 @@ def test_the_evidence_names_the_calls_of_its_operations_the_decisive_one_last() 
     assert (named[-1].operation, named[-1].client) == (decisive.function, decisive.process.partition(".")[0])
     assert 1 < len(named) <= len(record.failure.evidence.operations)
     assert named_calls(run(Schedule(ReplicatedRegister.label(), seed=1), ReplicatedRegister)) == ()
+
+
+@pytest.mark.parametrize(("unnamed", "goes_on"), [((), False), ((Call(0.3, "c2", "write", {"value": 2}),), True)])
+def test_only_a_tiny_failure_ends_resampling_after_one_batch(unnamed: tuple[Call, ...], goes_on: bool) -> None:
+    record = shrink(ReplicatedRegister, failing(ReplicatedRegister)).record
+    assert len(record.schedule.actions) == 3
+    record = run(record.schedule.replace(actions=record.schedule.actions + unnamed), ReplicatedRegister)
+    shrinker = Shrinker(ReplicatedRegister, record)
+    resample(shrinker, 1)
+    assert bool(shrinker.runs) == goes_on
+    shrinker = Shrinker(ReplicatedRegister, record)
+    resample(shrinker, 0)
+    assert shrinker.runs
 
 
 class NoFaults(ReplicatedRegister):
