@@ -46,7 +46,6 @@ from ..sim.scenario import Scenario
 from ..sim.schedule import Schedule
 from ..sim.session import Session, run
 from ..tables import Table
-from ..visualize import Picture, draw
 from .failovers import failover_table
 from .references import read
 from .tables import Trace, Verdicts, fault_table, operation_table
@@ -57,6 +56,7 @@ from .views import Explanation, Timeline
 if TYPE_CHECKING:
     from ..debugging.diff import Difference
     from ..properties.graph import HistoryGraph, Node
+    from ..visualize import Picture
 
 __all__ = ["Run", "load"]
 
@@ -322,6 +322,8 @@ class Run:
         Returns:
             A `Picture` to save or to display in a notebook.
         """
+        from ..visualize import draw  # noqa: PLC0415  # imports every checker and reader
+
         if prop is None:
             prop = next((each for each in self.scenario.properties if isinstance(each, Linearizable)), None)
         return draw(self.history, prop, title=run_title(self.record))
