@@ -37,7 +37,7 @@ _FROM_BYTES = (
 
 
 def _generate(derive: Callable[..., Any], machine: Machine, real: Real, /, *args: Any, **kwargs: Any) -> Any:
-    if not machine.world.event_log.repeatable:
+    if not machine.world.event_log.repeatable:  # a draw would change the replay of older schedules
         return real(*args, **kwargs)
     # One draw for each key, so that the search for primes does not shift the host's later draws.
     return derive(Random(machine.entropy.getrandbits(256)), real, *args, **kwargs)
