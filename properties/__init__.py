@@ -17,7 +17,7 @@ __path__[:] = map(os.path.realpath, __path__)
 
 if TYPE_CHECKING:
     from .graph_cycles import find_cycle
-    from .graph_properties import GraphProperty, Violation, graph_property, ordered_pairs
+    from .graph_properties import GraphProperty, Violation, graph_property, highest_before, ordered_pairs
     from .history import Complete, Event, History, HistoryError, Incident, Invoke, Observe, Operation, Outcome, Value
     from .invariants.agreement import Agreement
     from .invariants.availability import Available
@@ -131,6 +131,7 @@ __all__ = [
     "Violation",
     "find_cycle",
     "graph_property",
+    "highest_before",
     "ordered_pairs",
     "verdict_of",
 ]
@@ -143,7 +144,7 @@ _NAMES_BY_MODULE = {
     "models.queues": ("FifoQueue", "PriorityQueue", "Stack"),
     "models.counter": ("Counter",),
     "graph_cycles": ("find_cycle",),
-    "graph_properties": ("GraphProperty", "Violation", "graph_property", "ordered_pairs"),
+    "graph_properties": ("GraphProperty", "Violation", "graph_property", "highest_before", "ordered_pairs"),
     "history": ("Complete", "Event", "History", "HistoryError", "Incident", "Invoke", "Observe", "Operation", "Outcome", "Value"),
     "isolation": ("Isolation",),
     "models.ledger": ("IssuanceLedger",),

@@ -4,8 +4,8 @@
 
     @graph_property
     def tickets_rise(graph):
-        for earlier, later in ordered_pairs(graph):
-            if earlier.ok and later.ok and earlier.result >= later.result:
+        for earlier, later in highest_before(graph, lambda call: call.result if call.ok else None):
+            if later.ok and earlier.result >= later.result:
                 yield Violation("a later ticket is not higher", earlier, later)
 
 The function is called once, at the end of a run, so it cannot stop a run early as a monitor does.
@@ -16,18 +16,19 @@ from __future__ import annotations
 import inspect
 import linecache
 import traceback
-from collections.abc import Callable, Iterable, Iterator
+from collections import deque
+from collections.abc import Callable, Hashable, Iterable, Iterator
 from dataclasses import dataclass
 from functools import partial
 from itertools import islice
-from typing import TypeAlias, overload
+from typing import Any, TypeAlias, overload
 
 from .graph import HistoryGraph, Node, TraceEventLike, describe_event, graph_of, operations_of
 from .history import OK, Complete, Event, History, Incident, Invoke, Observe, Operation, render
 from .judged import Judged, Need
 from .verdict import Evidence, Monitor, Status, Verdict
 
-__all__ = ["GraphProperty", "Violation", "graph_property", "ordered_pairs"]
+__all__ = ["GraphProperty", "Violation", "graph_property", "highest_before", "ordered_pairs"]
 
 
 class Violation:
@@ -196,11 +197,44 @@ def graph_property(
     return GraphProperty(function, name or str(getattr(function, "__name__", type(function).__name__)), events, judges_final_state)
 
 
+def highest_before(
+    graph: HistoryGraph, rank: Callable[[Operation], Any], *, per: Callable[[Operation], Hashable] | None = None
+) -> Iterator[tuple[Operation, Operation]]:
+    """Yield (earlier, later) for each operation `later`, with the highest of the operations that returned before it was invoked.
+
+    A rule such as "never lower than any earlier result" holds for all pairs if it holds for these.  An operation without a ranked one
+    before it is left out.  Cost: one sort and one pass, so it suits long runs.
+
+    Args:
+        graph: The history graph.
+        rank: Returns a value that `>` can compare, or None for an operation that cannot be `earlier`.  Of equals, the first to return wins.
+        per: Returns an operation's group, such as its key or its `process`.  Only operations of one group are paired.
+    """
+    operations = operations_of(graph)
+    ended = [(operation.completed, operation) for operation in operations if operation.completed is not None]
+    returns = deque(sorted(ended, key=lambda entry: entry[0]))
+    find_group = per or (lambda _operation: None)
+    highest: dict[Hashable, tuple[Any, Operation]] = {}
+    for later in operations:
+        while returns and returns[0][0] < later.invoked:
+            _, earlier = returns.popleft()
+            value = rank(earlier)
+            if value is None:
+                continue
+            group = find_group(earlier)
+            if group not in highest or value > highest[group][0]:
+                highest[group] = value, earlier
+        found = highest.get(find_group(later))
+        if found is not None:
+            yield found[1], later
+
+
 def ordered_pairs(graph: HistoryGraph, kind: str = "real-time") -> Iterator[tuple[Operation, Operation]]:
     """Yield each pair of operations (earlier, later) that a path of edges of one kind connects.
 
     The graph leaves out a real-time edge that follows from two others.  A loop over the edges alone therefore misses the pairs that have
-    another operation between them.  Cost: quadratic in the number of operations.
+    another operation between them.  Cost: quadratic in the number of operations, which is seconds or minutes for a long
+    run.  Prefer `highest_before` in a property.
 
     Raises:
         ValueError: `kind` is not `real-time`, `process` or `reads-from`.

@@ -2,6 +2,7 @@
 
 from contextlib import nullcontext
 from pathlib import Path
+from random import Random
 from typing import ClassVar
 
 import pytest
@@ -12,8 +13,9 @@ from killpoint.explore.campaign import search
 from killpoint.explore.determinism.confirm import Confirmation
 from killpoint.explore.findings import finding
 from killpoint.explore.shrink import Shrinker, shrink
-from killpoint.properties import Evidence, Linearizable, Status, Verdict, Violation, graph_property, ordered_pairs
-from killpoint.properties.graph import events_of
+from killpoint.properties import Evidence, Linearizable, Status, Verdict, Violation, graph_property, highest_before, ordered_pairs
+from killpoint.properties.graph import events_of, graph_of
+from killpoint.properties.history import Complete, History, Invoke, Outcome
 from killpoint.properties.writers import write_as
 from killpoint.sim.recording.monitoring import PropertyError
 
@@ -52,6 +54,43 @@ def test_a_graph_property_checks_and_draws_a_recorded_history(tmp_path: Path) ->
 def test_ordered_pairs_reach_across_other_operations() -> None:
     graph = scripted(Volatile, *(killpoint.Call(at, "c1", "read") for at in (0.1, 0.2, 0.3))).graph
     assert [(earlier.id, later.id) for earlier, later in ordered_pairs(graph)] == [(1, 2), (1, 3), (2, 3)]
+
+
+def make_overlapping_graph(seed, count):
+    """Return the graph of overlapping operations with random keys and results.  Some fail, and the last ones never end."""
+    random, events, running = Random(seed), [], {}
+    for index in range(count):
+        process = f"c{random.randrange(4)}"
+        if process in running:
+            outcome = random.choice([Outcome.OK, Outcome.OK, Outcome.FAIL])
+            events.append(Complete(index, index / 100, process, running.pop(process), outcome, random.randrange(50)))
+        else:
+            running[process] = index
+            events.append(Invoke(index, index / 100, process, index, "take", random.choice("ab")))
+    return graph_of(History(events))
+
+
+def read_result(call):
+    return call.result if call.ok else None
+
+
+@pytest.mark.parametrize("per", [None, lambda call: call.argument, lambda call: call.process], ids=["all", "key", "client"])
+def test_highest_before_gives_the_highest_of_all_ordered_pairs(per) -> None:
+    for seed in range(10):
+        graph = make_overlapping_graph(seed, 80)
+        pairs = [(earlier, later) for earlier, later in ordered_pairs(graph) if earlier.ok and (not per or per(earlier) == per(later))]
+        expected = {later.id: earlier.result for earlier, later in sorted(pairs, key=lambda pair: pair[0].result)}
+        found = list(highest_before(graph, read_result, per=per))
+        assert expected
+        assert {later.id: earlier.result for earlier, later in found} == expected
+        assert all(pair in pairs for pair in found)
+
+
+def test_highest_before_ranks_each_operation_at_most_once() -> None:
+    graph, ranked = make_overlapping_graph(0, 2000), []
+    pairs = list(highest_before(graph, lambda call: ranked.append(call.id) or call.id))
+    assert len(graph) / 2 < len(pairs) < len(graph)
+    assert len(ranked) == len(set(ranked))
 
 
 def asserts(graph):
