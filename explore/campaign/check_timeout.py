@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import os
 import time
+from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from types import FrameType
@@ -36,6 +37,9 @@ GRACE = 0.5
 
 AGAIN = 5.0
 """Seconds until a check that continues after `Interrupted` is interrupted again.  Freeing a large search can take a few."""
+
+_SLOW_SECONDS, _SLOW_SHARE = 3.0, 0.2
+"""A property is slow if its checks take both this many seconds and this share of a search."""
 
 
 def check_time_limit(usual: float = LONGEST) -> float:
@@ -85,22 +89,37 @@ class CheckTimer:
         self._clock = clock
         self._active_checks: list[Callable[[], str]] = []
         self._since = self._due = self._next = 0.0
+        self._name = ""
+        self.costs: defaultdict[str, list[float]] = defaultdict(list)
+        """The seconds that each property took at the end of each run."""
 
     @property
     def tells(self) -> bool:
         """True if the current check has run long enough for its progress to be reported."""
         return bool(self._active_checks) and self._clock() - self._since >= self._seconds
 
-    def on_check_started(self, told: Callable[[], str]) -> None:
+    def on_check_started(self, told: Callable[[], str], name: str = "") -> None:
         """Record the start of a check, or of a nested part of one.  `told` returns a description of its progress."""
         self._active_checks.append(told)
         if len(self._active_checks) == 1:
+            self._name = name
             self._since = self._next = self._clock()
             self._due = self._since + self._seconds
 
     def on_check_ended(self) -> None:
         """Record the end of the innermost check."""
         self._active_checks.pop()
+        if self._name and not self._active_checks:
+            self.costs[self._name].append(self._clock() - self._since)
+
+    def describe_slow(self, seconds: float) -> list[str]:
+        """Return a sentence for each property that took much of a search that lasted `seconds`.  They never affect a verdict."""
+        lines = []
+        for name, costs in self.costs.items():
+            total = sum(costs)
+            if total >= max(_SLOW_SECONDS, _SLOW_SHARE * seconds):
+                lines.append(f"the property {name} took {total:.1f} s of {seconds:.1f} s, and up to {max(costs):.1f} s for one run")
+        return lines
 
     def on_check_running(self) -> None:
         """Report the progress of the current check if a report is due, and enforce the time limit.

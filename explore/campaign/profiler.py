@@ -1,6 +1,6 @@
 """A small sampling profiler that explains a slow campaign.
 
-Ten times a second, it attributes the main thread to a function of the system under test, to process hosts, to checking, to the simulator or
+Ten times a second, it attributes the main thread to a function of the system under test, to process hosts, to a property, to the simulator or
 to exploration.
 """
 
@@ -15,6 +15,8 @@ from types import FrameType
 
 from ...sim.base.frames import is_installed, is_program
 from ...sim.processes import find_work
+from ...sim.recording import Chronicle
+from ...sim.recording.monitoring import finish_monitor, property_name
 from .busiest_events import describe_busiest_events
 
 __all__ = ["SIMULATION", "Sampler", "advise", "strip_events", "why_slow"]
@@ -97,6 +99,8 @@ def advise(found: Mapping[str, int]) -> str:
 
 def _locate_sample(frame: FrameType | None) -> str:
     """Return the location to charge for a sample: the innermost function of the user's code, or a part of Killpoint."""
+    if name := _find_property(frame):
+        return f"the property {name}"
     if work := find_work(frame):
         return work
     library, in_call = "", False
@@ -116,6 +120,19 @@ def _locate_sample(frame: FrameType | None) -> str:
             library = function
         frame = frame.f_back
     return SIMULATION if in_call else library or "Python itself"
+
+
+def _find_property(frame: FrameType | None) -> str:
+    """Return the name of the property that is checking a run in this frame, or ""."""
+    while frame is not None and frame.f_back is not None:
+        caller = frame.f_back
+        if caller.f_code is finish_monitor.__code__:
+            return property_name(caller.f_locals["prop"])
+        if caller.f_code is Chronicle.record.__code__ and frame.f_code.co_name == "feed":
+            prop = caller.f_locals["self"]._property_at(caller.f_locals["place"])
+            return "" if prop is None else property_name(prop)
+        frame = caller
+    return ""
 
 
 def _is_simulated_call(filename: str) -> bool:

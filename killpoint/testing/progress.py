@@ -6,7 +6,9 @@ import time
 from collections import Counter
 from collections.abc import Iterator
 
+from ..explore.campaign.check_timeout import CheckTimer
 from ..explore.campaign.coverage import Novelty
+from ..properties._support.interruption import check_watcher
 from ..report.campaigns.checked import describe_guesses, describe_judged
 from ..report.campaigns.failover import describe_failover
 from ..report.campaigns.stats import Tally
@@ -44,6 +46,9 @@ class Progress:
         self._novelty = Novelty()
         self._digests: set[str] = set()
         self._started = time.monotonic()
+        self._timer = check_watcher.listener if isinstance(check_watcher.listener, CheckTimer) else None
+        if self._timer is not None:
+            self._timer.costs.clear()  # the replays of known failures are not part of the search
 
     @property
     def seconds(self) -> float:
@@ -88,6 +93,7 @@ class Progress:
             notes["checked"] = describe_judged(tally.judged)
             notes["longest"] = tally.describe_longest()
             notes["slow"] = "  ".join(describe_slow_starts(tally.threaded_code))
+            notes["costly"] = "; ".join(self._timer.describe_slow(self.seconds)) if self._timer is not None else ""
             notes["novelty"] = self._novelty_line()
         if options.statistics:
             notes["statistics"] = self.statistics.describe(options.node, self._stop_reason(failed=failed))

@@ -27,8 +27,8 @@ class Interrupted(BaseException):
 class CheckListener(Protocol):
     """A receiver of progress notifications from checks, which may be nested."""
 
-    def on_check_started(self, told: Callable[[], str]) -> None:
-        """Note that a check has started.  `told()` describes the check and its current progress."""
+    def on_check_started(self, told: Callable[[], str], name: str = "") -> None:
+        """Note that a check has started.  `told()` describes the check and its current progress.  `name` is the property's."""
 
     def on_check_running(self) -> None:
         """Note that the check is still running.  Long searches call this several times per second.
@@ -56,15 +56,16 @@ check_watcher = _ListenerState()
 class CheckScope:
     """A context manager that reports the start and end of a check to the listener."""
 
-    __slots__ = ("_describe", "_listener")
+    __slots__ = ("_describe", "_listener", "_name")
 
-    def __init__(self, told: Callable[[], str]) -> None:
+    def __init__(self, told: Callable[[], str], name: str = "") -> None:
         self._describe = told
+        self._name = name
         self._listener = check_watcher.listener
 
     def __enter__(self) -> Self:
         if self._listener is not None:
-            self._listener.on_check_started(self._describe)
+            self._listener.on_check_started(self._describe, self._name)
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:

@@ -87,7 +87,7 @@ def finish_monitor(prop: Property, monitor: Monitor, events: Sequence[Event]) ->
         PropertyError: `finish` raised an exception or did not return a verdict.
     """
     try:
-        with CheckScope(lambda: f"the property {property_name(prop)}, {len(events):,} events"):
+        with CheckScope(lambda: f"the property {property_name(prop)}, {len(events):,} events", property_name(prop)):
             verdict: object = monitor.finish()
     except Interrupted as stop:
         stop.heard = True
