@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable
-from functools import cache, wraps
+from functools import cache, partial, wraps
 from typing import Any, ClassVar
 
 import msgspec
@@ -16,11 +16,13 @@ from ..explore.catalog import reference_to
 from ..explore.generate import calibrate
 from ..explore.nemeses.base import NemesisLike
 from ..explore.nemeses.default import LONG
+from ..explore.support.catch_up import has_silent_break, repeat_with_catch_up
 from ..report.campaigns.stats import Tally
 from ..sim.execution import first_scenario_problem
 from ..sim.record import Record
 from ..sim.scenario import Scenario, ScenarioError
 from ..sim.schedule import QUORUM_SAFE, UNLIMITED, Schedule
+from ..sim.session import run as run_schedule
 from .case import MachineTestCase
 from .cluster import Cluster
 from .errors import PropertyFailedError, is_failure
@@ -60,7 +62,9 @@ class BaseMachine(RuleBasedStateMachine):
     shrinks_schedules: ClassVar[bool] = False
     """True if Killpoint's shrinker, and not Hypothesis's, shrinks a violated property."""
     _opening_rule: ClassVar[str]
-    """The summary's advice on how to turn the background nemeses off."""
+    """The `@initialize` rule that starts the cluster."""
+    _steps_format: ClassVar[int] = 0
+    """Raise this when the same choices of Hypothesis come to mean other steps, so that saved steps count as stale."""
     _machine_run: ClassVar[MachineRun | None] = None
 
     def __init_subclass__(cls) -> None:
@@ -116,6 +120,16 @@ class BaseMachine(RuleBasedStateMachine):
         return True
 
     @classmethod
+    def _plans_runs(cls) -> bool:
+        """Return True if the machine takes each run's number from `MachineRun.number`."""
+        return False
+
+    @classmethod
+    def _limit_steps(cls, _number: int, /) -> int | None:
+        """Return the steps of a planned run, if it should have fewer than Hypothesis's default."""
+        return None
+
+    @classmethod
     def chosen_nemesis(cls) -> str | NemesisLike | None:
         """Return the nemesis that replaces the scenario's, if any."""
         return None
@@ -129,7 +143,7 @@ class BaseMachine(RuleBasedStateMachine):
         """End all faults, let the system recover and check every property.  This happens even if an override does not call it."""
         self._finish_run()
 
-    def _open(self, cluster: Cluster, *, simplest: bool) -> None:
+    def _open(self, cluster: Cluster, *, simplest: bool = False) -> None:
         cluster._hand_over()
         self._cluster = cluster
         self._release_initializers()
@@ -149,6 +163,7 @@ class BaseMachine(RuleBasedStateMachine):
         try:
             if error is None:
                 self._complete_example()
+                self._allow_catch_up(cluster)
                 cluster._conclude()
         except BaseException as raised:
             error = raised
@@ -157,6 +172,12 @@ class BaseMachine(RuleBasedStateMachine):
             run = cluster._record or cluster._session.pin(cluster.schedule) or cluster.schedule
             cluster.close()
             self._note_run(run, error)
+
+    def _allow_catch_up(self, cluster: Cluster) -> None:
+        """Finish the run.  After a silent break, repeat it with time to catch up if it needs that, as a search does."""
+        record = cluster._finish()
+        if has_silent_break(record):
+            cluster._record = repeat_with_catch_up(record, partial(run_schedule, scenario=self.scenario))
 
     def _note_run(self, run: Record | Schedule, error: BaseException | None) -> None:
         """Count the run and remember it if it failed."""

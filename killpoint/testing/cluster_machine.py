@@ -14,11 +14,13 @@ from hypothesis.stateful import initialize, precondition, rule
 from msgspec.structs import replace
 
 from ..explore.generate import calibrate
+from ..explore.inspection.cost import is_expensive
 from ..explore.nemeses.base import BACKGROUND, Nemesis
 from ..explore.nemeses.calls import drop_placeholders
 from ..explore.nemeses.context import Context, allows_extra_faults, fault_mix, find_contract
 from ..explore.nemeses.default import find_share
 from ..explore.nemeses.director.nemesis import hand_overs, play_phases
+from ..explore.nemeses.director.tuning import EXPENSIVE_PHASES
 from ..explore.nemeses.keys import KeyDrawer
 from ..explore.nemeses.lasting_fault import lasting_fault
 from ..explore.nemeses.long_runs.nemesis import long_runs, play_long_run
@@ -31,11 +33,23 @@ from ..sim import faults
 from ..sim.execution import find_layout, is_pool, restrict_noise
 from ..sim.fault import ANY, Fault, FaultMix, draw_from_mix
 from ..sim.recovery import list_promises
-from ..sim.scenario import Failed, OperationSpec, ScenarioError, Unique, Unknown, any_key
-from ..sim.schedule import BUDGETS, QUORUM_SAFE, Action, Boundary, Inject, Load, Noise
+from ..sim.scenario import Failed, OperationSpec, Scenario, ScenarioError, Unique, Unknown, any_key
+from ..sim.schedule import BUDGETS, QUORUM_SAFE, Action, Boundary, Inject, Load, Noise, Schedule
 from .base_machine import BaseMachine
 from .cluster import Cluster
-from .cluster_strategies import SEEDS, FaultDrawer, Injection, draw_noisy_header, keys, measure, nested_keys
+from .cluster_strategies import (
+    NUMBERS,
+    SEEDS,
+    FaultDrawer,
+    Injection,
+    draw_noisy_header,
+    keys,
+    measure,
+    nested_keys,
+    skip_simplest,
+    variants,
+)
+from .hypothesis_adapter import prefer_rules
 from .schedule_strategy import uniform_integers
 
 __all__ = ["ClusterMachine"]
@@ -48,15 +62,22 @@ NOISE = Noise(latency=2.0, loss=0.02, duplicate=0.05, reorder=0.1, tasks=0.1, di
 DURATIONS = (1.0, 0.1, 0.01, 0.001, 0.3, 3.0)
 """The seconds that `advance` draws.  Hypothesis shrinks towards the first."""
 
-PHASES = st.integers(1, 16)
+_ENOUGH_PHASES = 16
+"""After this many phases, Hypothesis no longer picks `hand_over` in a run.  Apps and servers get fewer."""
+PHASES = st.integers(1, _ENOUGH_PHASES)
 """The phases of one call of the rule `hand_over`."""
 
-_LASTING_PERIOD = 3
-"""One in this many variants of a quorum-safe run ends with a lasting fault.  The simplest variant, 0, does not."""
 _LASTING_PLANS = 4
-"""Those runs are drawn like this many first ones of a search, so that half of them have the decisive plans."""
-_LONG_ONE_IN = 13
-"""One run in this many may take the rule `run_long`, once.  Hypothesis picks it in about a third of those."""
+"""The runs that end with a lasting fault repeat this many first plans of a search, because the rules before a plan can spoil it."""
+
+_NEMESIS_STEPS = 15
+"""The steps of a run in which a nemesis plays.  The nemesis adds about as much work as the other runs' further steps."""
+_NEMESIS_SHARE = 0.25
+"""The share of those steps that is reserved for `run_long` or `hand_over`, until it has played enough."""
+_OWN_SHARE = 1 / 3
+"""The share of the other steps that is reserved for the user's rules."""
+_SWARM_ONE_IN = 3
+"""One run in this many reserves none for them.  Some bugs show only while a rule stays disabled."""
 
 _DIRECTOR_WEIGHT = 4
 """How often the director plays the rule `hand_over`, relative to each other nemesis.  Its bugs need the most tries."""
@@ -93,11 +114,16 @@ class ClusterMachine(BaseMachine):
     not apply does nothing here, so that Hypothesis can delete any rule while it shrinks.  These methods obey the limits of the mix: a
     fault ends after `longest` at the latest, and does nothing to a host that the mix spares.
 
+    In two runs of three, a third of the steps is reserved for your own rules.  Every second run takes `hand_over`.  Long runs and lasting
+    faults come at the same places of a search as in `explore`.  Runs of these three kinds have 15 steps, unless you set
+    `stateful_step_count`.
+
     `inject_at`, `hand_over` and `run_long` leave out the faults and calls of a rule that is overridden or removed.  Without the standard
     `inject_background`, the machine injects only the kinds of fault in the mix.
     """
 
     _opening_rule = "start"
+    _steps_format = 1
 
     def __init_subclass__(cls) -> None:
         """Add the rules that fit the scenario."""
@@ -108,12 +134,39 @@ class ClusterMachine(BaseMachine):
             _install_rules(cls)
 
     def __init__(self) -> None:
+        if self._machine_run is not None and self._machine_run.batch and self._plans_runs():
+            skip_simplest()  # this early, it costs no cluster and calls no `teardown`
         super().__init__()
         self._stolen: list[str] = []
         self._background_end = 0.0
+        self._phases = 0
+        self._number = 0
+        names = [each.function.__name__ for each in self.rules]
+        own = [name for name in names if not _is_generated(getattr(self, name, None))]
+        long, directed = ([] if name in own else [name] for name in ("run_long", "hand_over"))
+        prefer_rules(self, [long, directed, own], self._find_shares)
         drawn_rules = (self.inject_at, self.hand_over, self.inject_background)
         if currently_in_test_context() and any(map(_is_generated, drawn_rules)):
             measure(self.scenario)
+
+    def _find_shares(self) -> tuple[float, float, float]:
+        """Return the shares of this run's steps that are reserved for `run_long`, for `hand_over` and for the user's rules."""
+        long = _NEMESIS_SHARE if _is_long(self.scenario, self._number) else 0.0
+        directed = _NEMESIS_SHARE if _hands_over(self._number) else 0.0
+        own = _OWN_SHARE if (self._number + 1) % _SWARM_ONE_IN else 0.0
+        return long, directed, own
+
+    @classmethod
+    def _plans_runs(cls) -> bool:
+        return _is_generated(cls.start)
+
+    @classmethod
+    def _limit_steps(cls, number: int) -> int | None:
+        if _hands_over(number) and _is_generated(cls.hand_over):
+            return _NEMESIS_STEPS
+        if _is_long(cls.scenario, number % NUMBERS) and _is_generated(cls.run_long):
+            return _NEMESIS_STEPS
+        return None if _plan_header(cls, number) is None else _NEMESIS_STEPS
 
     @cached_property
     def _key_drawer(self) -> KeyDrawer:
@@ -150,7 +203,7 @@ class ClusterMachine(BaseMachine):
             budget: `"quorum-safe"` or `"unlimited"`, as for `Cluster`.
             noisy: Add random delays, and lose, duplicate and reorder some messages, as far as `message_noise` allows.
             settings: Values for the scenario's `settings`.
-            variant: The seed for the random choices of hosts and of the noise.
+            variant: The seed for the random choices of hosts and of the noise.  Its last four digits are the run's number in a search.
             noise_variant: Draw the kinds and amounts of noise as `explore` does, including late timers and preemptions of threads.
 
         Raises:
@@ -158,7 +211,8 @@ class ClusterMachine(BaseMachine):
         """
         if noisy and noise_variant is not None:
             raise ScenarioError("start() takes `noisy` for fixed noise or `noise_variant` for drawn noise; leave out one of them")
-        if _is_long_variant(variant) and _is_generated(self.run_long):
+        self._number = variant % NUMBERS
+        if _is_long(self.scenario, self._number) and _is_generated(self.run_long):
             calibration = calibrate(self.scenario)
             _ = calibration.election_seconds, calibration.usual_work  # they run the scenario, so take them before the cluster starts
         if noise_variant is None:
@@ -169,7 +223,7 @@ class ClusterMachine(BaseMachine):
         else:
             header = draw_noisy_header(self.scenario, self.mutant, noise_variant)
             cluster = Cluster.from_schedule(self.scenario, header.replace(seed=variant, settings=dict(settings or {}), budget=budget))
-        self._open(cluster, simplest=not variant)
+        self._open(cluster)
 
     def advance(self, seconds: float) -> None:
         """Let virtual time pass.
@@ -294,6 +348,7 @@ class ClusterMachine(BaseMachine):
         ctx = drawer.make_context(variant)
         play = _find_player(ctx, nemesis)
         self._prepare_nemesis(nemesis, ctx)
+        self._phases += phases
         self.cluster._play(lambda session: play(ctx, session, operations, phases))
 
     def run_long(self, variant: int) -> None:
@@ -310,7 +365,16 @@ class ClusterMachine(BaseMachine):
         self.cluster._play(lambda session: play_long_run(ctx, session, operations))
 
     def _may_run_long(self) -> bool:
-        return long_runs.name not in self._nemeses and _is_long_variant(self.cluster.schedule.seed)
+        return _is_long(self.scenario, self._number) and long_runs.name not in self._nemeses
+
+    def _may_hand_over(self) -> bool:
+        if self._plans_runs() and not _hands_over(self._number):  # a user's `start` may give every run the same number
+            return False
+        return self._phases < self._enough_phases
+
+    @cached_property
+    def _enough_phases(self) -> int:
+        return EXPENSIVE_PHASES if is_expensive(self.scenario) else _ENOUGH_PHASES
 
     def _prepare_nemesis(self, nemesis: str, ctx: Context) -> None:
         """Let impaired hosts return, and let the context continue the calls of this run."""
@@ -359,19 +423,13 @@ class ClusterMachine(BaseMachine):
 
     def _complete_example(self) -> None:
         """End some runs with a lasting fault, if the scenario declares `Available`."""
-        cluster, scenario = self.cluster, self.scenario.mutant(self.mutant)
-        if cluster._closed or not list_promises(scenario):
+        cluster = self.cluster
+        if cluster._closed or cluster.schedule.budget != QUORUM_SAFE:
             return
-        header = cluster.schedule
-        if header.budget != QUORUM_SAFE or header.seed % _LASTING_PERIOD != 1:
+        ctx = _make_lasting_context(type(self), cluster.schedule.seed)
+        if ctx is None:
             return
-        drawer = _create_drawer(type(self))
-        drawn = [name for name, spec in scenario.operations().items() if spec.weight > 0]
-        if not drawer.kinds or drawn != list(_list_standard_operations(type(self))):  # the check would bypass the user's rules
-            return
-        ctx = drawer.make_context(header.seed)
         ctx.calls.continue_after(cluster._unique, self._key_drawer)
-        ctx.earlier = header.seed // _LASTING_PERIOD % _LASTING_PLANS
         actions = lasting_fault(ctx)
         if actions is not None:
             self._end_with(drop_placeholders(actions))
@@ -405,10 +463,53 @@ class ClusterMachine(BaseMachine):
         self._nemeses = tuple(dict.fromkeys([*self._nemeses, *names]))
 
 
-def _is_long_variant(variant: int) -> bool:
-    if not find_share(long_runs.name).one_in:  # the default search has none either
-        return False
-    return (variant + 1) % _LONG_ONE_IN == 0  # the simplest run has the variant 0, and should stay short
+def _hands_over(number: int) -> bool:
+    return number % 2 == 1
+
+
+def _is_long(scenario: type[Scenario], number: int) -> bool:
+    return find_share(long_runs.name).count_earlier(scenario, number) is not None
+
+
+def _make_lasting_context(cls: type[ClusterMachine], variant: int) -> Context | None:
+    """Return the context that draws the lasting fault of a run, or None if the run ends without one."""
+    scenario = cls.scenario.mutant(cls.mutant)
+    earlier = find_share(lasting_fault.name).count_earlier(cls.scenario, variant % NUMBERS)
+    if earlier is None or not list_promises(scenario):
+        return None
+    drawer = _create_drawer(cls)
+    drawn = [name for name, spec in scenario.operations().items() if spec.weight > 0]
+    if not drawer.kinds or drawn != list(_list_standard_operations(cls)):  # the check would bypass the user's rules
+        return None
+    ctx = drawer.make_context(variant)
+    ctx.earlier = earlier % _LASTING_PLANS
+    return ctx
+
+
+def _plan_header(cls: type[ClusterMachine], variant: int) -> Schedule | None:
+    """Return the header that the lasting fault of a run needs, or None if Hypothesis is free to draw one."""
+    ctx = _make_lasting_context(cls, variant)
+    if ctx is None or cls.budget not in (None, QUORUM_SAFE) or lasting_fault(ctx) is None:
+        return None
+    return ctx.header
+
+
+def _start_rule(cls: type[ClusterMachine]) -> Callable[..., Any]:
+    variant = variants()
+    headers = st.shared(variant.map(partial(_plan_header, cls)))
+
+    def unless_planned(free: st.SearchStrategy[Any], read: Callable[[Schedule], object]) -> st.SearchStrategy[Any]:
+        return headers.flatmap(lambda header: free if header is None else st.just(read(header)))
+
+    budgets = st.sampled_from([cls.budget] if cls.budget else BUDGETS)
+    settings = st.fixed_dictionaries({name: st.sampled_from(list(values)) for name, values in cls.scenario.settings.items()})
+    noise_variants = st.booleans().flatmap(lambda noisy: uniform_integers() if noisy else st.none())
+    return initialize(
+        budget=unless_planned(budgets, lambda header: header.budget),
+        noise_variant=unless_planned(noise_variants, lambda _header: None),
+        settings=unless_planned(settings, lambda header: dict(header.settings)),
+        variant=variant,
+    )(ClusterMachine.start)
 
 
 def _is_generated(member: object) -> bool:
@@ -439,11 +540,8 @@ def _standard_rules(cls: type[ClusterMachine]) -> dict[str, Callable[..., Any]]:
     scenario, base = cls.scenario, ClusterMachine
     mix = fault_mix(scenario, cls.mutant)
     kinds = set(mix.names())
-    budgets = st.sampled_from([cls.budget] if cls.budget else BUDGETS)
-    settings = st.fixed_dictionaries({name: st.sampled_from(list(values)) for name, values in scenario.settings.items()})
-    noise_variants = st.booleans().flatmap(lambda noisy: uniform_integers() if noisy else st.none())
     rules = [
-        initialize(budget=budgets, noise_variant=noise_variants, settings=settings, variant=uniform_integers())(base.start),
+        _start_rule(cls),
         rule(seconds=st.sampled_from(DURATIONS))(base.advance),
         *(_call_rule(spec) for spec in scenario.mutant(cls.mutant).operations().values() if spec.weight > 0),
     ]
@@ -543,7 +641,8 @@ def _nemesis_rules(cls: type[ClusterMachine]) -> list[Callable[..., Any]]:
         rules.append(after_the_last(rule(background=drawer.backgrounds(backgrounds))(ClusterMachine.inject_background)))
     if _list_standard_operations(cls) and _is_standard(cls, "inject_chain"):
         players = st.deferred(lambda: st.sampled_from([hand_overs.name] * _DIRECTOR_WEIGHT + _list_rehearsed(drawer.make_context(0))))
-        rules.append(rule(phases=PHASES, variant=SEEDS, nemesis=players)(ClusterMachine.hand_over))
+        hand_over = rule(phases=PHASES, variant=SEEDS, nemesis=players)(ClusterMachine.hand_over)
+        rules.append(precondition(ClusterMachine._may_hand_over)(hand_over))
     return rules
 
 

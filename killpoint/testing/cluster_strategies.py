@@ -8,6 +8,7 @@ from math import inf
 from random import Random
 from typing import Any, TypeAlias
 
+from hypothesis import reject
 from hypothesis import strategies as st
 
 from ..explore.generate import calibrate, draw_schedule
@@ -23,14 +24,18 @@ from ..sim.execution import fill_keys
 from ..sim.fault import Fault
 from ..sim.scenario import OperationSpec, Scenario
 from ..sim.schedule import Boundary, Inject, Schedule
-from .hypothesis_adapter import WeightedStrategy
+from .hypothesis_adapter import ForcedInteger, WeightedStrategy, draw_now
+from .stateful import MachineRun
 
-__all__ = ["FaultDrawer", "Injection", "draw_noisy_header", "keys", "measure", "nested_keys"]
+__all__ = ["NUMBERS", "FaultDrawer", "Injection", "draw_noisy_header", "keys", "measure", "nested_keys", "skip_simplest", "variants"]
 
 Injection: TypeAlias = tuple[Fault, Boundary | None]
 """A fault and the event that it waits for."""
 
 SEEDS = st.integers(0, 2**16)
+NUMBERS = 10_000
+"""The remainder of a variant by this is the number of its run."""
+_DIGITS = st.shared(st.binary(min_size=4, max_size=4).map(int.from_bytes))
 AFTER_READ_BACK = 0.1
 """The share of single faults that wait for the read-back, if the scenario has one."""
 BACKGROUND_SHARE = 0.5
@@ -47,6 +52,24 @@ def draw_noisy_header(scenario: type[Scenario], mutant: str | None, seed: int) -
     """Return a schedule without actions that has the noise and the planned preemptions of a generated one."""
     drawn = draw_schedule(calibrate(scenario), seed, 0, mutant=mutant).schedule
     return drawn.replace(actions=(), calm_at=0.0, until_return=False, keeps_fault=False, servers=())
+
+
+def variants() -> st.SearchStrategy[int]:
+    """Return a strategy for the variant of a run: random digits, and then the run's number.  Its draws in one run give the same value."""
+
+    def build(draw: Callable[..., Any], _draw_boolean: Callable[[float], bool]) -> int:
+        search = draw(st.runner())._machine_run or MachineRun()
+        digits: int = draw(_DIGITS)
+        number: int = draw(ForcedInteger(NUMBERS, None if search.number is None else search.number % NUMBERS))
+        return digits * NUMBERS + number
+
+    return st.shared(_Built(build))
+
+
+def skip_simplest() -> None:
+    """Reject the running example if it is Hypothesis's simplest, with which every batch begins."""
+    if not draw_now(_DIGITS):
+        reject()
 
 
 def keys(drawer: KeyDrawer, spec: OperationSpec, name: str) -> st.SearchStrategy[Value]:

@@ -17,7 +17,7 @@ import hypothesis
 from hypothesis import settings
 from hypothesis.errors import DidNotReproduce, InvalidArgument
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
-from hypothesis.strategies import SearchStrategy
+from hypothesis.strategies import SearchStrategy, sampled_from
 
 if TYPE_CHECKING:
     from hypothesis.internal.conjecture.data import ConjectureData
@@ -77,6 +77,8 @@ def _check_state_machines() -> None:
         list_rule_signatures(kind)
         wrap_rules(machine, lambda function: function)
         postpone_initializers(machine, "")
+        prefer_rules(machine, [], list)
+        _ = machine.rules[0].arguments_strategies
         run_invariants(machine)
     except (AttributeError, TypeError) as error:
         raise _make_error(f"its state machines have changed ({error})") from error
@@ -88,6 +90,7 @@ if hypothesis.__version_info__ < OLDEST:
 _engine = _find("internal.conjecture.engine")
 _find("internal.conjecture.engine:MAX_SHRINKING_SECONDS")
 _find("internal.conjecture.data:ConjectureData.draw_boolean")
+_find("internal.conjecture.data:ConjectureData.draw_integer")
 _find("strategies:SearchStrategy.do_draw")
 _encode_failure = _find("core:encode_failure")
 _decode_failure = _find("core:decode_failure")
@@ -128,6 +131,14 @@ def postpone_initializers(machine: RuleBasedStateMachine, first: str) -> Callabl
     return lambda: pending.extend(later)
 
 
+def prefer_rules(machine: RuleBasedStateMachine, groups: Sequence[Sequence[str]], find_shares: Callable[[], Sequence[float]]) -> None:
+    """Give each group of rules a share of the steps that the groups before it leave.  Hypothesis picks the other steps among all rules.
+
+    Hypothesis alone disables half of the rules in an average example, and gives the rest equal shares.
+    """
+    machine._rules_strategy = _PreferredRules(machine._rules_strategy, groups, find_shares)  # type: ignore[assignment]
+
+
 def run_invariants(machine: RuleBasedStateMachine) -> None:
     """Run the invariants whose preconditions hold.  As in Hypothesis, they wait for the `@initialize` rules."""
     if machine._initialize_rules_to_run:
@@ -159,6 +170,12 @@ def has_own_profile() -> bool:
 def is_final_example() -> bool:
     """Return True if the running example is the one that Hypothesis reports."""
     return bool(_current_build_context().is_final)
+
+
+def draw_now(strategy: SearchStrategy[_T]) -> _T:
+    """Draw a value in the running example, outside any rule."""
+    value: _T = _current_build_context().data.draw(strategy)
+    return value
 
 
 @contextmanager
@@ -271,6 +288,42 @@ class WeightedStrategy(SearchStrategy[_T], Generic[_T]):
     def do_draw(self, data: ConjectureData) -> _T:
         """Draw one value for Hypothesis's engine."""
         return self.build(data.draw, data.draw_boolean)
+
+
+class ForcedInteger(SearchStrategy[int]):
+    """An integer below `end`, or `forced` unless that is None.  Saved steps repeat a forced value even where it is no longer forced.
+
+    Hypothesis calls a test flaky unless all examples of one batch force the same value.
+    """
+
+    def __init__(self, end: int, forced: int | None) -> None:
+        super().__init__()
+        self._end = end
+        self._forced = forced
+
+    def do_draw(self, data: ConjectureData) -> int:
+        """Draw one value for Hypothesis's engine."""
+        return data.draw_integer(0, self._end - 1, forced=self._forced)
+
+
+class _PreferredRules(WeightedStrategy[Any]):
+    """The next rule of a machine and its arguments, in the format of Hypothesis's `RuleStrategy`."""
+
+    def __init__(self, usual: Any, groups: Sequence[Sequence[str]], find_shares: Callable[[], Sequence[float]]) -> None:
+        super().__init__()
+        self._usual = usual
+        self._flags = usual.enabled_rules_strategy
+        self._is_valid = usual.is_valid
+        self._groups = [[each for each in usual.rules if each.function.__name__ in names] for names in groups]
+        self._find_shares = find_shares
+
+    def build(self, draw: Function, draw_boolean: Callable[[float], bool]) -> Any:
+        draw(self._flags)  # only the first draw makes a choice, and a later step that made it could not be deleted
+        for rules, share in zip(self._groups, self._find_shares(), strict=True):
+            if rules and draw_boolean(share) and any(map(self._is_valid, rules)):
+                chosen = draw(sampled_from(rules).filter(self._is_valid))
+                return chosen, {name: draw(strategy) for name, strategy in chosen.arguments_strategies.items()}
+        return draw(self._usual)
 
 
 _check_state_machines()

@@ -1,11 +1,13 @@
 """Run a machine that has rules or invariants of its own through Hypothesis's engine.
 
 The engine cannot stop on a time limit, so it runs in batches whose sizes do not depend on the time.  A seed therefore always gives the same
-examples in the same order.
+examples in the same order.  A machine that plans each run by its number gets a batch for each run, because only a whole batch can force a
+choice.
 """
 
 from __future__ import annotations
 
+import gc
 from binascii import crc32
 from collections.abc import Callable
 from contextlib import AbstractContextManager
@@ -17,6 +19,8 @@ from hypothesis import HealthCheck, Phase, settings
 from hypothesis.stateful import run_state_machine_as_test
 
 from ..explore.findings.finding import read_shrink_limit
+from ..properties._support.gc_control import gc_frozen
+from ..sim.control.patching import rebind_imported_names
 from ..sim.noise import keyed_integer
 from ..sim.record import Record
 from ..sim.schedule import Schedule
@@ -57,6 +61,8 @@ class MachineRun:
     progress: Progress | None = None
     """Counts the runs until the first failure.  Runs that only shrink are not counted."""
     batch: int = 0
+    number: int | None = None
+    """The number of the batch's only run, or None if Hypothesis draws the numbers."""
     failing: Record | Schedule | None = None
     """The latest failing run.  Hypothesis runs its smallest example last."""
     shrinks_itself: bool = False
@@ -78,13 +84,27 @@ def explore_stateful(
     kind: type[BaseMachine], progress: Progress, before_shrinking: Callable[[Record | Schedule, BaseException], None]
 ) -> StepsFailure | Record | None:
     """Run examples until the configuration is satisfied.  Return the shrunk failure, a failing run to shrink, or None."""
-    config = progress.config
     state = MachineRun(progress, shrinks_itself=kind.shrinks_schedules)
-    if config.has_phase(Phase.shrink) and read_shrink_limit():
+    if progress.config.has_phase(Phase.shrink) and read_shrink_limit():
         state.before_shrinking = before_shrinking
+    rebind_imported_names()  # before freezing hides the modules' objects from `gc`
+    gc.collect()  # frozen garbage would stay for the whole search
+    with gc_frozen():  # spares the collections within runs a scan of everything that was imported
+        return _run_batches(kind, progress, state)
+
+
+def _run_batches(kind: type[BaseMachine], progress: Progress, state: MachineRun) -> StepsFailure | Record | None:
+    config = progress.config
     while not config.is_enough(progress.tally.schedules, progress.seconds):
         done = progress.tally.schedules
-        size = min(TARGETED_BATCH if progress.statistics.has_targets else BATCH, config.most - done)
+        state.number = None
+        if progress.statistics.has_targets:
+            size = min(TARGETED_BATCH, config.most - done)
+        elif kind._plans_runs():
+            size = 1
+            state.number = done or None  # the first batch may repeat examples from the database, which have their own numbers
+        else:
+            size = min(BATCH, config.most - done)
         progress.batch_end = done + size
         skipped = {Phase.explain}
         if state.batch or not config.reuses_database:
@@ -92,6 +112,8 @@ def explore_stateful(
         if not read_shrink_limit():
             skipped.add(Phase.shrink)
         chosen = _settings(config, skipped, max_examples=size, database=config.database)
+        if state.number is not None and config.max_actions is None:
+            chosen = settings(chosen, stateful_step_count=kind._limit_steps(state.number) or chosen.stateful_step_count)
         seed = keyed_integer(config.seed, "batch", state.batch)
         try:
             with progress.statistics.collect(), _limit_shrinking(), use_seed(kind, seed):
@@ -128,7 +150,7 @@ def replay_steps(kind: type[BaseMachine], config: Config, steps: str) -> StepsFa
 
 def _signature(kind: type[BaseMachine]) -> str:
     """Return a checksum of the rules' names and arguments.  Saved choices select rules by position, so they need the same ones."""
-    return f"{crc32(repr(list_rule_signatures(kind)).encode()):08x}"
+    return f"{crc32(repr(list_rule_signatures(kind)).encode(), kind._steps_format):08x}"
 
 
 def _settings(config: Config, skipped: set[Phase], **more: object) -> settings:

@@ -223,7 +223,7 @@ def test_background_faults_and_held_messages_join_the_mix_and_the_summary_names_
 
     notes = explore(Disturbed, 27)
     assert {"duplicate", "partial-broadcast", "hold"} <= list_kinds(records)
-    assert "`inject_background = None`" in notes["background"]
+    assert "`extra_faults = False`" in notes["background"]
     assert "hold" in notes["background"]
 
 

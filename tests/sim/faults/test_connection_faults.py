@@ -10,7 +10,7 @@ from random import Random
 
 import pytest
 
-from killpoint import Call, Inject, Scenario, Schedule, Unknown, faults, operation
+from killpoint import Call, ClusterMachine, Inject, PropertyFailedError, Scenario, Schedule, Unknown, faults, operation
 from killpoint.explore.campaign.loop import search
 from killpoint.explore.shrink.simplify import simpler_faults
 from killpoint.properties import Converges, NoDuplicates, Status
@@ -274,6 +274,28 @@ def test_a_follower_with_a_timeout_longer_than_calm_passes_with_a_warning():
     failure, records = explore(make_follower(timeout=60.0), examples=15)
     assert failure is None
     assert any(doubt.code == "short-calm" for record in records for doubt in record.doubts)
+
+
+def drop_in_a_machine(follower):
+    state = type("Steps", (ClusterMachine,), {"scenario": follower})()
+    state.start()
+    state.advance(0.3)
+    state.inject(ConnectionDrop(target="follower"))
+    state.teardown()
+    return state.cluster._record
+
+
+def test_a_machine_gives_a_follower_time_to_notice_a_dropped_connection():
+    follower = make_follower(timeout=60.0)
+    record = drop_in_a_machine(follower)
+    assert "short-calm" in [doubt.code for doubt in record.doubts]
+    assert run(record.schedule, follower).digest == record.digest
+    assert run(record.schedule.replace(catch_up=False), follower).failure is not None
+
+
+def test_a_machine_finds_a_follower_that_waits_on_a_dropped_connection_for_ever():
+    with pytest.raises(PropertyFailedError, match="Converges"):
+        drop_in_a_machine(make_follower())
 
 
 def make_caller(timeout):

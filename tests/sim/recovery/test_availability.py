@@ -5,10 +5,12 @@ from functools import partial
 
 import pytest
 import trio
+from hypothesis import Phase, settings
 
 from killpoint import Cluster, ClusterMachine, Failed, Scenario, faults, operation, unique
 from killpoint.explore.generate import generate
 from killpoint.explore.nemeses.context import find_contract
+from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.properties import Available, Status
 from killpoint.sim import codec
 from killpoint.sim.faults import Kill, Partition, Pause
@@ -216,13 +218,12 @@ def test_lasting_faults_obey_the_limits_of_the_mix(longest, is_met):
     assert run(schedule, Limited).judged["Available"].needs[0].met is is_met
 
 
-@pytest.mark.slow
-def test_a_cluster_machine_ends_some_runs_with_a_lasting_fault():
+@pytest.mark.medium
+def test_a_cluster_machine_finds_a_deaf_leader_in_the_same_run_as_a_search():
     class Machine(ClusterMachine):
         scenario = Stubborn
 
-    with pytest.raises(PropertyFailedError, match="Available"):  # noqa: PT012
-        for variant in range(100):
-            state = Machine()
-            state.start(variant=variant)
-            state.teardown()
+    Machine.TestCase.settings = settings(database=None, phases=[Phase.generate])
+    with use(ExploreOptions(seed=1, examples=7)), pytest.raises(PropertyFailedError, match="Available"):
+        Machine.TestCase("runTest").runTest()
+    assert Machine.tally.schedules == 7
