@@ -50,6 +50,7 @@ def write_summary(terminal: TerminalReporter, config: pytest.Config, tests: Iter
     lines += _list_errors(passed, is_verbose=is_verbose)
     if config.option.tbstyle in ("no", "line"):
         lines += [notes["replay"] for _, notes in failed if "replay" in notes]
+    lines += [f"note: {nodeid.removesuffix('::runTest')}: {notes['costly']}" for nodeid, notes in passed if "costly" in notes]
     lines += _list_doubts(passed)
     lines += _list_never_replayed(terminal, config, tests, corpus)
     seeds = dict.fromkeys(notes["seed"] for _, notes in (*failed, *passed) if "seed" in notes)

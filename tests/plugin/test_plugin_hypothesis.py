@@ -87,3 +87,12 @@ def test_a_schedule_whose_faults_are_no_longer_injected_is_reported(project):
     result = project.runpytest_subprocess("-q")
     result.stdout.fnmatch_lines(["warning ?stale-schedule?: *TestKept*kept.json: *no longer tests anything*scenario*"])
     project.runpytest_subprocess("--killpoint-replay=tests/schedules/kept.json").assert_outcomes(skipped=1)
+
+
+@pytest.mark.slow
+def test_a_slow_property_is_named_and_fails_nothing(project):
+    project.makeconftest("from killpoint.explore.campaign import check_timeout as timer\ntimer._SLOW_SECONDS = timer._SLOW_SHARE = 0")
+    write_test(project, "TestA = machine(Correct, examples=5).TestCase")
+    result = project.runpytest_subprocess("-q")
+    result.assert_outcomes(passed=1)
+    assert re.search(r"note: \S+TestA: .*the property Linearizable\S* took [\d.]+ s of", result.stdout.str())
