@@ -19,8 +19,9 @@ import traceback
 from collections import deque
 from collections.abc import Callable, Hashable, Iterable, Iterator
 from dataclasses import dataclass
-from functools import partial
-from itertools import islice
+from functools import partial, reduce
+from itertools import compress, islice, repeat
+from operator import or_
 from typing import Any, TypeAlias, overload
 
 from .graph import HistoryGraph, Node, TraceEventLike, describe_event, graph_of, operations_of
@@ -245,7 +246,10 @@ def ordered_pairs(graph: HistoryGraph, kind: str = "real-time") -> Iterator[tupl
         raise ValueError(f"edges between operations are real-time, process or reads-from, not {kind!r}")
     edges: nx.DiGraph[Node] = nx.DiGraph((earlier, later) for earlier, later, data in graph.edges(data=True) if data["kind"] == kind)
     operations = operations_of(graph)
+    bits = {_to_graph_node(operation): 1 << place for place, operation in enumerate(reversed(operations))}
+    reached: dict[Node, int] = {}
+    for node in reversed(list(nx.topological_sort(edges))):
+        reached[node] = reduce(or_, (reached[later] | bits.get(later, 0) for later in edges[node]), 0)
     for earlier in operations:
-        if _to_graph_node(earlier) in edges:
-            reached = nx.descendants(edges, _to_graph_node(earlier))
-            yield from ((earlier, later) for later in operations if ("operation", later.id) in reached)
+        digits = format(reached.get(_to_graph_node(earlier), 0), f"0{len(operations)}b")
+        yield from zip(repeat(earlier), compress(operations, map("1".__eq__, digits)))
