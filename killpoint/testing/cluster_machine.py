@@ -46,7 +46,7 @@ from .cluster_strategies import (
     keys,
     measure,
     nested_keys,
-    skip_simplest,
+    skip_repeated_simplest,
     variants,
 )
 from .hypothesis_adapter import prefer_rules
@@ -72,8 +72,8 @@ _LASTING_PLANS = 4
 
 _NEMESIS_STEPS = 15
 """The steps of a run in which a nemesis plays.  The nemesis adds about as much work as the other runs' further steps."""
-_NEMESIS_SHARE = 0.25
-"""The share of those steps that is reserved for `run_long` or `hand_over`, until it has played enough."""
+_LONG_SHARE, _HAND_OVER_SHARE = 0.5, 0.25
+"""The share of those steps that is reserved for `run_long` and for `hand_over`, until they have played enough."""
 _OWN_SHARE = 1 / 3
 """The share of the other steps that is reserved for the user's rules."""
 _SWARM_ONE_IN = 3
@@ -134,8 +134,8 @@ class ClusterMachine(BaseMachine):
             _install_rules(cls)
 
     def __init__(self) -> None:
-        if self._machine_run is not None and self._machine_run.batch and self._plans_runs():
-            skip_simplest()  # this early, it costs no cluster and calls no `teardown`
+        if self._machine_run is not None and self._plans_runs():
+            skip_repeated_simplest(self._machine_run)  # this early, it costs no cluster and calls no `teardown`
         super().__init__()
         self._stolen: list[str] = []
         self._background_end = 0.0
@@ -151,8 +151,8 @@ class ClusterMachine(BaseMachine):
 
     def _find_shares(self) -> tuple[float, float, float]:
         """Return the shares of this run's steps that are reserved for `run_long`, for `hand_over` and for the user's rules."""
-        long = _NEMESIS_SHARE if _is_long(self.scenario, self._number) else 0.0
-        directed = _NEMESIS_SHARE if _hands_over(self._number) else 0.0
+        long = _LONG_SHARE if _is_long(self.scenario, self._number) else 0.0
+        directed = _HAND_OVER_SHARE if _hands_over(self._number) else 0.0
         own = _OWN_SHARE if (self._number + 1) % _SWARM_ONE_IN else 0.0
         return long, directed, own
 

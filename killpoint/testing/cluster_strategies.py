@@ -27,7 +27,17 @@ from ..sim.schedule import Boundary, Inject, Schedule
 from .hypothesis_adapter import ForcedInteger, WeightedStrategy, draw_now
 from .stateful import MachineRun
 
-__all__ = ["NUMBERS", "FaultDrawer", "Injection", "draw_noisy_header", "keys", "measure", "nested_keys", "skip_simplest", "variants"]
+__all__ = [
+    "NUMBERS",
+    "FaultDrawer",
+    "Injection",
+    "draw_noisy_header",
+    "keys",
+    "measure",
+    "nested_keys",
+    "skip_repeated_simplest",
+    "variants",
+]
 
 Injection: TypeAlias = tuple[Fault, Boundary | None]
 """A fault and the event that it waits for."""
@@ -66,9 +76,10 @@ def variants() -> st.SearchStrategy[int]:
     return st.shared(_Built(build))
 
 
-def skip_simplest() -> None:
-    """Reject the running example if it is Hypothesis's simplest, with which every batch begins."""
-    if not draw_now(_DIGITS):
+def skip_repeated_simplest(search: MachineRun) -> None:
+    """Reject the running example if it is Hypothesis's simplest, with which every batch begins, and this is not the first batch."""
+    digits = draw_now(_DIGITS)  # in every batch, so that saved steps have their choices in the same order
+    if search.batch and not digits:
         reject()
 
 

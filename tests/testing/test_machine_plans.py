@@ -14,8 +14,6 @@ from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.properties import Available
 from killpoint.testing.cluster_strategies import NUMBERS
 
-pytestmark = pytest.mark.medium
-
 
 def explore(kind, examples, seed_source="killpoint", **values):
     kind.TestCase.settings = settings(settings.get_profile("default"), **{"database": None} | values)
@@ -51,6 +49,7 @@ def watch(system, examples, base=ClusterMachine, **values):
     return runs
 
 
+@pytest.mark.medium
 def test_runs_count_up_and_share_their_steps_between_the_user_and_the_nemeses():
     runs = watch(Correct, 33)
     assert [state.header.seed % NUMBERS for state in runs] == list(range(33))
@@ -58,14 +57,20 @@ def test_runs_count_up_and_share_their_steps_between_the_user_and_the_nemeses():
     assert sum(bool(state._phases) for state in runs[1::2]) >= 14
     assert not any(state._phases for state in runs[::2])
     assert max(state._phases for state in runs) < 32
-    assert [number for number, state in enumerate(runs) if "long-runs" in state._nemeses] == [32]
     assert [state.counts["steps"] for state in runs[1:3]] == [15, 50]
 
 
+@pytest.mark.slow
+def test_the_first_long_run_has_the_same_number_as_in_a_search():
+    assert [number for number, state in enumerate(watch(Correct, 33)) if "long-runs" in state._nemeses] == [32]
+
+
+@pytest.mark.medium
 def test_a_step_count_applies_to_every_run():
     assert [state.counts["steps"] for state in watch(Correct, 3, stateful_step_count=20)[1:]] == [20, 20]
 
 
+@pytest.mark.medium
 def test_the_run_with_lagging_hosts_has_the_budget_and_the_settings_that_it_needs():
     class Promising(Correct):
         settings = {"snapshot_every": tuple(range(100, 0, -1))}  # noqa: RUF012
@@ -76,6 +81,7 @@ def test_the_run_with_lagging_hosts_has_the_budget_and_the_settings_that_it_need
     assert (runs[10].header.budget, runs[10].header.settings) == ("quorum-safe", {"snapshot_every": 1})
 
 
+@pytest.mark.medium
 def test_a_machine_with_its_own_start_runs_all_examples_and_hands_over():
     class Fixed(ClusterMachine):
         @initialize()
@@ -87,6 +93,7 @@ def test_a_machine_with_its_own_start_runs_all_examples_and_hands_over():
     assert any(state._phases for state in runs)
 
 
+@pytest.mark.medium
 def test_the_example_database_repeats_a_failure_with_its_number(tmp_path, monkeypatch):
     class Late(ClusterMachine):
         scenario = Correct

@@ -27,7 +27,10 @@ FAULT_RULES = ("kill", "kill_at", "power_loss", "pause", "partition", "compromis
     ],
 )
 def test_each_kind_of_fault_finds_a_planted_bug_by_itself(rule, mutant, violated, tmp_path):
-    planted = type("Planted", (CivicTrustMachine,), {"mutant": mutant} | {name: None for name in FAULT_RULES if name != rule})
+    removed = [name for name in FAULT_RULES if name != rule]
+    if rule == "compromise_key":  # these calls show the bug without a theft
+        removed += ["call_revoke", "call_rotate"]
+    planted = type("Planted", (CivicTrustMachine,), {"mutant": mutant} | dict.fromkeys(removed))
     planted.TestCase.settings = settings(max_examples=150, phases=[Phase.generate], database=None)
     with use(ExploreOptions(seed=1, folder=tmp_path)), pytest.raises(PropertyFailedError, match=f"^{violated} fails") as caught:
         planted.TestCase("runTest").runTest()
