@@ -15,8 +15,7 @@ from types import FrameType
 
 from ...sim.base.frames import is_installed, is_program
 from ...sim.processes import find_work
-from ...sim.recording import Chronicle
-from ...sim.recording.monitoring import finish_monitor, property_name
+from ...sim.recording import Chronicle, finish_monitor, property_name
 from .busiest_events import describe_busiest_events
 
 __all__ = ["SIMULATION", "Sampler", "advise", "strip_events", "why_slow"]

@@ -3,6 +3,6 @@
 from .digest import encode_detail
 from .event_log import Chronicle
 from .last_output import list_last_output
-from .monitoring import PropertyError, check_events
+from .monitoring import PropertyError, check_events, finish_monitor, property_name
 
-__all__ = ["Chronicle", "PropertyError", "check_events", "encode_detail", "list_last_output"]
+__all__ = ["Chronicle", "PropertyError", "check_events", "encode_detail", "finish_monitor", "list_last_output", "property_name"]
