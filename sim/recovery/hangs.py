@@ -219,7 +219,10 @@ class HangCheck:
             error = self._describe_errors(self._list_stuck(stall))[0]
             message = f"A call did not succeed again within {last.start:,.0f} virtual seconds after the faults ({error})."
             return Doubt("stuck-operation", Severity.WARNING, message, "To fail such a run, make the operation `final` and add Progress().")
-        counts = Counter(result.probe.identity for each in stall.rounds for result in excuses.list_unexcused(each))
+        # The report names the call that was unanswered in the most rounds.  Among equals, the run's own calls come first.
+        counts: Counter[tuple[str, str]] = Counter()
+        for each in stall.rounds:
+            counts.update({result.probe.identity for result in excuses.list_unexcused(each)})
         results = sorted(excuses.list_unexcused(last), key=lambda result: -counts[result.probe.identity])
         if not results:
             return _doubt_confirmation("the run stopped while its recovery was checked")
