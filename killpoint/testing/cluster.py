@@ -627,7 +627,8 @@ class Cluster:
             if not session.stopped:
                 session.end_faults_at(self._calm_at())
             record = session.finish()
-            if self._infer_budget and session.scenario.liveness and record.failure is None:
+            has_held = record.failure is None or record.failure.name == "NoHang"  # that check comes after all properties
+            if self._infer_budget and session.scenario.liveness and has_held:
                 # Liveness is owed only within the budget.  If the budget would have held nothing back, the run is the same under it.
                 with ignoring_breakpoints():
                     safe = run(record.schedule.replace(budget=QUORUM_SAFE), self.scenario)
