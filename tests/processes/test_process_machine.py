@@ -188,3 +188,30 @@ def test_the_cycle_counter_repeats_and_leaves_signals_working(script, tmp_path, 
     first, second = ([line.text for line in play({"a": program}).logs if line.level == "print"] for _ in range(2))
     assert first == second
     assert first[count:] == [str(status)]
+
+
+def test_a_loop_that_polls_a_non_blocking_descriptor_lets_other_processes_run(script):
+    source = """
+        import contextlib, os, time
+        reader, writer = os.pipe2(os.O_NONBLOCK)
+        if os.fork() == 0:
+            time.sleep(0.02)
+            os.write(writer, b"!")
+            os._exit(0)
+        data = None
+        while data is None:
+            with contextlib.suppress(BlockingIOError):
+                data = os.read(reader, 1)
+        print(data)
+    """
+    assert printed(play({"a": script(source)})) == ["b'!'"]
+
+
+def test_a_process_reads_and_sets_its_capabilities_by_its_own_id(script):
+    source = """
+        import ctypes, os
+        libc, sets = ctypes.CDLL(None), (ctypes.c_uint32 * 6)()
+        header = (ctypes.c_uint32 * 2)(0x20080522, os.getpid())
+        print(libc.capget(header, sets), libc.capset(header, sets))
+    """
+    assert printed(play({"a": script(source)})) == ["0 0"]
