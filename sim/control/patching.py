@@ -20,6 +20,7 @@ from ..interpose.network import dns, polling, socket_class, socket_descriptors
 from ..interpose.packages import cffi_functions, cryptography_keys, libpq, psutil_calls
 from ..interpose.process import (
     credentials,
+    daemon_threads,
     environment,
     exit_hooks,
     file_input,
@@ -52,7 +53,8 @@ _OS_MODULES = (credentials, descriptors, file_locks, listing, metadata, posix)
 _OTHER_MODULES = (
     *(files, memory_maps, procfs, real_files, temporary, interception),
     *(dns, polling, socket_class),
-    *(exit_hooks, file_input, host_signals, interpreter, logged_errors, logs, mutexes, resource_limits, system_info, unsupported),
+    *(daemon_threads, exit_hooks, file_input, host_signals, interpreter, logged_errors, logs, mutexes, resource_limits, system_info),
+    unsupported,
     *(environment, times, randomness, shared_generators, uuids, object_ids),
     *(c_calls, foreign, cryptography_keys, libpq, psutil_calls),
     *(finalize_callbacks, waiters, scopes),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 from errno import EOPNOTSUPP
 from math import isnan
 from operator import index
@@ -46,10 +47,12 @@ def check_seconds(value: Any, unit: float = 1.0) -> float:
     """Return a duration in seconds.  `value` counts units of `unit` seconds.
 
     Raises:
-        TypeError: It is neither a float nor an integer.
+        TypeError: It is neither a float nor an integer, nor, from Python 3.15 on, another real number.
         ValueError: It is NaN.
         OverflowError: It is infinite, or more than 292 years.
     """
+    if sys.version_info >= (3, 15) and not hasattr(value, "__index__") and hasattr(value, "__float__"):
+        value = float(value)
     if not isinstance(value, float):
         value = index(value)
     elif isnan(value):

@@ -36,7 +36,7 @@ class Hold:
 
 def _acquire(thread: SimThread, lock: object, blocking: bool = True, timeout: float = -1) -> bool:
     if timeout != -1:
-        check_timeout(timeout, blocking)
+        timeout = check_timeout(timeout, blocking)
     if thread.lines is not None:
         _notify_observer(thread, lock, waits=bool(blocking))
     held = thread.engine.held
@@ -142,7 +142,7 @@ def _get(thread: SimThread, fifo: queue.SimpleQueue[Any], block: bool = True, ti
     if block and timeout is not None:
         if timeout < 0:
             raise ValueError("'timeout' must be a non-negative number")
-        check_timeout(timeout)
+        timeout = check_timeout(timeout)
     if block and timeout != 0 and fifo.empty():
         waiters = thread.engine.waiters.setdefault(fifo, [])
         waiters.append(thread)

@@ -10,8 +10,9 @@ __all__ = ["check_timeout"]
 _acquire = LockType.acquire
 
 
-def check_timeout(timeout: Any, blocking: Any = True) -> None:
-    """Raise the error of `Lock.acquire(blocking, timeout)`, if it has one."""
+def check_timeout(timeout: Any, blocking: Any = True) -> float:
+    """Return a timeout as a float, or raise the error of `Lock.acquire(blocking, timeout)`.  Python 3.15 accepts any real number."""
     if blocking is True and type(timeout) in (float, int) and 0 <= timeout < TIMEOUT_MAX:
-        return
+        return float(timeout)
     _acquire(allocate_lock(), blocking, timeout)
+    return float(timeout)

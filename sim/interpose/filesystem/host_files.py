@@ -10,6 +10,7 @@ from operator import index
 from stat import S_ISGID
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from ...fs.generated import GeneratedDirectory
 from ...fs.nodes import Directory, Inode, Node, Symlink
 from ...fs.paths import Location, decode, fail, locate
 from ...kernel.descriptors import check_room
@@ -30,6 +31,8 @@ __all__ = ["FIRST_DESCRIPTOR", "HostFiles", "files_of"]
 
 FIRST_DESCRIPTOR = 2_000_000
 """Descriptors of simulated files begin far above real ones."""
+
+_RESOLVER_FILE = "/etc/resolv.conf"
 
 _DIRECTORY, _NOFOLLOW = getattr(os, "O_DIRECTORY", 0), getattr(os, "O_NOFOLLOW", 0)
 _UNNAMED = getattr(os, "O_TMPFILE", 0) & ~_DIRECTORY
@@ -193,11 +196,20 @@ class HostFiles:
             if found.node is None:
                 fail(errno.ENOENT, path)
         except FileNotFoundError:
+            if decode(path) == _RESOLVER_FILE and self.machine.world.event_log.repeatable:
+                return self._find_resolver_file()
             if dir_fd is None:
                 note_missing(self.machine, self.project, self.directory, decode(path), is_folder=is_listed)
             raise
         if found.slash and not isinstance(found.node, Directory):
             fail(errno.ENOTDIR, path)
+        return found.node, found
+
+    def _find_resolver_file(self) -> tuple[Node, Location]:
+        """Return the read-only file of a host whose disk has none.  Resolvers such as dnspython cannot be created without it."""
+        folder = GeneratedDirectory(self.image.root, "etc", lambda: {"resolv.conf": lambda: "nameserver 127.0.0.1\n"})
+        found = locate(self.image.root, folder, "resolv.conf", follow=False, creating=False)
+        assert found.node is not None
         return found.node, found
 
     def open_path(self, path: Any, flags: int, mode: int = 0o777, dir_fd: int | None = None) -> int:

@@ -7,6 +7,8 @@ error.  Locks that were created outside a host, such as at import, are real.
 
 from __future__ import annotations
 
+import multiprocessing
+import multiprocessing.synchronize
 import queue
 import threading
 from _thread import LockType, RLock, allocate_lock
@@ -17,7 +19,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 import trio
 from trio.lowlevel import checkpoint
 
-from ...runtime.patches import Patch, for_hosts, for_hosts_class
+from ...runtime.patches import Patch, Real, for_hosts, for_hosts_class, for_hosts_with_real
 from ...threaded import blocking as threads
 from ...threaded.context import for_threads, here
 from ...threaded.locks import LOCK_METHODS, RLOCK_METHODS
@@ -73,7 +75,7 @@ class HostLock:
             RuntimeError: The event loop would wait forever.
         """
         if timeout != -1:
-            check_timeout(timeout, blocking)
+            timeout = check_timeout(timeout, blocking)
         if not self._locked:
             self._locked = True
             return True
@@ -162,6 +164,18 @@ def simple_queue(_machine: Machine, real: type) -> Any:
     return queue._PySimpleQueue()  # type: ignore[attr-defined]
 
 
+def _create_semaphore(_machine: Machine, real: Real, *args: Any, **kwargs: Any) -> None:
+    """Create a lock of `multiprocessing` as for the start method fork.  The others give it a name, and start a process to remove that."""
+    real(*args, **kwargs | {"ctx": multiprocessing.get_context("fork")})
+
+
+def _get_item(_machine: Machine, real: Real, fifo: object, block: bool = True, timeout: float | None = None) -> Any:
+    """Call `get` of the pure-Python `SimpleQueue`, which lacks the real one's conversion of timeouts."""
+    if block and timeout is not None and timeout > 0:
+        timeout = check_timeout(timeout)
+    return real(fifo, block, timeout)
+
+
 class _LockMeta(type):
     def __call__(cls) -> Any:
         machine = running.machine()
@@ -179,5 +193,7 @@ PATCHES = (
     Patch(threading, "_allocate_lock", create_lock, for_hosts),
     Patch(threading, "Lock", LockClass) if isinstance(threading.Lock, type) else Patch(threading, "Lock", create_lock, for_hosts),
     Patch(threading, "RLock", _recursive, for_hosts),
+    Patch(multiprocessing.synchronize.SemLock, "__init__", _create_semaphore, for_hosts_with_real),
+    Patch(vars(queue)["_PySimpleQueue"], "get", _get_item, for_hosts_with_real),
     Patch(queue, "SimpleQueue", simple_queue, for_hosts_class(vars(queue)["_PySimpleQueue"])),
 )

@@ -109,8 +109,7 @@ def _sleep(machine: Machine, real: Real, seconds: Any) -> None:
     """Simulate `time.sleep`.  See `threads.block`."""
     if isinstance(seconds, int | float) and seconds < 0:
         real(seconds)  # raises the error
-    check_timeout(seconds)
-    threads.block(machine, float(seconds))
+    threads.block(machine, check_timeout(seconds))
 
 
 def _clock_gettime(machine: Machine, real: Real, clock: int) -> float:
@@ -119,6 +118,11 @@ def _clock_gettime(machine: Machine, real: Real, clock: int) -> float:
 
 def _clock_gettime_ns(machine: Machine, real: Real, clock: int) -> int:
     return _wall_ns(machine, real) if clock in _WALL else int(machine.clock.other(real, clock, _NANO, processor=clock in _PROCESSOR))
+
+
+def _find_thread_clock(_machine: Machine, _real: Real, _thread: int) -> int:
+    """Simulate `pthread_getcpuclockid`, which would use a simulated thread's id as a pointer.  All threads share one processor clock."""
+    return time.CLOCK_THREAD_CPUTIME_ID
 
 
 def _time_tuple(machine: Machine, real: Real, seconds: float | None = None) -> Any:
@@ -251,6 +255,7 @@ NATIVES = (
     *(Native(function, _processor) for function in (time.process_time, time.thread_time)),
     *(Native(function, _processor_ns) for function in (time.process_time_ns, time.thread_time_ns)),
     Native(time.sleep, _sleep),
+    *(Native(function, _find_thread_clock) for function in [getattr(time, "pthread_getcpuclockid", None)] if function),  # not on macOS
 )
 PATCHES: tuple[Patch | Toggle, ...] = (
     *(Toggle(native.replace, native.restore) for native in NATIVES),

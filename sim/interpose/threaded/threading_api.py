@@ -115,7 +115,7 @@ def _join(thread: SimThread, public: Any, timeout: float | None = None) -> None:
     if other is thread:
         raise RuntimeError("cannot join current thread")
     if timeout is not None and not other.done:
-        check_timeout(max(timeout, 0))
+        timeout = check_timeout(max(timeout, 0))
     other.joiners.append(thread)
     try:
         thread.wait_for(lambda: not _is_alive(thread, public), timeout, other)
