@@ -23,6 +23,7 @@ from ..processes.errors import ServerError
 from ..processes.guest.killpoint_edits import VARIABLE as EDITS
 from ..processes.protocol import HOME
 from ..processes.read_cache import ReadCache
+from .output_roles import RolePatterns
 from .sources import find_start_folder
 
 __all__ = ["COMMAND_NAME", "GUEST", "Command"]
@@ -62,6 +63,7 @@ class Command:
     """The target and the arguments of the command that prepares the files."""
     start_folder: str | None = None
     """The folder in which the command starts, if its target does not decide that."""
+    roles: RolePatterns = ()
 
     @cached_property
     def digest(self) -> str:

@@ -28,6 +28,7 @@ from ..threaded.engine import ThreadEngine
 from .command import COMMAND_NAME, Command
 from .env_file import read_env_files
 from .interpreter_state import InterpreterState
+from .output_roles import compile_roles
 from .process_app import ProcessApp
 from .sources import find_sources
 
@@ -54,6 +55,7 @@ def app(
     preload: bool = True,
     restart: str = "no",
     prepare: str | Sequence[str | os.PathLike[str]] | None = None,
+    roles: Mapping[str, str] | None = None,
 ) -> App | ProcessApp:
     """Return a host program that runs an existing entry point as if it had its own process.
 
@@ -82,6 +84,8 @@ def app(
             A failed assertion and a crash loop still fail the run.
         prepare: With `process`, a command that creates more initial files, such as an empty database.  It is a string for `sh -e`, or a
             list of a target and its arguments.  It runs once, with the app's `env` and `files`, and its result is cached.
+        roles: With `process`, a regular expression for each role, the leader first.  The host has a role from when a line of its output
+            matches.  A group named `term` gives the term.
 
     Returns:
         A program for `Scenario.hosts`, `outsiders`, `spares` or `versions`.
@@ -109,6 +113,9 @@ def app(
         raise ScenarioError("app(): preload=False needs process=True; without it, name the packages in `reload`")
     if prepare is not None and not process:
         raise ScenarioError("app(): `prepare` needs process=True; without it, give the content in `files`")
+    if roles is not None and not process:
+        raise ScenarioError("app(): `roles` needs process=True; without it, let the app observe its role")
+    patterns = () if roles is None else compile_roles(roles)
     resolved, checked = _resolve_target(target, folder, process=process), _check_files(files or {})
     policy = parse_restart_policy(restart)
     if policy is None:
@@ -124,7 +131,7 @@ def app(
         return App(command)
     if any("/" in pattern.rstrip("/") for pattern in hide):
         raise ScenarioError("app(): with process=True, `hide` applies only to names in the working directory, so it cannot have a '/'")
-    return ProcessApp(replace(command, prepare=_resolve_prepare(prepare, folder)))
+    return ProcessApp(replace(command, prepare=_resolve_prepare(prepare, folder), roles=patterns))
 
 
 def list_started_apps(machines: Iterable[Machine]) -> dict[str, float]:

@@ -34,6 +34,7 @@ from ..processes.setup import open_setup_world
 from ..processes.shadow import Shadow
 from ..processes.tracing import is_trace_complete
 from .command import Command
+from .output_roles import observe_role
 from .prepared import PreparedFiles, Tree, compare_trees, read_tree
 from .sources import find_sources
 from .zygotes import Preload, plan_preload, start_zygote
@@ -78,6 +79,16 @@ class ProcessApp(ProcessProgram):
     def restarts(self) -> bool:
         """True if the app has a restart policy."""
         return self.command.restart.on_failure
+
+    @property
+    def roles(self) -> tuple[str, ...]:
+        """The roles that the app's output shows."""
+        return tuple(role for role, _ in self.command.roles)
+
+    def read_line(self, machine: Machine, level: str, line: str) -> None:
+        """Record a line of the output, and the role that it shows."""
+        super().read_line(machine, level, line)
+        observe_role(machine, self.command.roles, line)
 
     def source_files(self) -> set[Path]:
         """Return the app's Python and env files, for `Scenario.code_digest`.  A server like gunicorn has the app among its arguments."""
@@ -139,7 +150,8 @@ class ProcessApp(ProcessProgram):
 
     def describe_start(self, name: str) -> object:  # noqa: ARG002  # all hosts start alike
         """Return the name that the command has in any checkout."""
-        return self.command.open_cache((repr(self.command.restart), self.prepare_files())).name
+        roles = [(role, pattern.pattern) for role, pattern in self.command.roles]
+        return self.command.open_cache((repr(self.command.restart), self.prepare_files(), *roles)).name
 
     def create_engine(self, machine: Machine) -> LockstepEngine:
         """Return the engine for a new incarnation."""

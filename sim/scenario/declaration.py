@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import hashlib
 import sys
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, ClassVar
 
@@ -133,6 +133,7 @@ class Scenario:
     tolerated_errors: ClassVar[tuple[type[BaseException] | str, ...]] = NETWORK_ERRORS
     tolerated_refusals: ClassVar[Sequence[str]] = ()
     repeatable_ids: ClassVar[Sequence[str]] = ()
+    _reported_roles: ClassVar[Sequence[str]] = REPLICATION_ROLES  # a subclass with other hosts replaces them
     recovery_time: ClassVar[float | None] = None
     check_hangs: ClassVar[bool] = True
     waive: ClassVar[Collection[str]] = ()
@@ -159,10 +160,10 @@ class Scenario:
             for name, member in vars(base).items():
                 _check_name(cls, name, member)
         cls._set_ups = collect_set_ups(cls)
-        if isinstance(cls.hosts, Mapping) and (not cls.roles or cls.roles is REPLICATION_ROLES):
-            is_replicated = any(getattr(program, "is_replicated", False) is True for program in cls.hosts.values())
-            if is_replicated or cls.roles:
-                cls.roles = REPLICATION_ROLES if is_replicated else ()
+        if isinstance(cls.hosts, Mapping) and (not cls.roles or cls.roles is cls._reported_roles):
+            reported = _list_reported_roles(cls.hosts.values())
+            if reported or cls.roles:
+                cls.roles = cls._reported_roles = reported
 
     @classmethod
     def operations(cls) -> dict[str, OperationSpec]:
@@ -326,3 +327,14 @@ def _check_name(scenario: type[Scenario], name: str, member: object) -> None:
         raise ScenarioError(f"{scenario.__name__}: an operation cannot be called `{name}`, which Scenario uses: rename it")
     if isinstance(vars(Scenario)[name], classmethod) and not isinstance(member, classmethod | staticmethod):
         raise ScenarioError(f"{scenario.__name__}: `{name}` is a class method of Scenario: rename yours, or override it with @classmethod")
+
+
+def _list_reported_roles(programs: Iterable[object]) -> tuple[str, ...]:
+    """Return the roles that apps and replicated servers report by themselves."""
+    roles: list[str] = []
+    for program in programs:
+        if getattr(program, "is_replicated", False) is True:
+            roles += REPLICATION_ROLES
+        elif getattr(program, "is_app", False) is True:
+            roles += getattr(program, "roles", ())
+    return tuple(dict.fromkeys(roles))
