@@ -75,7 +75,8 @@ def test_a_correct_system_passes_with_as_many_schedules_as_asked_for() -> None:
     result = outcome(machine(OneServer), options)
     assert result.wasSuccessful()
     assert result.testsRun == 1
-    assert re.fullmatch(r"12 schedules, [\d,]+ virtual seconds, [\d,]+ faults injected( \([\d,]+ effective\))?", options.notes["summary"])
+    pattern = r"12 schedules, [\d,]+ virtual seconds, [\d,]+ faults injected( \([\d,]+ effective\))?(, extra faults: [a-z -]+)?"
+    assert re.fullmatch(pattern, options.notes["summary"])
     assert "vacuous" not in options.notes
 
 
@@ -83,7 +84,7 @@ def test_a_correct_system_passes_with_as_many_schedules_as_asked_for() -> None:
 def test_background_faults_are_noted(nemesis: str, *, is_noted: bool) -> None:
     options = ExploreOptions(examples=3, seed=1, nemesis=nemesis)
     outcome(machine(OneServer), options)
-    assert options.notes.get("background", "").endswith("or --killpoint-nemesis NAMES.") is is_noted
+    assert options.notes.get("background", "").endswith("set `extra_faults = False`.") is is_noted
 
 
 @pytest.mark.slow
