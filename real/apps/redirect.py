@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial, wraps
 from itertools import chain
+from types import ModuleType
 from typing import Any, Self
 
 from ...sim.interpose.escapes import WRITING
@@ -72,7 +73,9 @@ def _rebind_module_references(replaced: dict[Any, Any]) -> None:
     """Replace the references in all loaded modules, including those of `from os import rename`."""
     by_id = {id(real): replacement for real, replacement in replaced.items()}
     for module in list(sys.modules.values()):
-        names = object.__getattribute__(module, "__dict__") if inspect.ismodule(module) else {}  # does not trigger a lazy module
+        if not issubclass(type(module), ModuleType):  # a library of cffi only claims to be a module
+            continue
+        names = object.__getattribute__(module, "__dict__")  # does not trigger a lazy module
         specified = getattr(names.get("__spec__"), "name", "")
         if specified.partition(".")[0] not in _UNTOUCHED:
             names.update({name: by_id[id(value)] for name, value in list(names.items()) if id(value) in by_id})
