@@ -268,7 +268,7 @@ ALLOWED = {
             ("process/times", ("datetime", "time")),
             ("entropy/randomness", ("random",)),
             ("entropy/uuids", ("uuid",)),
-            ("process/unsupported", ("threading",)),
+            ("process/daemon_threads", ("threading",)),
             ("process/mutexes", ("threading",)),
             ("threaded/threading_api", ("threading",)),
         )

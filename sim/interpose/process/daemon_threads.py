@@ -1,6 +1,6 @@
 """Run the daemon threads of a trio host, which libraries start to sweep caches or to send metrics.
 
-Each one is a host thread, like a call of `trio.to_thread.run_sync` that nobody awaits.  It stops for good when the event loop ends.
+Each one is a host thread, like a call of `trio.to_thread.run_sync` that no task awaits.  It stops for good when the event loop ends.
 Other threads are refused, because they would have to outlive the event loop.
 """
 
@@ -46,7 +46,7 @@ class _Handle:
         if self._lock.acquire(timeout=-1 if timeout is None else timeout):
             self._lock.release()
 
-    # Before Python 3.13 the handle is a lock.  Nobody keeps this one, so several threads can join at once.
+    # Before Python 3.13 the handle is a lock.  This one is never held, so several threads can join at once.
 
     def acquire(self, blocking: bool, timeout: float) -> bool:
         if blocking:
