@@ -172,7 +172,8 @@ def test_a_users_fault_takes_part_through_its_tags(own_registry, nemesis):
     injected = [action.fault for each in drawn for action in each.schedule.actions if isinstance(action, Inject)]
     assert {each.nemeses for each in drawn} == {(nemesis,)}
     assert {type(fault) for fault in injected} == {Reboot, Blackout}
-    assert "leader" in {fault.target for fault in injected if isinstance(fault, Reboot)}
+    targets = {fault.target for fault in injected if isinstance(fault, Reboot)}
+    assert targets == {"n1", "n2", "n3"} if nemesis == "stale-leader" else "leader" in targets  # the director knows who leads
 
 
 def test_a_class_that_replaces_a_built_in_fault_gets_a_warning(own_registry):
