@@ -214,7 +214,7 @@ class ReadChecker(Protocol):
 class Property(Protocol):
     """A condition that must hold in every run.  Properties are immutable, so one instance can serve many runs at once.
 
-    A property that judges only the state after recovery says so with the attribute `judges_final_state = True`.  A long run that violates
+    A property that judges only the state after recovery has the attribute `judges_final_state = True`.  A long run that violates
     it is then repeated with time to catch up.  The attribute can also be the set of the kinds of evidence for which that holds.
     """
 

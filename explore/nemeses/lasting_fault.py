@@ -122,7 +122,7 @@ def _draw_target(ctx: Context, random: Random) -> str:
 
 
 def _choose_follower(ctx: Context) -> str:
-    """Return a target that is unlikely to lead.  A new leader would begin anew to help the hosts that lag."""
+    """Return a target that is unlikely to lead.  A new leader would restart the repair of lagging hosts."""
     if len(ctx.cast.roles) > 1:
         return ctx.cast.roles[1]
     return ctx.hosts[(len(ctx.hosts) - 1) // 2]

@@ -34,7 +34,7 @@ class Progress(msgspec.Struct):
 
     @classmethod
     def load(cls, path: Path, key: str) -> Self:
-        """Return the stored progress.  Start anew if the file is missing, damaged, or for other options or code."""
+        """Return the stored progress.  It is empty if the file is missing, damaged, or for other options or code."""
         try:
             stored = msgspec.json.decode(path.read_bytes(), type=cls)
         except (OSError, msgspec.DecodeError):

@@ -190,7 +190,7 @@ def _add_explore_options(command: _Parser) -> None:
 def _add_safeguards_options(command: _Parser) -> None:
     command.add_argument("scenario", metavar="SCENARIO", help=f"{_SCRIPT}, or a pytest test's id")
     command.add_argument(
-        "--files", action="extend", nargs="+", type=Path, metavar="PATH", help="only these files and folders (default: all that hosts run)"
+        "--files", action="extend", nargs="+", type=Path, metavar="PATH", help="only these files and folders (default: the hosts' code)"
     )
     command.add_argument("--comparisons", action="store_true", help="also remove comparisons and duplicate checks, which is noisier")
     command.add_argument("--verbose", "-v", action="store_true", help="also list the safeguards whose removal was noticed")

@@ -3,7 +3,7 @@
 Recovery code runs once, and often lacks the retries of the main loop.  Its few sites hide among the usual checks of a start, and exist only
 if the crash has interrupted some work.  So a round first crashes a host at several sites of its work, and compares the recoveries with
 normal service and with other starts.  It then repeats one of these crashes, and injects the second fault at a site that was unusual.
-If the recovery still completes, the round goes on to its next site, so that one run can strike a database at each statement.
+If the recovery still completes, the round continues at its next site, so that one run can strike a database at each statement.
 """
 
 from __future__ import annotations

@@ -246,7 +246,7 @@ def wall_clock(caller: Callable[[], Any] = running.machine) -> tuple[Native | Ty
     )
 
 
-NATIVES = (
+NATIVES: tuple[Native | TypeMethods, ...] = (
     *wall_clock(),
     *list_originals(_WALL_FUNCTIONS | {name: partial(_of_class, datetime, simulated) for name, simulated in _SIMULATED.items()}),
     # A process host may import Killpoint.  Its finest clocks are not built in, and call `clock_gettime`.
@@ -255,8 +255,9 @@ NATIVES = (
     *(Native(function, _processor) for function in (time.process_time, time.thread_time)),
     *(Native(function, _processor_ns) for function in (time.process_time_ns, time.thread_time_ns)),
     Native(time.sleep, _sleep),
-    *(Native(function, _find_thread_clock) for function in [getattr(time, "pthread_getcpuclockid", None)] if function),  # not on macOS
 )
+if sys.platform == "linux":
+    NATIVES += (Native(time.pthread_getcpuclockid, _find_thread_clock),)
 PATCHES: tuple[Patch | Toggle, ...] = (
     *(Toggle(native.replace, native.restore) for native in NATIVES),
     Patch(logging, "time", _TimeForLogging()),

@@ -173,7 +173,10 @@ def test_a_users_fault_takes_part_through_its_tags(own_registry, nemesis):
     assert {each.nemeses for each in drawn} == {(nemesis,)}
     assert {type(fault) for fault in injected} == {Reboot, Blackout}
     targets = {fault.target for fault in injected if isinstance(fault, Reboot)}
-    assert targets == {"n1", "n2", "n3"} if nemesis == "stale-leader" else "leader" in targets  # the director knows who leads
+    if nemesis == "stale-leader":  # the director names the host that leads
+        assert targets == {"n1", "n2", "n3"}
+    else:
+        assert "leader" in targets
 
 
 def test_a_class_that_replaces_a_built_in_fault_gets_a_warning(own_registry):
