@@ -256,7 +256,7 @@ NATIVES: tuple[Native | TypeMethods, ...] = (
     *(Native(function, _processor_ns) for function in (time.process_time_ns, time.thread_time_ns)),
     Native(time.sleep, _sleep),
 )
-if sys.platform == "linux":
+if sys.platform == "linux" and hasattr(time, "pthread_getcpuclockid"):
     NATIVES += (Native(time.pthread_getcpuclockid, _find_thread_clock),)
 PATCHES: tuple[Patch | Toggle, ...] = (
     *(Toggle(native.replace, native.restore) for native in NATIVES),
