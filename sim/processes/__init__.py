@@ -10,6 +10,7 @@
 | `output.py`, `notes.py`, `stacks.py` | read what the processes print and report |
 | `failures.py` | judges their exceptions |
 | `stuck.py`, `runtimes.py` | notice a process that keeps its turn, and an executable that cannot run |
+| `traps.py`, `guards.py` | find out what the kernel can trap and enforce |
 | `folders.py`, `real_files.py`, `instance.py` | keep a machine's files across restarts |
 | `shadow.py`, `changes.py` | repeat an app's changes on its simulated disk, which has the files' times and decides power losses |
 | `durability.py` | keeps the synced content of a server's files |

@@ -28,6 +28,7 @@ from ..devices.clock import EPOCH
 from .errors import ServerError
 from .folders import find_folders_root, find_server_user
 from .protocol import Flag
+from .traps import can_trap_calls
 
 __all__ = ["ForkServer", "HostGroup", "build_preload", "find_fork_server", "run_tool"]
 
@@ -124,6 +125,8 @@ class ForkServer:
 
     def __init__(self, command: Sequence[str], env: Mapping[str, str], *, is_app: bool = False) -> None:
         self.flags = Flag.IS_APP if is_app else Flag(0)
+        if is_app and can_trap_calls():
+            self.flags |= Flag.TRAPS_CALLS
         user = None if is_app else find_server_user()
         env = {**env, "LOCKSTEP_FLAGS": str(int(self.flags)), "LOCKSTEP_USER": str(user or 0)}
         self._control, theirs = _socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)

@@ -17,6 +17,7 @@ from .failures import Failures, GuestError
 from .instance import Instance
 from .runtimes import RuntimeWatch
 from .stacks import Frame, is_dump, parse_dump
+from .traps import name_system_call
 
 if TYPE_CHECKING:
     from ..machine import Machine
@@ -57,6 +58,8 @@ class Notes:
             self._refuse(f"the Unix socket {text}", f"{self._machine.name}, outside its own folder", text, EACCES)
         elif kind == "missing":
             self._refuse(text, self._machine.name, text, ENOSYS)
+        elif kind == "call" and text.isdecimal():
+            self._refuse(name_system_call(text), self._machine.name, name_system_call(text), ENOSYS)
         elif kind == "executes":
             self._runtimes.check_start(text)
         elif kind == "user" and text.isdecimal() and self._instance.shadow is not None:

@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import os
-import re
 import select
 import time
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-from ..base.c_library import BuildError, list_macros
 from .errors import StuckError
+from .traps import name_system_call
 
 __all__ = ["TurnWatch", "await_end"]
 
@@ -21,7 +20,7 @@ PATIENCE = 0.2
 _BLOCKED_LOOKS = 15
 """No other thread runs, so one that sleeps in the kernel at this many successive looks will not wake."""
 _YIELDS_PER_LOOK = 20_000
-_RECEIVING = "recvmsg"
+_RECEIVING = "the system call recvmsg"
 """The system call in which a parked thread sleeps."""
 
 
@@ -118,15 +117,12 @@ def _is_asleep(pid: int) -> bool:
 
 def _name_call(pid: int) -> str:
     """Return a phrase for the system call in which a process is blocked."""
-    names: dict[str, str] = {}
-    with suppress(BuildError):
-        names = {number: name for name, number in re.findall(r"#define __NR(?:3264)?_(\w+) (\d+)", list_macros("sys/syscall.h"))}
     found = "a system call"
     for task in _list_tasks(pid):
         with suppress(OSError):
             number = Path(task, "syscall").read_text(encoding="ascii").partition(" ")[0]
-            found = f"the system call {names.get(number, number)}"
-            if names.get(number) != _RECEIVING:
+            found = name_system_call(number)
+            if found != _RECEIVING:
                 break
     return found
 

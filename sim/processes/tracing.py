@@ -11,7 +11,6 @@ from .runtimes import read_runtime
 __all__ = ["is_trace_complete"]
 
 _HEADER_BYTES = 1 << 16
-_LOADER = b"/ld-linux"
 _UNTRACED_CALLS = re.compile(rb"\0(?:scandirat|glob|n?ftw|fts_open|fts64_open|wordexp)(?:64)?\0")
 """Functions that open files inside the C library, as names in the symbol table at the start of an executable."""
 
@@ -27,7 +26,7 @@ def is_trace_complete(notes: Iterable[tuple[str, str]], list_real_paths: Callabl
 
 
 def _reads_unseen(program: Path) -> bool:
-    """Return True for an executable that bypasses the preloaded library, such as a static one or one written in Go."""
+    """Return True for an executable that bypasses the preloaded library, wholly or in some functions."""
     if program.name.startswith("ldconfig"):  # ctypes runs it to find a library
         return False
     try:
@@ -39,4 +38,4 @@ def _reads_unseen(program: Path) -> bool:
         return True
     if not header.startswith(b"\x7fELF"):
         return False
-    return _LOADER not in header or read_runtime(program) is not None or _UNTRACED_CALLS.search(header) is not None
+    return read_runtime(program) is not None or _UNTRACED_CALLS.search(header) is not None

@@ -169,11 +169,13 @@ int pthread_cond_broadcast(pthread_cond_t *condition) {
     return cnd_broadcast((cnd_t *)condition);
 }
 
-/* -- futexes, which Rust and C++ use directly ---------------------------------------------------- */
+/* -- futexes, which Rust, C++ and Go use directly ------------------------------------------------ */
 
 long call_futex(uint32_t *word, int operation, uint32_t value, const struct timespec *timeout) {
     int command = operation & FUTEX_CMD_MASK;
     if (command == FUTEX_WAKE || command == FUTEX_WAKE_BITSET) return wake_key(self, (uintptr_t)word, value > INT_MAX ? INT_MAX : value);
+    /* A waiter must expect to wake for no reason, so one that is to move to another queue can wake instead. */
+    if (command == FUTEX_REQUEUE) return wake_key(self, (uintptr_t)word, INT_MAX);
     if (command != FUTEX_WAIT && command != FUTEX_WAIT_BITSET) {
         note("missing", "this futex operation");
         return fail(ENOSYS);

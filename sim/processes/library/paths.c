@@ -86,6 +86,7 @@ const char *locate_at(int folder, const char *path, char *buffer) {
     if (!path || !*path) return path;
     note_read("path", path);
     if (!is_attached()) return path;
+    if (*carried_path && strcmp(path, OWN_EXECUTABLE) == 0) path = carried_path;
     if (shows_real_interfaces(path)) return "";
     if (starts_with(path, "/proc/")) return locate_in_proc(path, buffer);
     int error = errno;

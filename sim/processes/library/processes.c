@@ -30,7 +30,7 @@ int create_thread(struct thread *created, int *scheduler_end) {
     int ends[2];
     if (shared->count == MAX_THREADS || sys(SYS_socketpair, AF_UNIX, SOCK_SEQPACKET, 0, ends)) return fail(EAGAIN);
     *scheduler_end = reserve(ends[0]);
-    *created = (struct thread){.number = shared->count, .channel = reserve(ends[1]), .blocks_trap = thread.blocks_trap};
+    *created = (struct thread){.number = shared->count, .channel = reserve(ends[1]), .blocked_traps = thread.blocked_traps};
     created->poller = reserve(sys(SYS_epoll_create1, 0));
     if (*scheduler_end < 0 || created->channel < 0 || created->poller < 0) {
         release(*scheduler_end);
@@ -56,6 +56,7 @@ void announce(const struct thread *created, int scheduler_end, int process, pid_
 void adopt_child(void) {
     thread = forked ? *forked : (struct thread){0};
     release_other_threads();
+    resume_call_trap();
     if (!forked) return;
     forked = NULL;
     self = thread.number;

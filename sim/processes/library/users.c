@@ -32,6 +32,12 @@ int setresuid(uid_t real, uid_t effective, uid_t saved) {
     return REAL(setresuid)(real, effective, saved);
 }
 
+/* Answer a trapped call.  It changes only one thread, and the program's own library repeats it in the others. */
+long set_thread_user(long call, const long *given) {
+    announce_user(call == SYS_setuid ? given[0] : given[1]);
+    return sys(call, given[0], given[1], given[2]);
+}
+
 /* Call capget or capset.  The kernel does not know logical ids, but takes 0 for the caller. */
 static int call_for_caller(long number, cap_user_header_t header, const void *data) {
     struct __user_cap_header_struct own = {.version = header->version};

@@ -1,0 +1,44 @@
+/* The files whose content this library makes when a program opens them.
+ *
+ * Go, musl and dnspython have resolvers of their own, which read the files in /etc.  A host's `files` can replace those. */
+#include "lockstep.h"
+
+#include <sys/mman.h>
+
+#define HOSTS "/etc/hosts"
+#define AUXILIARY "/proc/self/auxv"
+
+static const char *find_fixed_content(const char *path) {
+    if (strcmp(path, "/etc/nsswitch.conf") == 0) return "hosts: files\n";
+    if (strcmp(path, "/etc/resolv.conf") == 0) return "nameserver 127.0.0.1\n";
+    return NULL;
+}
+
+int is_generated(const char *path) {
+    if (!path) return 0;
+    if (strcmp(path, AUXILIARY) == 0) return find_auxiliary(&(const void *){NULL}) > 0;
+    if (strcmp(path, HOSTS) && !find_fixed_content(path)) return 0;
+    return has_shadow() && LOCATED(path) == path;
+}
+
+int open_generated(const char *path, int flags) {
+    int file = sys(SYS_memfd_create, "generated", flags & O_CLOEXEC ? MFD_CLOEXEC : 0);
+    if (file < 0) return -1;
+    const void *content = find_fixed_content(path);
+    size_t size = content ? strlen(content) : 0;
+    if (strcmp(path, AUXILIARY) == 0) size = find_auxiliary(&content);
+    if (strcmp(path, HOSTS) == 0) exchange(&(struct message){.kind = LIST_NAMES}, 0, &file, 1);
+    else sys(SYS_pwrite64, file, content, size, 0);
+    return file;
+}
+
+/* The file has always just changed, so that a resolver does not keep the names of hosts that have left. */
+int stat_generated(const char *path, struct stat *status) {
+    int file = open_generated(path, 0);
+    if (file < 0) return -1;
+    sys(SYS_fstat, file, status);
+    sys(SYS_close, file);
+    struct timespec now = {shared->wall / SECOND, 0};
+    *status = (struct stat){.st_mode = S_IFREG | 0644, .st_nlink = 1, .st_size = status->st_size, .st_atim = now, .st_mtim = now, .st_ctim = now};
+    return 0;
+}
