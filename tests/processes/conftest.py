@@ -5,11 +5,29 @@ import textwrap
 import pytest
 
 from killpoint import app
+from killpoint.sim.processes import fork_server, runtimes
+from killpoint.sim.processes.traps import can_trap_calls
 
 
 @pytest.fixture(autouse=True, scope="session")
 def _needs_library(preloaded_library):
     pass
+
+
+@pytest.fixture(scope="session")
+def call_trap():
+    if not can_trap_calls():
+        pytest.skip("this machine cannot trap system calls")
+
+
+@pytest.fixture
+def without_trap(monkeypatch):
+    """Act as a machine that cannot trap system calls, such as an ARM64 one."""
+    for module in (fork_server, runtimes):
+        monkeypatch.setattr(module, "can_trap_calls", lambda: False)
+    fork_server._list_servers.cache_clear()
+    yield
+    fork_server._list_servers.cache_clear()
 
 
 @pytest.fixture

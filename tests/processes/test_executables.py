@@ -48,11 +48,11 @@ def read_reason(program):
         (IDLE, "-static", "exec ./broker", "statically linked"),
         (GO_NOTE + IDLE, "-pie", "./broker; exit 1", "a Go program"),
         (f'{GO_NOTE} char name[] = "net.socket"; {IDLE}', "-static", "PATH=$PWD broker; exit 1", "a Go program"),
-        (f"int erl_start, enif_alloc; {IDLE}", "-rdynamic", "./broker; exit 1", "Erlang"),
     ],
-    ids=["static child", "static host", "dynamic Go", "static Go", "Erlang"],
+    ids=["static child", "static host", "dynamic Go", "static Go"],
 )
-def test_a_program_that_cannot_run_is_unknown_behind_a_wrapper(script, build, source, option, wrapper, reason):
+@pytest.mark.usefixtures("without_trap")
+def test_a_program_that_cannot_be_trapped_is_unknown_behind_a_wrapper(script, build, source, option, wrapper, reason):
     build(source, option)
     found = read_reason(script(wrapper, "start.sh", preload=False))
     assert "broker cannot be simulated" in found
@@ -60,6 +60,7 @@ def test_a_program_that_cannot_run_is_unknown_behind_a_wrapper(script, build, so
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("without_trap")
 def test_only_one_run_waits_for_a_static_executable(script, build, monkeypatch):
     build("int main(void) { pause(); }", "-static")
     program = script("import os\nos.posix_spawn('./broker', ['broker'], {})\nos.wait()", preload=False)
@@ -72,6 +73,7 @@ def test_only_one_run_waits_for_a_static_executable(script, build, monkeypatch):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("wrapper", ["./broker; exit 1", "exec ./broker /bin/false"])
+@pytest.mark.usefixtures("without_trap")
 def test_a_static_tool_does_not_hide_the_crash_of_another_program(script, build, wrapper):
     build("int main(int count, char **words) { return count > 1 && execv(words[1], words + 1); }", "-static")
     assert play({"a": script(wrapper, "start.sh", preload=False)}).status == "invalid"
@@ -79,7 +81,9 @@ def test_a_static_tool_does_not_hide_the_crash_of_another_program(script, build,
 
 @pytest.mark.slow
 def test_a_search_stops_early_if_its_program_never_runs(build):
-    project = build(GO_NOTE + IDLE).parent
+    project = build(IDLE).parent
+    (project / "broker").write_bytes(b"\x7fELF\1\1\1" + bytes(99))
+    (project / "broker").chmod(0o755)
     source = "from killpoint import Scenario, app\nclass Queue(Scenario):\n    hosts = {'a': app('./broker', process=True)}"
     (project / "scenario.py").write_text(source)
     command = [sys.executable, "-m", "killpoint", "explore", "scenario.py:Queue", "--jobs", "1"]

@@ -233,7 +233,8 @@ def build_tool(tmp_path):
         ('rename("e", "d"); fputs("made", fopen("d/f", "w"))', "old made"),
     ],
 )
-def test_only_the_files_of_a_static_executable_survive_and_the_run_says_so(create, build_tool, statements, left, persistence):
+@pytest.mark.usefixtures("without_trap")
+def test_only_the_files_of_an_untrapped_executable_survive_and_the_run_says_so(create, build_tool, statements, left, persistence):
     build_tool(statements)
     before = "os.mkdir('e'), os.write(os.open('../started', os.O_WRONLY), b'bad'), subprocess.run('../tool', check=True)"
     record = play({"a": create(before, "print(read('f'), read('d/f'), read('../started'))")}, cut(), persistence=persistence)
@@ -246,6 +247,7 @@ def test_later_writes_to_an_unseen_file_can_be_lost(create):
     assert printed(record)[0] in ("['old', '']", "['old', None]")
 
 
+@pytest.mark.usefixtures("without_trap")
 def test_a_power_loss_is_not_tested_if_no_write_was_seen(script, build_tool, tmp_path):
     build_tool('fputs("data", fopen("f", "a"))')
     hosts = {"a": script(f"import subprocess, time; subprocess.run('{tmp_path}/tool', check=True); time.sleep(99)")}
