@@ -81,10 +81,9 @@ def test_a_static_tool_does_not_hide_the_crash_of_another_program(script, build,
 
 @pytest.mark.slow
 def test_a_search_stops_early_if_its_program_never_runs(build):
-    project = build(IDLE).parent
-    (project / "broker").write_bytes(b"\x7fELF\1\1\1" + bytes(99))
-    (project / "broker").chmod(0o755)
-    source = "from killpoint import Scenario, app\nclass Queue(Scenario):\n    hosts = {'a': app('./broker', process=True)}"
+    project = build(GO_NOTE + IDLE).parent
+    source = "from killpoint import Scenario, app\nclass Queue(Scenario):\n    hosts = {'a': app('./broker', process=True)}\n"
+    source += "from killpoint.sim.processes import runtimes\nruntimes.can_trap_calls = lambda: False"
     (project / "scenario.py").write_text(source)
     command = [sys.executable, "-m", "killpoint", "explore", "scenario.py:Queue", "--jobs", "1"]
     output = subprocess.run(command, cwd=project, capture_output=True, text=True, check=False).stdout

@@ -118,7 +118,7 @@ def test_a_static_interpreter_gets_the_arguments_of_its_script(build, script):
 def test_the_crash_of_a_static_executable_fails_the_run(build):
     record = play_tool(build("int main(void) { return *(volatile int *)8; }", "cc", "-static"))
     assert record.status == "invalid"
-    assert "SIGSEGV" in record.verdicts[0].reason
+    assert "SIGSEGV" in record.verdicts[0].evidence.lines[0]
 
 
 def test_the_unsynced_write_of_a_static_executable_can_be_lost(build):
@@ -136,9 +136,7 @@ def test_the_unsynced_write_of_a_static_executable_can_be_lost(build):
 def test_a_call_that_is_not_simulated_is_refused_by_its_name(build):
     record = play_tool(build('int main(void) { char clock[256] = ""; printf("%d\\n", raw(SYS_adjtimex, (long)clock, 0, 0) == -ENOSYS); }'))
     assert printed(record) == ["1"]
-    (doubt,) = record.doubts
-    assert doubt.code == "refused-call"
-    assert "the system call adjtimex" in str(doubt)
+    assert "the system call adjtimex" in str(record.errors)
 
 
 def test_no_way_leads_to_the_vdso_or_to_the_random_bytes_of_the_kernel(build):

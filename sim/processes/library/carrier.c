@@ -12,7 +12,6 @@
 #define PROGRAM_BASE 0x10000000000
 #define LOADER_BASE 0x20000000000
 #define HEAP_START 0x30000000000
-#define PAGE 4096
 #define MAX_SEGMENTS 64
 
 struct image { int file; Elf64_Ehdr header; Elf64_Phdr segments[MAX_SEGMENTS]; char loader[PATH_MAX]; };

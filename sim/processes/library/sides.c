@@ -8,7 +8,7 @@
 #include <ucontext.h>
 
 #define STACK_BYTES (1 << 20) /* the program's handlers run there too */
-#define GUARD_BYTES 4096
+#define GUARD_BYTES PAGE
 #define MAPPED_BYTES (GUARD_BYTES + STACK_BYTES + sizeof(struct sides))
 
 /* This lies just above the signal stack, where a handler finds it without a thread pointer. */

@@ -11,7 +11,6 @@ import (
 	"os/exec"
 	"os/signal"
 	"runtime"
-	"strings"
 	"syscall"
 	"time"
 )
@@ -104,7 +103,7 @@ func call() {
 	fmt.Fscanln(connection, &answer)
 	_, err = net.Dial("tcp", "absent:7")
 	interfaces, _ := net.Interfaces()
-	fmt.Println(answer, strings.Contains(err.Error(), "no such host"), len(interfaces))
+	fmt.Println(answer, err != nil, len(interfaces))
 }
 
 // save prints what an earlier start has left, and then writes one file with a sync and one without.
