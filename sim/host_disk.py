@@ -141,7 +141,7 @@ class SimDisk:
         failed, name = troubles.error(operation) if troubles.there else None, ""
         if failed is None and operation in GROWING and (troubles.full or not image.has_room(max(wanted, offset))):
             inode = image.file(path) if file is None and image.exists(path) else file
-            size = 0 if inode is None else len(inode.cached)
+            size = 0 if inode is None else len(inode.data)
             if operation != "truncate":
                 fits = image.fits(inode, size if operation == "append" else offset, fits, full=troubles.full)
                 if fits < wanted and troubles.full and file is not None and not image.legacy:
@@ -170,7 +170,7 @@ class SimDisk:
         The disk fills during the first such write.  Each other file can use the rest of its last block, once.
         """
         machine, refused = self._machine, self._machine.disk_troubles.refused
-        most = 0 if file.number in refused else min(needed - 1, -len(file.cached) % BLOCK if refused else needed)
+        most = 0 if file.number in refused else min(needed - 1, -len(file.data) % BLOCK if refused else needed)
         refused.add(file.number)
         return 1 + keyed_integer(machine.world.seed, "disk-full", machine.name) % most if most else 0
 
@@ -220,7 +220,7 @@ class SimDisk:
         self._all_written(path, data, fits)
         if offset is None:
             file = self._image.file(path)
-            self._machine.world.errors.tails.note_write(self._machine.name, file.number, path, len(data), file.cached)
+            self._machine.world.errors.tails.note_write(self._machine.name, file.number, path, len(data), file.data)
 
     def _allow_tail(self, path: str) -> None:
         tails = self._machine.world.errors.tails

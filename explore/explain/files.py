@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from ...report.failures.crash_report import CrashedFile
 from ...report.formatting import format_count
-from ...sim.disk import SECTOR, Directory, DiskImage, Inode, Node, Symlink, walk
+from ...sim.disk import SECTOR, Content, Directory, DiskImage, Inode, Node, Symlink, compare_chunks, walk
 
 __all__ = ["PathSnapshot", "compare", "snapshot"]
 
@@ -20,7 +20,7 @@ class PathSnapshot(NamedTuple):
 
     node: Node
     kind: str
-    content: bytes
+    content: Content
     mode: int
 
 
@@ -29,11 +29,11 @@ def snapshot(disk: DiskImage) -> dict[str, PathSnapshot]:
     entries = {}
     for path, node in walk(disk.root):
         if isinstance(node, Inode):
-            entries[path] = PathSnapshot(node, "file", bytes(node.cached), node.mode)
+            entries[path] = PathSnapshot(node, "file", node.data.copy(), node.mode)
         elif isinstance(node, Symlink):
-            entries[path] = PathSnapshot(node, "symlink", node.target.encode(errors="backslashreplace"), node.mode)
+            entries[path] = PathSnapshot(node, "symlink", bytearray(node.target, "utf-8", "backslashreplace"), node.mode)
         elif isinstance(node, Directory) and node.explicit:
-            entries[path] = PathSnapshot(node, "directory", b"", node.mode)
+            entries[path] = PathSnapshot(node, "directory", bytearray(), node.mode)
     return entries
 
 
@@ -79,7 +79,7 @@ def _describe(path: str, old: PathSnapshot | None, new: PathSnapshot | None) -> 
     return CrashedFile(path, new.kind, size, _preview(new.content, start), written, "; ".join(differences))
 
 
-def _describe_damage(written: bytes, left: bytes, start: int) -> str:
+def _describe_damage(written: Content, left: Content, start: int) -> str:
     if start == len(left):
         return "cut short" if left else "empty"
     if start == len(written):
@@ -93,16 +93,16 @@ def _summarize(entry: PathSnapshot, start: int = 0) -> str:
     return f"{format_count(len(entry.content), 'byte')} {_preview(entry.content, start)}".rstrip()
 
 
-def _preview(content: bytes, near: int) -> str:
+def _preview(content: Content, near: int) -> str:
     """Quote a few bytes around the offset `near`, escaped as in a bytes literal."""
     start = 0 if near < PREVIEW * 3 // 4 else near - PREVIEW // 4
-    part = content[start : start + PREVIEW]
+    part = bytes(content[start : start + PREVIEW])
     while len(repr(part)) > PREVIEW * 2:
         part = part[:-1]
     return f"{'...' if start else ''}{repr(part)[1:]}{'...' if start + len(part) < len(content) else ''}" if content else ""
 
 
-def _common_length(one: bytes, other: bytes) -> int:
-    size = min(len(one), len(other))
-    sector = next((start for start in range(0, size, SECTOR) if one[start : start + SECTOR] != other[start : start + SECTOR]), size)
-    return next((offset for offset in range(sector, size) if one[offset] != other[offset]), size)
+def _common_length(one: Content, other: Content) -> int:
+    for offset, first, second in compare_chunks(one, other):
+        return offset + next(place for place in range(len(first)) if first[place] != second[place])
+    return min(len(one), len(other))

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple, cast
 
 from ...report.failures.crash_report import DiskCall, SourceLine
 from ...sim.base.frames import walk_frames
-from ...sim.disk import DiskImage, Inode, JournalEntry, Node, Pending, put
+from ...sim.disk import Content, DiskImage, Inode, JournalEntry, Node, Pending, put
 from ...sim.faults import DiskLoss, DiskSwap
 from ...sim.interpose.inspection import opens_file, within_sqlite
 from ...sim.machine import SimDisk
@@ -120,7 +120,7 @@ class Edit(NamedTuple):
     keep: frozenset[int] = frozenset()
     drop_from: int | None = None
     file: int | None = None
-    content: bytes | None = None
+    content: Content | None = None
 
 
 class CrashObserver(Observer):
@@ -178,10 +178,10 @@ class CrashObserver(Observer):
         operation = ObservedDiskOperation(name, DiskCall(call, path, source), index, machine.disk_operations, machine.incarnation)
         operation.node = node = disk.file(path) if node is None and name in (*WRITES, "fsync") and disk.exists(path) else node
         if isinstance(node, Inode) and name in WRITES:
-            operation.length = len(node.cached)
+            operation.length = len(node.data)
             operation.offset = offset = operation.length if name == "append" else offset
             end = offset + len(arguments["data"]) if name in ("write", "append") else None
-            operation.replaced = None if name == "store" and operation.length > _MAPPED else bytes(node.cached[offset:end])
+            operation.replaced = None if name == "store" and operation.length > _MAPPED else bytes(node.data[offset:end])
         return operation
 
     def _attach_change(self, machine: Machine) -> None:
@@ -233,7 +233,7 @@ class CrashObserver(Observer):
         if edit is None or edit.file is not None:
             return keep
         if keep.startswith("zeros") and not pending.ext4 and edit.drop_from is None:
-            crash.lengths = {inode: len(inode.cached) for inode in pending.files}
+            crash.lengths = {inode: len(inode.data) for inode in pending.files}
         places = sorted(place for place in crash.kept | edit.keep if edit.drop_from is None or place < edit.drop_from)
         return f"units:{','.join(map(str, places))}"
 
@@ -242,8 +242,8 @@ class CrashObserver(Observer):
             crash.left = crash.written if crash.pending is None else snapshot(machine.disk)
             return
         for inode, length in crash.lengths.items():
-            put(inode.cached, length, None)
-            put(inode.durable, length, None)
+            inode.data = put(inode.data, length, None)
+            inode.durable_data = put(inode.durable_data, length, None)
         edit = self._edits.get(crash.number, Edit())
         for operation in crash.operations:
             if operation.boundary == edit.file and isinstance(operation.node, Inode):
@@ -261,14 +261,14 @@ def _describe_process_call(machine: Machine, event: TraceEvent) -> ObservedDiskO
     if name in (*WRITES, "fsync") and disk.exists(path):
         operation.node = disk.file(path)
     database = path.removesuffix("-journal").removesuffix("-wal")
-    operation.by_sqlite = disk.exists(database) and disk.file(database).cached.startswith(_SQLITE_HEADER)
+    operation.by_sqlite = disk.exists(database) and disk.file(database).data[: len(_SQLITE_HEADER)] == _SQLITE_HEADER
     return operation
 
 
-def _replace_file(disk: DiskImage, inode: Inode, content: bytes | None) -> None:
+def _replace_file(disk: DiskImage, inode: Inode, content: Content | None) -> None:
     disk.absorb_stores(unmap=True)
     if content is not None:
-        inode.cached, inode.durable, inode.pending = bytearray(content), bytearray(content), []
+        inode.data, inode.durable_data, inode.pending = content.copy(), content.copy(), []
         return
     for path, node in disk.named().items():
         if node is inode:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from ...report.failures.crash_report import Suggestion, place_text
-from ...sim.disk import Node, put
+from ...sim.disk import Content, Node, put
 from .observer import WRITES, Edit, ObservedCrash, ObservedDiskOperation
 from .trials import CrashTrials
 
@@ -43,7 +43,7 @@ def partial_updates(crash: ObservedCrash, trials: CrashTrials) -> Iterator[tuple
                 break
 
 
-def _is_unfinished(crash: ObservedCrash, last: ObservedDiskOperation, content: bytes) -> bool:
+def _is_unfinished(crash: ObservedCrash, last: ObservedDiskOperation, content: Content) -> bool:
     """Return True if the program was about to write more to the file of its operation `last`."""
     if last.incarnation != crash.incarnation:
         return False
@@ -60,8 +60,8 @@ def _is_unfinished(crash: ObservedCrash, last: ObservedDiskOperation, content: b
 
 
 def _earlier_contents(
-    crash: ObservedCrash, own: Sequence[ObservedDiskOperation], written: bytes
-) -> Iterator[tuple[Sequence[ObservedDiskOperation], bytes | None]]:
+    crash: ObservedCrash, own: Sequence[ObservedDiskOperation], written: Content
+) -> Iterator[tuple[Sequence[ObservedDiskOperation], Content | None]]:
     """Yield possible updates of a file, the shortest first, each with the content before it.  None means that there was no file."""
     stops = [each.position for each in crash.outputs]
     stops += [each.index for each in crash.operations if each.name == "fsync" and each.node is own[0].node]
@@ -77,18 +77,18 @@ def _earlier_contents(
         starts = {emptied[-1]}
     else:
         starts = {first, *range(max(first, len(own) - STARTS), len(own)), *emptied[-1:]}
-    content = bytearray(written)
+    content = written.copy()
     for place in range(len(own) - 1, min(starts) - 1, -1):
         operation = own[place]
         if operation.replaced is None:
             return
-        put(content, operation.offset, operation.replaced)
-        put(content, operation.length, None)
+        content = put(content, operation.offset, operation.replaced)
+        content = put(content, operation.length, None)
         if place in starts:
-            yield own[place:], None if operation.creates else bytes(content)
+            yield own[place:], None if operation.creates else content.copy()
 
 
-def _make_suggestion(crash: ObservedCrash, path: str, update: Sequence[ObservedDiskOperation], left: bytes) -> Suggestion:
+def _make_suggestion(crash: ObservedCrash, path: str, update: Sequence[ObservedDiskOperation], left: Content) -> Suggestion:
     first = update[0]
     upcoming = (
         [crash.interrupted] if crash.interrupted and crash.interrupted.node is first.node and crash.interrupted.name in WRITES else []

@@ -11,13 +11,15 @@ import errno
 from collections.abc import Sequence
 
 from ..fs.filesystem import FileSystem
+from ..fs.holes import is_hole
 from ..fs.journal import JournalEntry
-from ..fs.nodes import BLOCK, SECTOR, Directory, Inode, Node, Symlink, put, walk
+from ..fs.nodes import BLOCK, SECTOR, Directory, Inode, Node, Symlink, walk
 from ..fs.paths import fail, locate
 from ..fs.power_loss import Pending, Unit, parse_keep
+from ..fs.sparse import Content, compare_chunks, put
 
 __all__ = ["BLOCK", "CAPACITY", "SECTOR", "Directory", "DiskImage", "Inode", "JournalEntry", "Node", "Pending", "Symlink", "Unit"]
-__all__ += ["parse_keep", "put", "walk"]
+__all__ += ["Content", "compare_chunks", "parse_keep", "put", "walk"]
 
 CAPACITY = 128 * 2**20
 """The capacity of a disk in bytes.  A runaway program gets ENOSPC long before the simulator runs out of memory."""
@@ -84,7 +86,7 @@ class DiskImage(FileSystem):
 
     def files(self) -> dict[str, int]:
         """Return the size in bytes of every file, sorted by path."""
-        return {path: len(inode.cached) for path, inode in sorted(self.named().items())}
+        return {path: len(inode.data) for path, inode in sorted(self.named().items())}
 
     @property
     def directories(self) -> dict[str, None]:
@@ -94,7 +96,7 @@ class DiskImage(FileSystem):
     def durable(self) -> dict[str, bytes]:
         """Return the files after a power loss that keeps nothing pending, sorted by path."""
         tree = walk(self.root, lambda directory: directory.durable, rebooted=True)
-        return dict(sorted((path, bytes(node.durable)) for path, node in tree if isinstance(node, Inode)))
+        return dict(sorted((path, bytes(node.durable_data)) for path, node in tree if isinstance(node, Inode)))
 
     def durable_copy(self) -> DiskImage:
         """Return a new disk with the durable state of this one."""
@@ -119,11 +121,11 @@ class DiskImage(FileSystem):
 
     def read(self, path: str) -> bytes:
         """Return the cached content."""
-        return bytes(self.file(path).cached)
+        return bytes(self.file(path).data)
 
     def size(self, path: str) -> int:
         """Return the bytes in the cached content."""
-        return len(self.file(path).cached)
+        return len(self.file(path).data)
 
     def create(self, path: str) -> Inode:
         """Bind a name to a new, empty file."""
@@ -173,7 +175,7 @@ class DiskImage(FileSystem):
     def room(self) -> int:
         """Return how many more bytes can be written."""
         inodes = self.inodes() if self.legacy else dict.fromkeys(self.named().values())
-        self._used = sum(len(inode.cached) for inode in inodes)
+        self._used = sum(len(inode.data) for inode in inodes)
         return max(CAPACITY - self._used, 0)
 
     def has_room(self, size: int) -> bool:
@@ -185,11 +187,11 @@ class DiskImage(FileSystem):
         if not full and self.has_room(size):
             return size
         room = 0 if full else self.room()
-        length, holes = (0, frozenset[int]()) if inode is None else (len(inode.cached), inode.holes)
+        length, edges = (0, []) if inode is None else (len(inode.data), inode.hole_edges)
         position, end = offset, offset + size
         while position < end:
             step = min(end, (position // BLOCK + 1) * BLOCK) - position
-            placed = 0 if position // BLOCK in holes else min(max(length - position, 0), step)
+            placed = 0 if is_hole(edges, position // BLOCK) else min(max(length - position, 0), step)
             if step - placed > room:
                 return position + placed + room - offset
             room -= step - placed
@@ -206,16 +208,14 @@ class DiskImage(FileSystem):
         """Flip a bit of a file, in the cache and on the disk."""
         self.absorb_stores()
         inode = self.file(path)
-        for image in (inode.cached, inode.durable):
-            if bit // 8 < len(image):
-                image[bit // 8] ^= 1 << bit % 8
+        inode.data, inode.durable_data = _flip(inode.data, bit), _flip(inode.durable_data, bit)
         self._damaged(inode)
 
     def cut(self, path: str, size: int) -> None:
         """End a file after `size` bytes, in the cache and on the disk.  Its pending writes are lost."""
         self.absorb_stores()
         inode = self.file(path)
-        del inode.cached[size:], inode.durable[size:]
+        inode.data, inode.durable_data = _cut(inode.data, size), _cut(inode.durable_data, size)
         inode.pending.clear()
         self._damaged(inode)
 
@@ -242,6 +242,17 @@ class DiskImage(FileSystem):
     def _damaged(self, inode: Inode) -> None:
         self.version += 1
         self._refresh(inode, 0, CAPACITY)
+
+
+def _flip(content: Content, bit: int) -> Content:
+    if bit // 8 >= len(content):
+        return content
+    offset = range(len(content))[bit // 8]  # a negative bit counts from the end
+    return put(content, offset, bytes([content[offset : offset + 1][0] ^ 1 << bit % 8]))
+
+
+def _cut(content: Content, size: int) -> Content:
+    return put(content, len(range(len(content))[:size]), None)
 
 
 def _split(path: str) -> tuple[str, str]:

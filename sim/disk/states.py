@@ -12,7 +12,6 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from hashlib import blake2b
 from itertools import chain, islice, product
 from math import prod
 from random import Random
@@ -20,8 +19,9 @@ from typing import NamedTuple
 
 from ..fs.contents import COUNTLESS, TooManyError, content_bound, ext4_contents, posix_contents
 from ..fs.journal import JournalEntry
-from ..fs.nodes import Directory, Inode, Node, Symlink, put, walk
+from ..fs.nodes import Directory, Inode, Node, Symlink, walk
 from ..fs.power_loss import APPEND, DATA, LENGTH, NAME, Pending
+from ..fs.sparse import Content, hash_content, put
 from . import DiskImage
 
 __all__ = ["COUNTLESS", "CrashStates", "crash_states", "digest_after", "digest_now"]
@@ -79,12 +79,8 @@ def digest_after(disk: DiskImage, keep: str) -> bytes:
 def digest_now(disk: DiskImage) -> bytes:
     """Return the digest of the state that programs see, which is the state after a kill."""
     tree = list(walk((disk.copy() if disk.stores() else disk).root))
-    hashes = {node: _hash(node.cached) for _, node in tree if isinstance(node, Inode)}
+    hashes = {node: hash_content(node.data) for _, node in tree if isinstance(node, Inode)}
     return _combine(tree, {node: node.mode for _, node in tree}, hashes)
-
-
-def _hash(content: bytes | bytearray) -> bytes:
-    return blake2b(content, digest_size=16).digest()
 
 
 def _combine(tree: Iterable[tuple[str, Node]], modes: Mapping[Node, int], hashes: Mapping[Inode, bytes]) -> bytes:
@@ -94,7 +90,7 @@ def _combine(tree: Iterable[tuple[str, Node]], modes: Mapping[Node, int], hashes
         if not isinstance(node, Directory) or (node.explicit and not node.system):
             content = hashes[node] if isinstance(node, Inode) else node.target if isinstance(node, Symlink) else None
             rows.append((path, first.setdefault(node, path), modes.get(node, node.durable_mode), content))
-    return _hash(repr(rows).encode())
+    return hash_content(repr(rows).encode())
 
 
 class _States:
@@ -108,7 +104,7 @@ class _States:
         """Return the digest of a state.  Files that are not in `hashes` have their durable content."""
         for _, node in tree:
             if isinstance(node, Inode) and node not in hashes and node not in self._durable:
-                self._durable[node] = _hash(node.durable)
+                self._durable[node] = hash_content(node.durable_data)
         return _combine(tree, modes, {**self._durable, **hashes})
 
     def after(self, keep: str) -> bytes:
@@ -116,7 +112,9 @@ class _States:
         kept = self.pending.select(keep)
         tree, modes = self.pending.tree(kept)
         contents = {inode: self.pending.content(inode, kept, keep) for inode in _files(tree)}
-        return self.digest(tree, modes, {inode: _hash(content) for inode, content in contents.items() if content is not inode.durable})
+        return self.digest(
+            tree, modes, {inode: hash_content(content) for inode, content in contents.items() if content is not inode.durable_data}
+        )
 
 
 def _files(tree: Iterable[tuple[str, Node]]) -> list[Inode]:
@@ -240,7 +238,7 @@ class _Contents:
             found = self._known[key] = {}
             contents = ext4_contents(pending, inode, committed, flushed, limit) if pending.ext4 else posix_contents(pending, inode, limit)
             for content, places in contents:
-                found.setdefault(_hash(content), places)
+                found.setdefault(hash_content(content), places)
                 if len(found) > limit:
                     raise TooManyError
         return self._known[key]
@@ -260,25 +258,26 @@ def _zero_states(states: _States) -> Iterator[tuple[bytes, str]]:
     """Yield the states in which every file has its final length, with more and more of the data."""
     pending = states.pending
     tree, modes = pending.tree(pending.journal)
-    images: dict[Inode, bytearray] = {}
+    images: dict[Inode, Content] = {}
     writes: dict[int, tuple[Inode, int, bytes]] = {}
-    for inode in (inode for inode in _files(tree) if inode in pending.files or len(inode.cached) != len(inode.durable)):
-        end = len(inode.cached)  # a later truncation removes everything beyond it
+    for inode in (inode for inode in _files(tree) if inode in pending.files or len(inode.data) != len(inode.durable_data)):
+        end = len(inode.data)  # a later truncation removes everything beyond it
         for place in reversed(pending.files.get(inode, ())):
             unit = pending.units[place]
             if unit.kind == LENGTH:
                 end = min(end, unit.offset)
             elif unit.offset < end:
                 writes[place] = inode, unit.offset, unit.data[: end - unit.offset]
-        images[inode] = inode.durable[:end].ljust(len(inode.cached), b"\0")
-    hashes = {inode: _hash(image) for inode, image in images.items()}
+        kept = put(inode.durable_data.copy(), end, None)
+        images[inode] = put(kept, len(inode.data), None)
+    hashes = {inode: hash_content(image) for inode, image in images.items()}
     yield states.digest(tree, modes, hashes), "zeros"
     for lost, place in reversed(list(enumerate(reversed(pending.of_kind(DATA))))):
         if place in writes:
             inode, offset, piece = writes[place]
             if images[inode][offset : offset + len(piece)] != piece:
-                put(images[inode], offset, piece)
-                hashes[inode] = _hash(images[inode])
+                images[inode] = put(images[inode], offset, piece)
+                hashes[inode] = hash_content(images[inode])
                 yield states.digest(tree, modes, hashes), f"zeros:{lost}"
 
 

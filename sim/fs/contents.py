@@ -13,15 +13,16 @@ from itertools import product
 from math import prod
 from typing import TypeAlias
 
-from .nodes import SECTOR, Inode, put
+from .nodes import SECTOR, Inode
 from .power_loss import APPEND, DATA, LENGTH, Pending
+from .sparse import Content, put
 
 __all__ = ["COUNTLESS", "TooManyError", "content_bound", "ext4_contents", "posix_contents"]
 
 COUNTLESS = 10**15
 """Counts of states stop growing here."""
 
-Content: TypeAlias = tuple[bytearray, list[int]]
+Outcome: TypeAlias = tuple[Content, list[int]]
 """The bytes of a file, and the places of the units that a `keep` must list to get them."""
 
 
@@ -29,7 +30,7 @@ class TooManyError(Exception):
     """There are more states than the limit."""
 
 
-def posix_contents(pending: Pending, inode: Inode, limit: int) -> Iterator[Content]:
+def posix_contents(pending: Pending, inode: Inode, limit: int) -> Iterator[Outcome]:
     """Yield every content of a file, some of them more than once.
 
     Raises:
@@ -41,7 +42,7 @@ def posix_contents(pending: Pending, inode: Inode, limit: int) -> Iterator[Conte
         yield from stage.contents()
 
 
-def ext4_contents(pending: Pending, inode: Inode, committed: int, flushed: int, limit: int) -> Iterator[Content]:
+def ext4_contents(pending: Pending, inode: Inode, committed: int, flushed: int, limit: int) -> Iterator[Outcome]:
     """Yield every content of a file, some of them more than once.
 
     The journal survives up to the place `committed`, and it orders the file's writes before the place `flushed`.  Both are exclusive.
@@ -56,7 +57,7 @@ def ext4_contents(pending: Pending, inode: Inode, committed: int, flushed: int, 
     truncations = [place for place in places if units[place].kind == LENGTH]
     forced = {*truncations, *(place for place in places if place < flushed)}
     appends = [place for place in places if flushed <= place < committed and units[place].kind == APPEND]
-    last, length = (truncations[-1], 0) if truncations else (-1, len(inode.durable))
+    last, length = (truncations[-1], 0) if truncations else (-1, len(inode.durable_data))
     if sum(place > last and units[place].offset >= length for place in appends) > limit:  # each of these gives another length
         raise TooManyError
     for count in range(len(appends) + 1):
@@ -67,15 +68,15 @@ def ext4_contents(pending: Pending, inode: Inode, committed: int, flushed: int, 
         if prod(map(len, versions.values())) > limit:
             raise TooManyError
         for choice in product(*(each.items() for each in versions.values())):
-            content = bytearray(base)
+            content = base.copy()
             for sector, (data, _) in zip(versions, choice, strict=True):
-                put(content, sector * SECTOR, data)
+                content = put(content, sector * SECTOR, data)
             yield content, [*chosen, *(place for _, place in choice if place != _UNWRITTEN)]
 
 
-def _overwrites(pending: Pending, inode: Inode, places: Sequence[int], kept: set[int], base: bytearray) -> dict[int, dict[bytes, int]]:
+def _overwrites(pending: Pending, inode: Inode, places: Sequence[int], kept: set[int], base: Content) -> dict[int, dict[bytes, int]]:
     """Return the distinct versions of each sector that overwrites can add to `base`, with the place of the last write that each keeps."""
-    length, blocked = len(inode.durable), set[int]()
+    length, blocked = len(inode.durable_data), set[int]()
     writes: list[tuple[int, int, bytes]] = []
     for place in places:
         unit = pending.units[place]
@@ -88,14 +89,14 @@ def _overwrites(pending: Pending, inode: Inode, places: Sequence[int], kept: set
             blocked.update(unit.sectors)  # a later write to one of these would take this append along
         elif place not in kept and unit.offset < length and unit.offset // SECTOR not in blocked:
             writes.append((place, unit.offset, unit.data[: length - unit.offset]))
-    latest: dict[int, bytearray] = {}
+    latest: dict[int, Content] = {}
     versions: dict[int, dict[bytes, int]] = {}
     for place, offset, data in writes:
         sector, start = divmod(offset, SECTOR)
         if sector not in latest:
-            latest[sector] = base[sector * SECTOR : (sector + 1) * SECTOR]
+            latest[sector] = bytearray(base[sector * SECTOR : (sector + 1) * SECTOR])
             versions[sector] = {bytes(latest[sector]): _UNWRITTEN}
-        put(latest[sector], start, data)
+        latest[sector] = put(latest[sector], start, data)
         versions[sector].setdefault(bytes(latest[sector]), place)
     return versions
 
@@ -125,8 +126,8 @@ class _Stage:
     `versions` maps each sector that was written to its distinct versions, and each version to the place of the last write that it keeps.
     """
 
-    def __init__(self, durable: bytearray) -> None:
-        self.base = bytearray(durable)
+    def __init__(self, durable: Content) -> None:
+        self.base = durable.copy()
         self.truncations: list[int] = []
         self.versions: dict[int, dict[_Version, int]] = {}
         self._latest: dict[int, _Version] = {}
@@ -144,7 +145,7 @@ class _Stage:
 
     def truncate(self, place: int, length: int) -> None:
         """Become the next stage, in which this truncation survives too."""
-        put(self.base, length, None)
+        self.base = put(self.base, length, None)
         self.truncations.append(place)
         earlier, self.versions = self.versions, {}
         for sector, versions in earlier.items():
@@ -165,7 +166,7 @@ class _Stage:
             before = min(before * len({data for data, _ in versions}), COUNTLESS)
         return min(unextended + extended, COUNTLESS)
 
-    def contents(self) -> Iterator[tuple[bytearray, list[int]]]:
+    def contents(self) -> Iterator[Outcome]:
         """Yield each distinct content once, with the places of the units to keep.
 
         Contents are grouped by length.  The last sector that extends the file sets the length, so only the bytes of earlier sectors matter.
@@ -182,17 +183,17 @@ class _Stage:
             distinct = {data: last for (data, _), last in reversed(versions.items())}
             before.append([(sector, data, last) for data, last in distinct.items()])
 
-    def _build(self, choice: Sequence[tuple[int, bytes, int]], length: int) -> tuple[bytearray, list[int]]:
-        content = bytearray(self.base)
+    def _build(self, choice: Sequence[tuple[int, bytes, int]], length: int) -> Outcome:
+        content = self.base.copy()
         for sector, data, _ in choice:
-            put(content, sector * SECTOR, data)
-        put(content, length, None)
+            content = put(content, sector * SECTOR, data)
+        content = put(content, length, None)
         return content, [*self.truncations, *(last for _, _, last in choice if last != _UNWRITTEN)]
 
 
 def _stages(pending: Pending, inode: Inode) -> Iterator[_Stage]:
     """Yield a file's stage before each truncation and at the end.  It is one object, which changes between the yields."""
-    stage = _Stage(inode.durable)
+    stage = _Stage(inode.durable_data)
     for place in pending.files[inode]:
         unit = pending.units[place]
         if unit.kind == LENGTH:

@@ -12,11 +12,13 @@ from math import inf
 from typing import Self
 
 from ..devices.clock import EPOCH
+from .holes import mark_blocks
 from .journal import Journal, JournalEntry
 from .mappings import Mapping
 from .models import EXT4, LEGACY, POSIX
-from .nodes import BLOCK, Device, Directory, Inode, Node, Symlink, Write, put, walk
+from .nodes import BLOCK, Device, Directory, Inode, Node, Symlink, Write, walk
 from .power_loss import Dropped, Pending
+from .sparse import Content, put
 
 __all__ = ["DEVICES", "PRESENT", "TEMPORARY", "FileSystem"]
 
@@ -120,10 +122,15 @@ class FileSystem:
     def preload(self, directory: Directory, name: str, content: bytes, mode: int) -> Inode:
         """Add a durable file, as if it had been there before the run."""
         inode = directory.entries[name] = directory.durable[name] = Inode(self._number_node(), mode)
-        inode.cached, inode.durable, inode.links = bytearray(content), bytearray(content), 1
+        inode.links = 1
+        self.fill(inode, bytearray(content))
+        return inode
+
+    def fill(self, inode: Inode, content: Content) -> None:
+        """Give an empty file a durable content, which the file owns from now on."""
+        inode.data, inode.durable_data = content, content.copy()
         self._used += len(content)
         self.version += 1
-        return inode
 
     def create_symlink(self, directory: Directory, name: str, target: str) -> None:
         """Add a symbolic link."""
@@ -208,14 +215,14 @@ class FileSystem:
         """Write at `offset`, or at the end if it is None."""
         if not data:
             return
-        length = len(inode.cached)
+        length = len(inode.data)
         if offset is None:
             offset = length
         data, end, number = bytes(data), offset + len(data), self._number_change()
-        if inode.holes or offset >= length + BLOCK:
+        if inode.hole_edges or offset >= length + BLOCK:
             _skip(inode, length, offset)
-            inode.holes.difference_update(range(offset // BLOCK, (end - 1) // BLOCK + 1))
-        put(inode.cached, offset, data)
+            _occupy(inode, offset, end)
+        inode.data = put(inode.data, offset, data)
         inode.modified = inode.changed = self.now
         if end > length:
             self._used += end - length
@@ -231,13 +238,13 @@ class FileSystem:
 
     def resize(self, inode: Inode, size: int) -> None:
         """Cut a file, or extend it with zeros."""
-        length = len(inode.cached)
+        length = len(inode.data)
         self._used += max(size - length, 0)
         if size > length:
             _skip(inode, length, size)
-        elif inode.holes:
-            inode.holes = {block for block in inode.holes if block * BLOCK < size}
-        put(inode.cached, size, None)
+        elif inode.hole_edges:
+            mark_blocks(inode.hole_edges, -(-size // BLOCK), inode.hole_edges[-1], hole=False)
+        inode.data = put(inode.data, size, None)
         inode.modified = inode.changed = self.now
         inode.pending.append(Write(self._number_change(), self.boundary, size, None))
         if self._ext4:
@@ -247,9 +254,9 @@ class FileSystem:
 
     def allocate(self, inode: Inode, offset: int, size: int) -> None:
         """Reserve space for a part of a file, and extend the file with zeros if necessary; see posix_fallocate(3)."""
-        if offset + size > len(inode.cached):
+        if offset + size > len(inode.data):
             self.resize(inode, offset + size)
-        inode.holes.difference_update(range(offset // BLOCK, (offset + size - 1) // BLOCK + 1))
+        _occupy(inode, offset, offset + size)
 
     def release(self, inode: Inode) -> None:
         """Note that a file was closed.  If it was emptied and rewritten, ext4 writes its data before the next commit."""
@@ -292,7 +299,7 @@ class FileSystem:
         """Make a file's content durable, as `fsync` does.  With `data_only`, as `fdatasync` does."""
         self._sync_metadata(inode, data_only=data_only)
         for write in inode.pending:
-            put(inode.durable, write.offset, write.data)
+            inode.durable_data = put(inode.durable_data, write.offset, write.data)
         inode.pending.clear()
 
     def sync_part(self, inode: Inode, offset: int, size: int, *, data_only: bool = True) -> None:
@@ -389,8 +396,8 @@ class FileSystem:
             node.mode = node.durable_mode = modes.get(node, node.durable_mode)
             node.links, node.reported = 0, node.errors
             if isinstance(node, Inode):
-                node.durable = pending.content(node, kept, keep)
-                node.cached, node.pending, node.holes, node.emptied = bytearray(node.durable), [], set(), False
+                node.durable_data = pending.content(node, kept, keep)
+                node.data, node.pending, node.hole_edges, node.emptied = node.durable_data.copy(), [], [], False
         for change in pending.changes(kept):
             change.apply(lambda directory: directory.durable)
         self.journal.changes, self._truncated = [], {}
@@ -431,4 +438,9 @@ def _has_appends(node: Node) -> bool:
 
 def _skip(inode: Inode, start: int, end: int) -> None:
     """Mark as holes the blocks between the file's old end and a later offset."""
-    inode.holes.update(range(-(-start // BLOCK), -(-end // BLOCK)))
+    mark_blocks(inode.hole_edges, -(-start // BLOCK), -(-end // BLOCK), hole=True)
+
+
+def _occupy(inode: Inode, start: int, end: int) -> None:
+    """Give space to the blocks that hold the bytes between two offsets."""
+    mark_blocks(inode.hole_edges, start // BLOCK, -(-end // BLOCK), hole=False)

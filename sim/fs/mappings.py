@@ -13,6 +13,7 @@ from mmap import mmap
 
 from ..cpython.objects import locate_buffer
 from .nodes import SECTOR, Inode
+from .sparse import CHUNK, LARGE, Content, SparseBytes
 
 __all__ = ["Mapping", "find_differences"]
 
@@ -39,9 +40,12 @@ class Mapping:
         memory = self.memory()
         if memory is not None and not memory.closed:
             start, end = max(start, self.offset), min(end, self.offset + len(memory))
-            if start < end:
-                data = bytes(self.inode.cached[start:end]).ljust(end - start, b"\0")
-                ctypes.memmove(locate_buffer(memory) + start - self.offset, data, len(data))
+            for first in range(start, end, LARGE):
+                size = min(end - first, LARGE)
+                data = bytes(self.inode.data[first : first + size]).ljust(size, b"\0")
+                address = locate_buffer(memory) + first - self.offset
+                if size < LARGE or ctypes.string_at(address, size) != data:  # pages of zeros take no memory until they are written
+                    ctypes.memmove(address, data, size)
 
     def stores(self, memory: mmap | None = None) -> list[tuple[int, bytes]]:
         """Return the offset and the new bytes for each sector in which the memory differs from the file.  Cost: linear in the size."""
@@ -49,15 +53,22 @@ class Mapping:
         if memory is None or memory.closed or not self.writable:
             return []
         with memoryview(memory) as view:
-            return list(find_differences(self.inode.cached, self.offset, view))
+            return list(find_differences(self.inode.data, self.offset, view))
 
 
-def find_differences(content: bytearray, offset: int, view: memoryview) -> Iterator[tuple[int, bytes]]:
+def find_differences(content: Content | bytes, offset: int, view: memoryview) -> Iterator[tuple[int, bytes]]:
     """Compare `view` with the part of `content` from `offset`.  Yield the offset and the new bytes for each sector that differs."""
-    return _bisect(content, offset, view, 0, min(len(view), len(content) - offset))
+    size = min(len(view), len(content) - offset)
+    if not isinstance(content, SparseBytes):
+        yield from _bisect(content, offset, view, 0, size)
+        return
+    for start in range(0, size, CHUNK):
+        chunk = content[offset + start : offset + min(start + CHUNK, size)]
+        for place, data in _bisect(chunk, 0, view[start:], 0, len(chunk)):
+            yield offset + start + place, data
 
 
-def _bisect(content: bytearray, offset: int, view: memoryview, start: int, end: int) -> Iterator[tuple[int, bytes]]:
+def _bisect(content: bytes | bytearray, offset: int, view: memoryview, start: int, end: int) -> Iterator[tuple[int, bytes]]:
     if start >= end or content.startswith(view[start:end], offset + start):
         return
     if end - start > SECTOR:

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from operator import attrgetter
 
 import msgspec
 
 from ..devices.clock import EPOCH
+from .holes import list_holes, mark_blocks
+from .sparse import Content, put
 
-__all__ = ["BLOCK", "SECTOR", "Device", "Directory", "Inode", "Node", "Symlink", "Write", "put", "walk"]
+__all__ = ["BLOCK", "SECTOR", "Device", "Directory", "Inode", "Node", "Symlink", "Write", "walk"]
 
 SECTOR = 512
 """The size of a sector in bytes.  A write is atomic within one sector."""
@@ -64,7 +66,10 @@ class Node:
 class Inode(Node):
     """A regular file: its cached content, its durable content, and the writes between them.
 
-    `holes` are the numbers of the blocks that were skipped and take no space.
+    Attributes:
+        data: The content that programs read.
+        durable_data: The content without the pending writes.
+        hole_edges: The blocks that were skipped and take no space, in the form of `holes.py`.
     """
 
     emptied = False
@@ -72,10 +77,43 @@ class Inode(Node):
 
     def __init__(self, number: int, mode: int = 0o644, now: float = EPOCH) -> None:
         super().__init__(number, mode, now)
-        self.cached = bytearray()
-        self.durable = bytearray()
+        self.data: Content = bytearray()
+        self.durable_data: Content = bytearray()
         self.pending: list[Write] = []
-        self.holes: set[int] = set()
+        self.hole_edges: list[int] = []
+
+    @property
+    def cached(self) -> bytearray:
+        """`data` as an array that can be changed in place.  A sparse file then takes memory for its whole length."""
+        if not isinstance(self.data, bytearray):
+            self.data = bytearray(self.data[:])
+        return self.data
+
+    @cached.setter
+    def cached(self, content: bytearray) -> None:
+        self.data = content
+
+    @property
+    def durable(self) -> bytearray:
+        """`durable_data` as an array, like `cached`."""
+        if not isinstance(self.durable_data, bytearray):
+            self.durable_data = bytearray(self.durable_data[:])
+        return self.durable_data
+
+    @durable.setter
+    def durable(self, content: bytearray) -> None:
+        self.durable_data = content
+
+    @property
+    def holes(self) -> set[int]:
+        """The numbers of the blocks that take no space, as a new set."""
+        return {block for hole in list_holes(self.hole_edges) for block in hole}
+
+    @holes.setter
+    def holes(self, blocks: Iterable[int]) -> None:
+        self.hole_edges = []
+        for block in blocks:
+            mark_blocks(self.hole_edges, block, block + 1, hole=True)
 
     def persist(self, before: float, *, truncations: float = -1, start: int = 0, end: int = 0) -> None:
         """Make some pending changes durable, and leave the others pending.
@@ -86,12 +124,12 @@ class Inode(Node):
         for write in self.pending:
             offset, data = write.offset, write.data
             if data is None and write.number < max(before, truncations):
-                put(self.durable, offset, None)
+                self.durable_data = put(self.durable_data, offset, None)
                 left = [_part(earlier, 0, offset) for earlier in left if earlier.offset < offset]  # cut data must not come back
             elif data is not None and write.number < before:
-                put(self.durable, offset, data)
+                self.durable_data = put(self.durable_data, offset, data)
             elif data is not None and offset < end and offset + len(data) > start:
-                put(self.durable, max(offset, start), data[max(start - offset, 0) : end - offset])
+                self.durable_data = put(self.durable_data, max(offset, start), data[max(start - offset, 0) : end - offset])
                 left += [part for part in (_part(write, 0, start), _part(write, end, offset + len(data))) if part.data]
             else:
                 left.append(write)
@@ -209,13 +247,3 @@ def walk(
                 yield prefix + name, node
                 if isinstance(node, Directory):
                     stack.append((f"{prefix}{name}/", node, (emptied and not node.holds_code) or (rebooted and node.temporary)))
-
-
-def put(image: bytearray, offset: int, data: bytes | None) -> None:
-    """Write into a file's content, and fill a gap with zeros.  Without data, set the length to `offset`."""
-    if len(image) < offset:
-        image.extend(bytes(offset - len(image)))
-    if data is None:
-        del image[offset:]
-    else:
-        image[offset : offset + len(data)] = data

@@ -26,7 +26,8 @@ from typing import NamedTuple
 from ..noise import keyed_bytes
 from .journal import JournalEntry, prerequisites
 from .models import EXT4
-from .nodes import BLOCK, SECTOR, Directory, Inode, Node, Write, put, walk
+from .nodes import BLOCK, SECTOR, Directory, Inode, Node, Write, walk
+from .sparse import Content, put
 
 __all__ = ["APPEND", "DATA", "LENGTH", "NAME", "Dropped", "Pending", "Unit", "parse_keep"]
 
@@ -188,23 +189,23 @@ class Pending:
                 modes[change.node] = change.mode
         return list(walk(self.root, lambda directory: tables.get(directory, directory.durable), rebooted=rebooted)), modes
 
-    def content(self, inode: Inode, kept: set[int], keep: str = "") -> bytearray:
-        """Return the content of a file if these units survive.  Without any change, that is `inode.durable` itself."""
+    def content(self, inode: Inode, kept: set[int], keep: str = "") -> Content:
+        """Return the content of a file if these units survive.  Without any change, that is `inode.durable_data` itself."""
         places = [place for place in self.files.get(inode, ()) if place in kept]
         padded = keep.startswith("zeros") and not self.ext4
-        if not places and not (padded and len(inode.cached) != len(inode.durable)):
-            return inode.durable
-        image = bytearray(inode.durable)
+        if not places and not (padded and len(inode.data) != len(inode.durable_data)):
+            return inode.durable_data
+        image = inode.durable_data.copy()
         for place in places:
             unit = self.units[place]
             if unit.kind == LENGTH:
-                put(image, unit.offset, None)
+                image = put(image, unit.offset, None)
             elif unit.kind == APPEND or not self.ext4:
-                put(image, unit.offset, unit.data)
+                image = put(image, unit.offset, unit.data)
             elif unit.offset < len(image):  # on ext4 only the journal changes a length
-                put(image, unit.offset, unit.data[: len(image) - unit.offset])
+                image = put(image, unit.offset, unit.data[: len(image) - unit.offset])
         if padded:
-            put(image, len(inode.cached), None)
+            image = put(image, len(inode.data), None)
         return image
 
     def dropped(self, kept: set[int]) -> list[Dropped]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from ..fs.sparse import Content
 from .outcomes import HandledError, Handling
 
 __all__ = ["TailLog"]
@@ -21,7 +22,7 @@ class TailLog:
         self._exempt: set[tuple[str, int]] = set()
         self._paths: dict[tuple[str, int], str] = {}
 
-    def note_write(self, host: str, inode: int, path: str, size: int, content: bytes | bytearray) -> None:
+    def note_write(self, host: str, inode: int, path: str, size: int, content: Content) -> None:
         """Record a write of `size` bytes without an offset, after which the file has `content`."""
         longest = self.longest.get((host, inode), 0)
         self.longest[host, inode] = max(size, longest)

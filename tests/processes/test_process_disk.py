@@ -1,9 +1,11 @@
 """Process hosts have the disk model of in-process apps: the same file times, and the same states after a power loss."""
 
+import errno
 import shutil
 import subprocess
 import tempfile
 import textwrap
+import tracemalloc
 
 import pytest
 from process_runs import declare, play, printed
@@ -259,3 +261,78 @@ def test_a_power_loss_is_refused_after_a_file_has_outgrown_the_disk(create):
     (strike,) = play({"a": create("os.truncate('f', 1 << 40), sync('f')")}, cut()).strikes
     assert strike.effect == "nothing"
     assert "more than 128 MiB" in strike.detail
+
+
+LOG = """
+    libc = ctypes.CDLL(None, use_errno=True)
+    def fallocate(file, mode, offset, size):
+        return libc.fallocate(file, mode, ctypes.c_long(offset), ctypes.c_long(size)) and ctypes.get_errno()
+    log = os.open("log", os.O_RDWR | os.O_CREAT)
+"""
+READ_LOG = f"""{LOG}
+    status = os.fstat(log)
+    print(status.st_size >> 20, status.st_blocks < 20_000, [os.pread(log, 4, at).strip(b"\\0").decode() for at in (0, 4, 1 << 29)])
+"""
+
+
+@pytest.mark.parametrize("allocate", ["fallocate(log, 0, 0, 1 << 30)", "os.posix_fallocate(log, 0, 1 << 30)", "os.ftruncate(log, 1 << 30)"])
+def test_a_preallocated_log_keeps_its_synced_records_and_takes_no_memory(create, allocate):
+    before = f"""{LOG}
+    assert not {allocate} and os.fstat(log).st_blocks < 20_000
+    os.write(log, b"one."), os.fsync(log), os.rename("log", "wal"), os.link("wal", "log"), sync(".")
+    os.write(log, b"two."), os.pwrite(log, b"far.", 1 << 29)
+    """
+    hosts = {"a": create(before, READ_LOG)}
+    assert printed(play(hosts, cut("none"))) == ["1024 True ['one.', '', '']"]
+    assert printed(play(hosts, cut("prefix:1"))) == ["1024 True ['one.', 'two.', '']"]
+    tracemalloc.start()
+    try:
+        assert printed(play(hosts, cut("all"))) == ["1024 True ['one.', 'two.', 'far.']"]
+        assert tracemalloc.get_traced_memory()[1] < 16 << 20
+    finally:
+        tracemalloc.stop()
+
+
+@pytest.mark.parametrize(
+    ("change", "changed"),
+    [
+        ("assert not fallocate(log, 3, 0, 1 << 20)", ["", "", "far."]),  # punches a hole
+        ("os.pwrite(log, bytes(4), 1 << 29)", ["one.", "", ""]),
+        ("os.ftruncate(log, 2), os.ftruncate(log, 1 << 30)", ["on", "", ""]),
+        ("memory = mmap.mmap(log, 0); memory[4:8] = b'map.'; memory[1 << 29 : (1 << 29) + 4] = bytes(4)", ["one.", "map.", ""]),
+    ],
+)
+def test_a_change_of_a_sparse_file_survives_only_with_a_sync(create, change, changed):
+    before = f"""{LOG}
+    fallocate(log, 0, 0, 1 << 30), os.write(log, b"one."), os.pwrite(log, b"far.", 1 << 29), os.sync()
+    {change}
+    time.sleep(1), os.fdatasync(log)
+    """
+    hosts = {"a": create(before, READ_LOG)}
+    assert printed(play(hosts, cut())) == ["1024 True ['one.', '', 'far.']"]
+    assert printed(play(hosts, cut(at=2.0))) == [f"1024 True {changed}"]
+
+
+def test_fallocate_has_the_results_of_linux(create):
+    before = f"""{LOG}
+    print(fallocate(log, 0, 0, 100), fallocate(log, 0, 0, 10), fallocate(log, 1, 0, 1 << 20), os.fstat(log).st_size)
+    print(fallocate(log, 0, -1, 1), fallocate(log, 0, 0, 0), fallocate(os.open("log", os.O_RDONLY), 0, 0, 1), fallocate(os.pipe()[1], 0, 0, 1))
+    print(fallocate(log, 0, 0, 1 << 60), libc.posix_fallocate(log, ctypes.c_long(0), ctypes.c_long(1 << 60)), os.fstat(log).st_size)
+    """
+    refusals = f"{errno.EINVAL} {errno.EINVAL} {errno.EBADF} {errno.ESPIPE}"
+    assert printed(play({"a": create(before)})) == ["0 0 0 100", refusals, f"{errno.ENOSPC} {errno.ENOSPC} 100"]
+
+
+def test_a_power_loss_is_refused_after_a_sparse_file_was_filled(create, monkeypatch):
+    monkeypatch.setattr("killpoint.sim.processes.shadow.CAPACITY", 1 << 20)
+    before = f"{LOG}\n    fallocate(log, 0, 0, 1 << 30), os.write(log, bytes(1 << 19)), time.sleep(1), os.write(log, bytes(1 << 20))"
+    hosts = {"a": create(before)}
+    assert [play(hosts, cut(at=at)).strikes[0].effect == "nothing" for at in (1.0, 2.0)] == [False, True]
+
+
+def test_a_lost_record_of_a_preallocated_log_is_explained(create):
+    before = f"{LOG}\n    fallocate(log, 0, 0, 1 << 30), os.sync(), os.pwrite(log, b'far.', 1 << 29), print('saved', flush=True)"
+    hosts = {"a": create(before, f"{LOG}\n    assert os.pread(log, 4, 1 << 29) == b'far.'")}
+    explanation = explain_crashes(play(hosts, cut()), declare(hosts))
+    assert "fsync" in explanation.suggestions[0].fix
+    assert explanation.crashes[0].files[0].difference.startswith("zeros from byte 536,870,912")

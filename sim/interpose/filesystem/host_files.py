@@ -248,7 +248,7 @@ class HostFiles:
             fail(errno.ELOOP, path)
         elif node.generated and flags & (ACCESS | os.O_TRUNC):
             fail(errno.EACCES, path)
-        elif isinstance(node, Inode) and flags & os.O_TRUNC and node.cached:
+        elif isinstance(node, Inode) and flags & os.O_TRUNC and node.data:
             self.resize(node, name, 0)
         elif isinstance(node, Inode) and flags & os.O_TRUNC and not self.image.legacy:
             node.modified = node.changed = self.machine.clock.wall()  # an empty file gets new times too

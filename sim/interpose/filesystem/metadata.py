@@ -14,6 +14,7 @@ from operator import index
 from typing import TYPE_CHECKING, Any
 
 from ... import disk
+from ...fs.holes import list_holes
 from ...fs.nodes import BLOCK, Directory, Inode, Node, Symlink
 from ...fs.paths import NAME_MAX, PATH_MAX, decode, fail
 from ...runtime.patches import Real, for_hosts_with_real, patch_each
@@ -38,8 +39,8 @@ def status(node: Node) -> os.stat_result:
     """Return what `os.stat` returns for a node."""
     links, blocks = node.links, 0
     if isinstance(node, Inode):
-        kind, size = stat.S_IFREG, len(node.cached)
-        blocks = -(-size // BLOCK) - len(node.holes)
+        kind, size = stat.S_IFREG, len(node.data)
+        blocks = -(-size // BLOCK) - sum(map(len, list_holes(node.hole_edges)))
     elif isinstance(node, Directory):
         kind, size, blocks = stat.S_IFDIR, BLOCK, 1
         links = links and 2 + sum(isinstance(node.find(name), Directory) for name in node.names())

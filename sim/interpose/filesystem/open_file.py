@@ -7,12 +7,14 @@ from __future__ import annotations
 
 import errno
 import os
+from bisect import bisect_right
 from collections.abc import Callable
 from functools import partial
 from operator import index
 from typing import TYPE_CHECKING
 
 from ...fs.generated import GeneratedFile
+from ...fs.holes import is_hole
 from ...fs.nodes import BLOCK, Device, Directory, Inode, Node
 from ...fs.paths import fail
 
@@ -48,7 +50,7 @@ class OpenFile:
     @property
     def size(self) -> int:
         """The length of the file in bytes."""
-        return len(self.node.cached) if isinstance(self.node, Inode) else 0
+        return len(self.node.data) if isinstance(self.node, Inode) else 0
 
     def read(self, size: int) -> bytes:
         """Read at the current offset, and advance it."""
@@ -65,7 +67,7 @@ class OpenFile:
             fail(errno.EBADF)
         if isinstance(node, Inode):
             self.files.disk.at_once("read", self.path, b"", offset)
-            return bytes(node.cached[offset : offset + size])
+            return bytes(node.data[offset : offset + size])
         if isinstance(node, GeneratedFile):
             return node.content[offset : offset + size]
         if not isinstance(node, Device):
@@ -96,7 +98,7 @@ class OpenFile:
             return fail(errno.ENOSPC) if isinstance(inode, Device) and inode.name == "full" else len(data)
         flags |= self.flags
         if flags & os.O_APPEND:
-            offset = len(inode.cached)  # whatever was asked for; see pwrite(2)
+            offset = len(inode.data)  # whatever was asked for; see pwrite(2)
         data = data[: files.disk.at_once("append" if self.flags & os.O_APPEND else "write", self.path, data, offset, inode)]
         offset += files.disk.write_offset
         files.image.write_to(inode, offset, data)
@@ -122,8 +124,10 @@ class OpenFile:
         size = self.size
         if not 0 <= offset < size or not isinstance(self.node, Inode):
             fail(errno.ENXIO)
-        while offset < size and (offset // BLOCK in self.node.holes) != hole:
-            offset = (offset // BLOCK + 1) * BLOCK
+        edges = self.node.hole_edges
+        if is_hole(edges, offset // BLOCK) != hole:
+            place = bisect_right(edges, offset // BLOCK)
+            offset = edges[place] * BLOCK if place < len(edges) else size
         if offset >= size and not hole:
             fail(errno.ENXIO)
         return min(offset, size)
@@ -141,7 +145,7 @@ class OpenFile:
             fail(errno.EINVAL)
         if not self.writable or not isinstance(inode, Inode):
             fail(errno.ENODEV if self.writable else errno.EBADF)
-        if offset + size > len(inode.cached):
+        if offset + size > len(inode.data):
             files.at_once("truncate", self.path, offset=offset + size, file=inode)
         if files.image.fits(inode, offset, size, full=files.machine.disk_troubles.full) < size:
             fail(errno.ENOSPC)
