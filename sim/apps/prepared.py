@@ -8,12 +8,14 @@ from __future__ import annotations
 import hashlib
 import os
 import stat
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
+from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
+from ..fs.sparse import CHUNK, Content, SparseBytes
 from ..processes.read_cache import Entry
-from ..processes.real_files import accessible, has_node, list_entries, read_file, remove_tree
+from ..processes.real_files import accessible, has_node, list_entries, read_content, remove_tree, write_content
 from ..state.packages import is_user_path
 
 __all__ = ["PreparedFiles", "Tree", "compare_trees", "read_tree"]
@@ -25,7 +27,7 @@ class _Node(NamedTuple):
     mode: int
     owner: int
     group: int
-    content: bytes
+    content: Content | bytes
 
 
 Tree = Mapping[str, _Node]
@@ -36,9 +38,10 @@ def read_tree(folder: Path, prefix: str = "") -> Iterator[tuple[str, _Node]]:
     """Yield the items of a folder's `Tree`.  Sockets and FIFOs are left out."""
     with accessible(folder):
         for name, status in list_entries(folder).items():
-            path, content = folder / name, b""
+            path = folder / name
+            content: Content | bytes = b""
             if stat.S_ISREG(status.st_mode):
-                content = read_file(path)
+                content = read_content(path)
             elif stat.S_ISLNK(status.st_mode):
                 content = os.readlink(bytes(path))  # noqa: PTH115  # a Path would normalize the target
             if has_node(status):
@@ -57,8 +60,22 @@ def compare_trees(before: Tree, after: Tree) -> Entry:
         if new != old and not stays_folder:
             removed.append(name)
     nodes = [[name, node.mode, node.owner, node.group] for name, node in changed.items()]
-    contents = {str(number): node.content for number, node in enumerate(changed.values())}
-    return Entry({"removed": removed, "nodes": nodes}, contents, ())
+    contents, layouts = {}, {}
+    for number, node in enumerate(changed.values()):
+        if isinstance(node.content, SparseBytes):
+            contents[str(number)] = b"".join(node.content.chunks.values())
+            layouts[str(number)] = [len(node.content), *node.content.chunks]
+        else:
+            contents[str(number)] = bytes(node.content)
+    return Entry({"removed": removed, "nodes": nodes, "layouts": layouts}, contents, ())
+
+
+def _unpack(stored: bytes, layout: Sequence[int] | None) -> Content | bytes:
+    """Return the content of a stored file.  The layout of a sparse file is its size, and then the offset of each stored chunk."""
+    if layout is None:
+        return stored
+    size, *offsets = layout
+    return SparseBytes(size, {offset: stored[place * CHUNK : (place + 1) * CHUNK] for place, offset in enumerate(offsets)})
 
 
 class PreparedFiles:
@@ -70,8 +87,9 @@ class PreparedFiles:
         self._inputs = [each for each in entry.inputs if is_user_path(f"{each.path}/")]
         digest = hashlib.sha256(ascii(entry.data).encode())
         for number, (name, mode, owner, group) in enumerate(entry.data["nodes"]):
-            node = self._nodes[name] = _Node(mode, owner, group, entry.files[str(number)])
-            digest.update(hashlib.sha256(node.content).digest())
+            stored = entry.files[str(number)]
+            self._nodes[name] = _Node(mode, owner, group, _unpack(stored, entry.data["layouts"].get(str(number))))
+            digest.update(hashlib.sha256(stored).digest())
         self.digest = digest.hexdigest()
 
     def is_current(self) -> bool:
@@ -85,13 +103,14 @@ class PreparedFiles:
         that other versions have prepared, and gets those of this one.
         """
         for name in self._removed:
-            if _is_direct(root / name) and os.path.lexists(root / name):
+            if _is_direct((root / name).parent) and os.path.lexists(root / name):
                 remove_tree(root / name)
                 earlier.discard(name)
         written = []
+        is_direct = cache(lambda folder: _is_direct(root / folder))  # a folder comes before its content, so the answer stays true
         for name, node in self._nodes.items():
             path = root / name
-            if name in earlier or not _is_direct(path):
+            if name in earlier or not is_direct(name.rpartition("/")[0]):
                 continue
             if not os.path.lexists(path):
                 _create(path, node)
@@ -106,9 +125,9 @@ class PreparedFiles:
         earlier.update(self._nodes)
 
 
-def _is_direct(path: Path) -> bool:
-    """Return True if the path's folder exists and no link leads to it.  A link could lead into the real project."""
-    return path.parent.is_dir() and path.parent.resolve() == path.parent
+def _is_direct(folder: Path) -> bool:
+    """Return True if a folder exists and no link leads to it.  A link could lead into the real project."""
+    return folder.is_dir() and folder.resolve() == folder
 
 
 def _create(path: Path, node: _Node) -> None:
@@ -116,6 +135,7 @@ def _create(path: Path, node: _Node) -> None:
         if stat.S_ISDIR(node.mode):
             path.mkdir()
         elif stat.S_ISLNK(node.mode):
-            path.symlink_to(os.fsdecode(node.content))
+            path.symlink_to(os.fsdecode(bytes(node.content)))
         else:
-            path.write_bytes(node.content)
+            with path.open("wb") as file:
+                write_content(file, node.content)

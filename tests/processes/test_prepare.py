@@ -73,6 +73,22 @@ def test_a_later_version_keeps_the_data_of_the_host(tmp_path):
     assert {path.name: path.read_text() for path in host.iterdir()} == {"table": "rows", "index": "empty"}
 
 
+def test_the_holes_of_a_prepared_file_are_neither_stored_nor_written(tmp_path):
+    image, host = tmp_path / "image", tmp_path / "host"
+    image.mkdir()
+    host.mkdir()
+    with (image / "log").open("wb") as file:
+        file.write(b"head")
+        file.seek(3_000_000)
+        file.write(b"middle")
+        file.truncate(8_000_000)
+    entry = compare_trees({}, dict(read_tree(image)))
+    PreparedFiles(entry).install(host, set())
+    assert len(entry.files["0"]) < 100_000
+    assert (host / "log").stat().st_blocks <= (image / "log").stat().st_blocks + 200
+    assert (host / "log").read_bytes() == (image / "log").read_bytes()
+
+
 @pytest.mark.parametrize(("prepare", "process"), [("", True), ([], True), (["ls", 1], True), (["absent.py"], True), ("true", False)])
 def test_a_bad_command_is_refused(prepare, process):
     with pytest.raises(ScenarioError, match="`prepare`"):
