@@ -9,16 +9,36 @@
 #define LAST_REQUEST (SIOCDEVPRIVATE + 15)
 #define LOCALLY_ADMINISTERED 2 /* the first byte of a MAC address that no vendor has */
 
-/* The index of an interface is its position plus 1. */
-static const struct interface { char name[IFNAMSIZ]; short flags; int mtu; } interfaces[] = {
-    {"lo", IFF_UP | IFF_RUNNING | IFF_LOOPBACK, 65536},
-    {"eth0", IFF_UP | IFF_RUNNING, 1500},
+static const struct interface interfaces[] = {
+    {1, "lo", IFF_UP | IFF_RUNNING | IFF_LOOPBACK, 65536},
+    {2, "eth0", IFF_UP | IFF_RUNNING, 1500},
 };
 
-static in_addr_t find_address(const struct interface *interface) {
+/* This and the next function return NULL if there is no such interface. */
+const struct interface *find_interface(int index) { return index >= 1 && index <= (int)COUNT(interfaces) ? &interfaces[index - 1] : NULL; }
+
+const struct interface *find_named_interface(const char *name) {
+    for (size_t place = 0; place < COUNT(interfaces); place++) {
+        if (strcmp(name, interfaces[place].name) == 0) return &interfaces[place];
+    }
+    return NULL;
+}
+
+/* The networks are those of kernel/address.py. */
+struct address find_address(const struct interface *interface, int family) {
+    int is_loopback = interface->flags & IFF_LOOPBACK;
+    struct address address = {.size = sizeof(struct in_addr), .prefix = 8};
+    if (family == AF_INET6) address = (struct address){.size = sizeof(struct in6_addr), .prefix = is_loopback ? 128 : 64};
     char text[INET6_ADDRSTRLEN];
-    if (interface->flags & IFF_LOOPBACK) return htonl(INADDR_LOOPBACK);
-    return resolve(shared->name, AF_INET, text) ? inet_addr(text) : INADDR_ANY;
+    if (is_loopback) inet_pton(family, family == AF_INET6 ? "::1" : "127.0.0.1", address.bytes);
+    else if (resolve(shared->name, family, text)) inet_pton(family, text, address.bytes);
+    return address;
+}
+
+static in_addr_t find_ipv4(const struct interface *interface) {
+    in_addr_t address;
+    memcpy(&address, find_address(interface, AF_INET).bytes, sizeof address);
+    return address;
 }
 
 static void write_address(struct ifreq *entry, in_addr_t address) {
@@ -27,10 +47,10 @@ static void write_address(struct ifreq *entry, in_addr_t address) {
 }
 
 /* As in Docker, the MAC address ends with the IP address. */
-static struct sockaddr find_hardware_address(const struct interface *interface) {
+struct sockaddr find_hardware_address(const struct interface *interface) {
     if (interface->flags & IFF_LOOPBACK) return (struct sockaddr){.sa_family = ARPHRD_LOOPBACK};
     struct sockaddr hardware = {.sa_family = ARPHRD_ETHER, .sa_data = {LOCALLY_ADMINISTERED}};
-    in_addr_t address = find_address(interface);
+    in_addr_t address = find_ipv4(interface);
     memcpy(hardware.sa_data + IFHWADDRLEN - sizeof address, &address, sizeof address);
     return hardware;
 }
@@ -42,7 +62,7 @@ static int list_interfaces(struct ifconf *list) {
         struct ifreq entry = {0};
         if (list->ifc_buf && size + (int)sizeof entry > list->ifc_len) break;
         memcpy(entry.ifr_name, interfaces[index].name, IFNAMSIZ);
-        write_address(&entry, find_address(&interfaces[index]));
+        write_address(&entry, find_ipv4(&interfaces[index]));
         if (list->ifc_buf) memcpy(list->ifc_buf + size, &entry, sizeof entry);
         size += sizeof entry;
     }
@@ -53,11 +73,11 @@ static int list_interfaces(struct ifconf *list) {
 static int describe_interface(const struct interface *interface, unsigned request, struct ifreq *entry) {
     switch (request) {
     case SIOCGIFNAME: memcpy(entry->ifr_name, interface->name, IFNAMSIZ); return 0;
-    case SIOCGIFINDEX: entry->ifr_ifindex = interface - interfaces + 1; return 0;
+    case SIOCGIFINDEX: entry->ifr_ifindex = interface->index; return 0;
     case SIOCGIFFLAGS: entry->ifr_flags = interface->flags; return 0;
     case SIOCGIFMTU: entry->ifr_mtu = interface->mtu; return 0;
     case SIOCGIFHWADDR: entry->ifr_hwaddr = find_hardware_address(interface); return 0;
-    case SIOCGIFADDR: write_address(entry, find_address(interface)); return 0;
+    case SIOCGIFADDR: write_address(entry, find_ipv4(interface)); return 0;
     case SIOCGIFNETMASK: write_address(entry, htonl(IN_CLASSA_NET)); return 0;
     case SIOCGIFBRDADDR: write_address(entry, INADDR_ANY); return 0;
     }
@@ -68,11 +88,8 @@ static int describe_interface(const struct interface *interface, unsigned reques
 int is_interface_request(unsigned request) { return request >= SIOCGIFNAME && request <= LAST_REQUEST && request != SIOCOUTQNSD; }
 
 static int query_interface(unsigned request, struct ifreq *entry) {
-    for (int index = 0; index < (int)COUNT(interfaces); index++) {
-        int is_meant = request == SIOCGIFNAME ? entry->ifr_ifindex == index + 1 : strcmp(entry->ifr_name, interfaces[index].name) == 0;
-        if (is_meant) return describe_interface(&interfaces[index], request, entry);
-    }
-    return fail(ENODEV);
+    const struct interface *interface = request == SIOCGIFNAME ? find_interface(entry->ifr_ifindex) : find_named_interface(entry->ifr_name);
+    return interface ? describe_interface(interface, request, entry) : fail(ENODEV);
 }
 
 /* The argument is copied, because Python passes unaligned buffers. */

@@ -113,7 +113,7 @@ void reach_file_point(enum point_kind kind, int file) {
         if (status.st_ino != shared->outputs[0] && status.st_ino != shared->outputs[1]) reach_point(kind, "a pipe");
         break;
     case S_IFSOCK:
-        if (status.st_mode != (S_IFSOCK | NETWORK_MODE)) reach_point(kind, "a Unix socket");
+        if (!(status.st_mode & S_ISVTX)) reach_point(kind, "a Unix socket"); /* netlink has that bit too */
         break;
     }
     errno = error;

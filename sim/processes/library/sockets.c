@@ -30,7 +30,8 @@ int64_t ask_socket(enum report kind, int descriptor, int64_t value, void *data, 
     size_t sent = data && !size ? (uint32_t)value : 0;
     if (sent > MAX_PAYLOAD) sent = MAX_PAYLOAD;
     if (sent) memcpy(message.payload, data, sent);
-    exchange(&message, sent, NULL, 0);
+    if (is_netlink(descriptor)) message.first = ask_netlink(descriptor, &message);
+    else exchange(&message, sent, NULL, 0);
     copy_answer(&message, data, size);
     return message.first;
 }
@@ -57,6 +58,7 @@ int open_simulated(enum report kind, int64_t origin, int type, void *address, so
 int socket(int family, int type, int protocol) {
     touches++;
     if (family == AF_UNIX) return sys(SYS_socket, family, type, protocol);
+    if (family == AF_NETLINK && is_scheduled()) return open_netlink(type, protocol);
     if (family != AF_INET && family != AF_INET6 && is_app()) note("missing", "a socket of another family than IP and Unix");
     if (!is_scheduled() || (family != AF_INET && family != AF_INET6)) return fail(EAFNOSUPPORT);
     if ((type & TYPE_MASK) != SOCK_STREAM && (type & TYPE_MASK) != SOCK_DGRAM) return fail(EPERM);
