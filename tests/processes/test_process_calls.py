@@ -145,7 +145,7 @@ def test_readings_of_a_frozen_clock_are_equal(script):
         ("list(Path().rglob('*.sql'))", "folders are links"),
         ("list(os.walk(os.getcwd()))", "folders are links"),
         ("os.system('find sql')", "folders are links"),
-        ("open('/proc/meminfo')", "the real machine's memory"),
+        ("open('/proc/self/smaps')", "the real machine's threads, memory maps"),
         ("signal.setitimer(signal.ITIMER_PROF, 1)", "never expire"),
         ("os.listdir(), os.listdir('sql'), Path('sql/a.sql').resolve()", None),
     ],
@@ -163,7 +163,7 @@ def test_a_port_without_reuse_is_named_only_after_a_restart(script):
 
 
 def test_pytest_prints_a_difference(tmp_path):
-    (tmp_path / "main.py").write_text("import time\nopen('/proc/meminfo')\ntime.sleep(1e6)")
+    (tmp_path / "main.py").write_text("import time\nopen('/proc/self/smaps')\ntime.sleep(1e6)")
     (tmp_path / "test_it.py").write_text(
         "from killpoint import Scenario, app, machine\n"
         "class One(Scenario):\n    hosts = {'web': app('main.py', process=True)}\n"

@@ -82,10 +82,24 @@ int getloadavg(double loads[], int count) {
     return count;
 }
 
-/* Programs derive their number of workers from these. */
+/* Programs derive their number of workers and the sizes of their caches from these. */
 long sysconf(int name) {
     extern long __sysconf(int);
-    return name == _SC_NPROCESSORS_ONLN || name == _SC_NPROCESSORS_CONF ? PROCESSORS : __sysconf(name);
+    switch (name) {
+    case _SC_NPROCESSORS_ONLN: case _SC_NPROCESSORS_CONF: return PROCESSORS;
+    case _SC_PHYS_PAGES: return get_phys_pages();
+    case _SC_AVPHYS_PAGES: return get_avphys_pages();
+    }
+    return __sysconf(name);
+}
+
+long get_phys_pages(void) { return TOTAL_MEMORY / getpagesize(); }
+long get_avphys_pages(void) { return FREE_MEMORY / getpagesize(); }
+
+int sysinfo(struct sysinfo *result) {
+    touches++;
+    *result = (struct sysinfo){.uptime = shared->monotonic / SECOND, .totalram = TOTAL_MEMORY, .freeram = FREE_MEMORY, .procs = 1, .mem_unit = 1};
+    return 0;
 }
 
 int get_nprocs(void) { return PROCESSORS; }

@@ -1,13 +1,22 @@
 /* Show an app's /dev/shm as a file system in memory, and its other folders as a disk, wherever they really are.
- * Programs skip syncs of files that seem to be in memory.  InnoDB compares the device of its log with that of /dev/shm. */
+ * Programs skip syncs of files that seem to be in memory.  InnoDB compares the device of its log with that of /dev/shm.
+ *
+ * The sizes are the host's own too, because programs derive their limits from them. */
 #include "lockstep.h"
 
 #include <linux/magic.h>
 #include <sys/statfs.h>
+#include <sys/statvfs.h>
 #include <sys/sysmacros.h>
 
 #define MEMORY_PATH "/dev/shm"
 #define MEMORY_DEVICE makedev(0, 0xFFFFF) /* the last number that the kernel would give to a file system without a disk */
+#define BLOCK 4096
+#define FILES (1 << 24)
+#define HAS_FLAGS 0x20 /* ST_VALID, which only the kernel's headers have */
+
+/* No write of a process host fails for lack of space, so its disk must not look small or nearly full. */
+#define DISK_BYTES (256LL << 30)
 
 enum mount { ON_MACHINE, ON_DISK, IN_MEMORY };
 
@@ -39,22 +48,57 @@ dev_t find_device(int folder, const char *path, const struct stat *status, int f
     return may_be_own(status) && find_mount(folder, path ?: "", flags) == IN_MEMORY ? MEMORY_DEVICE : status->st_dev;
 }
 
-static void replace_type(struct statfs *status, enum mount mount) {
-    if (mount == ON_DISK) status->f_type = EXT4_SUPER_MAGIC;
-    if (mount == IN_MEMORY) status->f_type = TMPFS_MAGIC;
+/* Return the blocks of an app's own files on a mount. */
+static uint64_t count_used(enum mount mount) {
+    touches++;
+    return has_shadow() ? ask(USED_BLOCKS, mount == IN_MEMORY, 0) : 0;
+}
+
+/* The real machine's folders count as the disk too.  File systems without a size, such as /proc, stay as they are. */
+static void replace_figures(struct statfs *status, enum mount mount) {
+    if (mount == ON_MACHINE && !status->f_blocks) return;
+    uint64_t blocks = (mount == IN_MEMORY ? TOTAL_MEMORY / 2 : DISK_BYTES) / BLOCK, used = count_used(mount);
+    *status = (struct statfs){.f_bsize = BLOCK, .f_frsize = BLOCK, .f_blocks = blocks, .f_files = FILES, .f_ffree = FILES / 2};
+    status->f_type = mount == IN_MEMORY ? TMPFS_MAGIC : EXT4_SUPER_MAGIC;
+    status->f_bfree = status->f_bavail = used < blocks ? blocks - used : 0;
+    status->f_namelen = NAME_MAX;
+    status->f_flags = HAS_FLAGS | ST_RELATIME;
 }
 
 int statfs(const char *path, struct statfs *status) {
-    path = LOCATED(path);
-    if (sys(SYS_statfs, path, status)) return -1;
-    if (has_shadow()) replace_type(status, find_mount(AT_FDCWD, path, 0));
+    const char *located = LOCATED(path);
+    if (sys(SYS_statfs, located, status)) return -1;
+    if (is_cgroup_path(path)) *status = (struct statfs){.f_type = CGROUP2_SUPER_MAGIC, .f_bsize = BLOCK, .f_frsize = BLOCK, .f_namelen = NAME_MAX};
+    else replace_figures(status, has_shadow() ? find_mount(AT_FDCWD, located, 0) : ON_MACHINE);
     return 0;
 }
 ALIAS(statfs64, statfs);
 
 int fstatfs(int file, struct statfs *status) {
     if (sys(SYS_fstatfs, file, status)) return -1;
-    if (has_shadow()) replace_type(status, find_mount_of(file));
+    replace_figures(status, has_shadow() ? find_mount_of(file) : ON_MACHINE);
     return 0;
 }
 ALIAS(fstatfs64, fstatfs);
+
+/* Fill `status` from `plain` if the call that wrote it has succeeded, and return that call's result. */
+static int convert(int result, const struct statfs *plain, struct statvfs *status) {
+    if (result) return result;
+    *status = (struct statvfs){
+        .f_bsize = plain->f_bsize, .f_frsize = plain->f_frsize, .f_blocks = plain->f_blocks, .f_bfree = plain->f_bfree, .f_bavail = plain->f_bavail,
+        .f_files = plain->f_files, .f_ffree = plain->f_ffree, .f_favail = plain->f_ffree, .f_flag = plain->f_flags & ~HAS_FLAGS, .f_namemax = plain->f_namelen,
+    };
+    return 0;
+}
+
+int statvfs(const char *path, struct statvfs *status) {
+    struct statfs plain;
+    return convert(statfs(path, &plain), &plain, status);
+}
+ALIAS(statvfs64, statvfs);
+
+int fstatvfs(int file, struct statvfs *status) {
+    struct statfs plain;
+    return convert(fstatfs(file, &plain), &plain, status);
+}
+ALIAS(fstatvfs64, fstatvfs);

@@ -87,6 +87,7 @@ const char *locate_at(int folder, const char *path, char *buffer) {
     note_read("path", path);
     if (!is_attached()) return path;
     if (shows_real_interfaces(path)) return "";
+    if (is_cgroup_path(path)) return locate_in_cgroups(path);
     if (starts_with(path, "/proc/")) return locate_in_proc(path, buffer);
     int error = errno;
     const char *redirected = *path == '/' ? redirect(path, buffer) : redirect_relative(folder, path, buffer);

@@ -1,4 +1,4 @@
-/* Show an app only its host's processes in /proc, with their logical ids.  paths.c finds the real folder of each. */
+/* Show an app only its host's processes in /proc, with their logical ids and constant sizes.  paths.c finds the real folder of each. */
 #include "lockstep.h"
 
 #include <linux/magic.h>
@@ -9,7 +9,8 @@
 #define TEXT_BYTES 8192
 #define CLOCK_TICK (10 * MILLISECOND)
 #define FIRST_COPIED_FIELD 7 /* proc(5) numbers the fields of `stat` from 1 */
-#define START_FIELD 22
+enum { START_FIELD = 22, VIRTUAL_FIELD, RESIDENT_FIELD };
+#define KIB 1024
 
 static pid_t id_of(int process) { return shared->first_pid + process; }
 
@@ -27,15 +28,26 @@ static void write_stat(FILE *copy, int process, char *text) {
     for (int field = 3; rest; field++) {
         const char *value = strsep(&rest, " ");
         if (field == START_FIELD) fprintf(copy, " %lld", entry->started / CLOCK_TICK);
+        else if (field == VIRTUAL_FIELD) fprintf(copy, " %lld", VIRTUAL_MEMORY);
+        else if (field == RESIDENT_FIELD) fprintf(copy, " %lld", RESIDENT_MEMORY / getpagesize());
         else if (field >= FIRST_COPIED_FIELD) fprintf(copy, " %s", is_usage(field) ? "0" : value);
     }
 }
 
+static void write_size(FILE *copy, const char *name, long long bytes) { fprintf(copy, "%s:\t%8lld kB\n", name, bytes / KIB); }
+
+static void write_process_size(FILE *copy, const char *name) {
+    int is_virtual = strcmp(name, "VmPeak") == 0 || strcmp(name, "VmSize") == 0;
+    int is_resident = strcmp(name, "VmHWM") == 0 || strcmp(name, "VmRSS") == 0 || strcmp(name, "RssAnon") == 0;
+    write_size(copy, name, is_virtual ? VIRTUAL_MEMORY : is_resident ? RESIDENT_MEMORY : 0);
+}
+
 static void write_status(FILE *copy, int process, char *text) {
-    for (const char *line; (line = strsep(&text, "\n")) && *line;) {
+    for (char *line; (line = strsep(&text, "\n")) && *line;) {
         if (starts_with(line, "Pid:")) fprintf(copy, "Pid:\t%d\n", id_of(process));
         else if (starts_with(line, "Tgid:")) fprintf(copy, "Tgid:\t%d\n", id_of(process));
         else if (starts_with(line, "PPid:")) fprintf(copy, "PPid:\t%d\n", find_parent_id(process));
+        else if (starts_with(line, "Vm") || starts_with(line, "Rss")) write_process_size(copy, strsep(&line, ":"));
         else if (!starts_with(line, "NS")) fprintf(copy, "%s\n", line);
     }
 }
@@ -49,6 +61,40 @@ static void write_totals(FILE *copy, int process UNUSED, char *text UNUSED) {
     fprintf(copy, "processes %d\nprocs_running 1\nprocs_blocked 0\nsoftirq 0\n", shared->count);
 }
 
+static void write_statm(FILE *copy, int process UNUSED, char *text UNUSED) {
+    fprintf(copy, "%lld %lld 0 0 0 0 0\n", VIRTUAL_MEMORY / getpagesize(), RESIDENT_MEMORY / getpagesize());
+}
+
+static void write_cgroup(FILE *copy, int process UNUSED, char *text UNUSED) { fputs("0::/\n", copy); }
+
+static void write_memory(FILE *copy, int process UNUSED, char *text UNUSED) {
+    static const char *const unused[] = {"Buffers", "Cached", "SwapCached", "Active", "Inactive", "SwapTotal", "SwapFree", "Dirty", "Shmem", "Slab", "SReclaimable"};
+    write_size(copy, "MemTotal", TOTAL_MEMORY);
+    write_size(copy, "MemFree", FREE_MEMORY);
+    write_size(copy, "MemAvailable", FREE_MEMORY);
+    for (size_t index = 0; index < COUNT(unused); index++) write_size(copy, unused[index], 0);
+}
+
+static void write_load(FILE *copy, int process UNUSED, char *text UNUSED) { fprintf(copy, "0.00 0.00 0.00 1/1 %d\n", id_of(shared->count - 1)); }
+
+static void write_uptime(FILE *copy, int process UNUSED, char *text UNUSED) {
+    long long ticks = shared->monotonic / CLOCK_TICK, idle = ticks * get_nprocs();
+    fprintf(copy, "%lld.%02lld %lld.%02lld\n", ticks / 100, ticks % 100, idle / 100, idle % 100);
+}
+
+/* A name without a slash is in the folder of a process. */
+static const struct { const char *name; void (*write_copy)(FILE *, int, char *); } TRANSLATIONS[] = {
+    {"/proc/stat", write_totals}, {"/proc/meminfo", write_memory}, {"/proc/loadavg", write_load}, {"/proc/uptime", write_uptime},
+    {"stat", write_stat}, {"statm", write_statm}, {"status", write_status}, {"cgroup", write_cgroup},
+};
+
+/* Return a file in memory with a text.  Of the flags of `open`, only O_CLOEXEC counts. */
+int open_text(const char *text, int flags) {
+    int file = sys(SYS_memfd_create, "proc", flags & O_CLOEXEC ? MFD_CLOEXEC : 0);
+    if (file >= 0) sys(SYS_pwrite64, file, text, strlen(text), 0);
+    return file;
+}
+
 /* Return a file in memory with the translation of a real file, which is closed. */
 static int translate(int file, int process, void (*write_copy)(FILE *, int, char *)) {
     char text[TEXT_BYTES] = "", translated[TEXT_BYTES] = "";
@@ -57,15 +103,13 @@ static int translate(int file, int process, void (*write_copy)(FILE *, int, char
     if (!stream) return file;
     write_copy(stream, process, text);
     fclose(stream);
-    int flags = sys(SYS_fcntl, file, F_GETFD) & FD_CLOEXEC ? MFD_CLOEXEC : 0;
+    int flags = sys(SYS_fcntl, file, F_GETFD) & FD_CLOEXEC ? O_CLOEXEC : 0;
     sys(SYS_close, file);
-    int copy = sys(SYS_memfd_create, "proc", flags);
-    if (copy >= 0) sys(SYS_pwrite64, copy, translated, strlen(translated), 0);
-    return copy;
+    return open_text(translated, flags);
 }
 
 static int has_real_figures(const char *name) {
-    static const char *const names[] = {"statm", "smaps", "smaps_rollup", "io", "meminfo", "loadavg", "uptime", "diskstats"};
+    static const char *const names[] = {"smaps", "smaps_rollup", "io", "diskstats", "vmstat"};
     for (size_t index = 0; index < COUNT(names); index++) {
         if (strcmp(name, names[index]) == 0) return 1;
     }
@@ -81,10 +125,10 @@ int adapt_proc_file(int file) {
     sys(SYS_readlinkat, AT_FDCWD, link, path, sizeof path - 1);
     int process = find_process(find_logical_id(strtol(path + strlen("/proc/"), &name, 10)));
     if (*name == '/') name++;
-    if (has_real_figures(name)) note("differs", "/proc shows the real machine's memory, load, threads and network");
-    if (strcmp(path, "/proc/stat") == 0) return translate(file, self, write_totals);
-    if (process >= 0 && strcmp(name, "stat") == 0) return translate(file, process, write_stat);
-    if (process >= 0 && strcmp(name, "status") == 0) return translate(file, process, write_status);
+    if (has_real_figures(name)) note("differs", "/proc shows the real machine's threads, memory maps, I/O and network");
+    for (size_t index = 0; index < COUNT(TRANSLATIONS); index++) {
+        if (strcmp(process >= 0 ? name : path, TRANSLATIONS[index].name) == 0) return translate(file, process, TRANSLATIONS[index].write_copy);
+    }
     return file;
 }
 
