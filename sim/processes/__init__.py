@@ -7,6 +7,7 @@
 | `lockstep.py` | runs one thread at a time |
 | `scheduling_points.py` | delays the calls through which processes affect each other, and injects faults there |
 | `relay.py` | joins the processes' sockets to simulated ones |
+| `timers.py` | runs their timerfd timers |
 | `output.py`, `notes.py`, `stacks.py` | read what the processes print and report |
 | `failures.py` | judges their exceptions |
 | `stuck.py`, `runtimes.py` | notice a process that keeps its turn, and an executable that cannot run |

@@ -110,6 +110,7 @@ void reach_file_point(enum point_kind kind, int file) {
         if (name_file(file, name)) reach_name_point(kind == POINT_FSYNC ? POINT_FSYNC_DIRECTORY : kind, name);
         break;
     case S_IFIFO:
+        if (is_timer(file)) break;
         if (status.st_ino != shared->outputs[0] && status.st_ino != shared->outputs[1]) reach_point(kind, "a pipe");
         break;
     case S_IFSOCK:
