@@ -136,11 +136,46 @@ def test_only_calls_that_other_processes_can_notice_are_scheduling_points(script
     trace = play_noisy(script(source), Noise(), trace=True).trace
     assert [(event.kind, event.detail["operation"], event.detail["path"]) for event in trace if "step" in event.detail] == [
         ("step", "write", "a Unix socket"),
-        ("step", "close", "a pipe"),
         ("disk", "create", "/srv/host/log"),
         ("disk", "write", "/srv/host/log"),
         ("step", "exit", ""),
     ]
+
+
+PIPE_USES = {
+    "threads": ("threading.Thread(target=os.read, args=(reader, 1)).start()", 0),
+    "a child has it": ("os.fork() or time.sleep(9)", 2),
+    "a child has closed it": ("os.fork() or (os.close(reader), os.close(writer), time.sleep(9))", 0),
+    "a child closes it later": ("os.fork() or (time.sleep(1.5), os.close(reader), os.close(writer), time.sleep(9))", 1),
+    "a child ends": ("os.fork() or (time.sleep(1.5), os._exit(0))", 1),
+    "exec has closed it": ("child = subprocess.Popen(['sleep', '9'])", 0),
+    "exec has kept it": ("os.posix_spawnp('sleep', ['sleep', '9'], os.environ, file_actions=[(os.POSIX_SPAWN_DUP2, reader, 0)])", 2),
+    "a child receives it later": (
+        "os.fork() or (os.close(reader), os.close(writer), time.sleep(1.5), socket.recv_fds(far, 1, 1), time.sleep(9))\n"
+        "socket.send_fds(near, [b'x'], [reader])",
+        1,
+    ),
+    "it has a name": ("os.mkfifo('fifo'); writer = os.open('fifo', os.O_RDWR)", 2),
+    "eventfd": ("writer = os.eventfd(0)", 0),
+}
+"""What a process does with its pipe, and how many of its two later writes are scheduling points."""
+
+
+@pytest.mark.parametrize(("use", "count"), PIPE_USES.values(), ids=PIPE_USES)
+def test_a_pipe_is_a_scheduling_point_only_between_processes(script, use, count):
+    source = f"""
+import os, socket, subprocess, threading, time
+(reader, writer), (near, far) = os.pipe(), socket.socketpair()
+os.write(writer, b"x")
+{use}
+for _ in range(2):
+    time.sleep(1)
+    os.write(writer, bytes(8))
+"""
+    record = play_noisy(script(source), Noise(), trace=True)
+    assert record.status == "valid"
+    points = [(event.detail["operation"], event.detail["path"]) for event in record.trace if "step" in event.detail]
+    assert points.count(("write", "a pipe")) == count
 
 
 def test_many_delays_do_not_add_up(script):
@@ -158,16 +193,17 @@ def test_many_delays_do_not_add_up(script):
 
 def test_a_signal_during_a_delay_interrupts_the_blocking_call(script):
     source = """
-        import os, signal, time
+        import os, signal, socket, time
+        near, far = socket.socketpair()
         signal.signal(signal.SIGALRM, signal.default_int_handler)
         began = time.monotonic()
         signal.setitimer(signal.ITIMER_REAL, 0.005)
         try:
-            os.read(os.pipe()[0], 1)
+            near.recv(1)
         except KeyboardInterrupt:
             print(round(time.monotonic() - began, 2))
     """
-    schedule = Schedule("hosts", 0, overrides=(StepNoise("a", 1, 0, "read", "a pipe", 0, 0.05),))
+    schedule = Schedule("hosts", 0, overrides=(StepNoise("a", 1, 0, "read", "a Unix socket", 0, 0.05),))
     assert printed(run(schedule, declare({"a": script(source)}))) == ["0.05"]
 
 

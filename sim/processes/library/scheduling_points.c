@@ -110,8 +110,8 @@ void reach_file_point(enum point_kind kind, int file) {
         if (name_file(file, name)) reach_name_point(kind == POINT_FSYNC ? POINT_FSYNC_DIRECTORY : kind, name);
         break;
     case S_IFIFO:
-        if (is_timer(file)) break;
-        if (status.st_ino != shared->outputs[0] && status.st_ino != shared->outputs[1]) reach_point(kind, "a pipe");
+        if (status.st_ino == shared->outputs[0] || status.st_ino == shared->outputs[1]) break;
+        if (is_shared_pipe(file, &status) && !is_timer(file)) reach_point(kind, "a pipe");
         break;
     case S_IFSOCK:
         if (!(status.st_mode & S_ISVTX)) reach_point(kind, "a Unix socket"); /* netlink has that bit too */
