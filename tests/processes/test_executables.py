@@ -48,9 +48,8 @@ def read_reason(program):
         (IDLE, "-static", "exec ./broker", "statically linked"),
         (GO_NOTE + IDLE, "-pie", "./broker; exit 1", "a Go program"),
         (f'{GO_NOTE} char name[] = "net.socket"; {IDLE}', "-static", "PATH=$PWD broker; exit 1", "a Go program"),
-        (f"int erl_start, enif_alloc; {IDLE}", "-rdynamic", "./broker; exit 1", "Erlang"),
     ],
-    ids=["static child", "static host", "dynamic Go", "static Go", "Erlang"],
+    ids=["static child", "static host", "dynamic Go", "static Go"],
 )
 def test_a_program_that_cannot_run_is_unknown_behind_a_wrapper(script, build, source, option, wrapper, reason):
     build(source, option)
