@@ -4,6 +4,8 @@ A parked thread becomes runnable when its deadline passes, when a descriptor in 
 it.  It then runs until it would wait again.  Only one thread runs, so the kernel's state between two turns depends on nothing else.
 
 This module uses the real operating system, so a host must call it inside `outside`.
+
+Cost: three system calls for each message, and one more after each turn.  A run can have 100,000 turns, so their path avoids Python calls.
 """
 
 from __future__ import annotations
@@ -18,14 +20,20 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from .fork_server import HostGroup
-from .protocol import DUMP_STACKS, HEADER, NEVER, RUN, Answer, Message, Report, receive
-from .stuck import TurnWatch, await_end
+from .protocol import ATTACHED_SIZE, DUMP_STACKS, HEADER, MESSAGE_SIZE, NEVER, RUN, RUN_COMMAND, Answer, Message, Report
+from .stuck import PATIENCE, TurnWatch, await_end
 
 __all__ = ["Lockstep", "Process"]
 
 _PARKED, _THREAD_ENDED, _WOKE, _SIGNALLED, _EXECUTED, _STARTED, _KILLED = map(int, list(Report)[:7])
+_OF_THREADS = frozenset(map(int, (*list(Report)[:7], Report.TICKS, Report.DEATH_SIGNAL)))
+"""The kinds of messages that this module handles itself."""
 _NO_SIGNAL = int(getattr(socket, "MSG_NOSIGNAL", 0))  # older versions of macOS lack it
+_CLOSE_ON_EXEC = int(getattr(socket, "MSG_CMSG_CLOEXEC", 0))
 _CHUNK = 1 << 16
+_PATIENCE_MS = round(PATIENCE * 1000)
+_poll = type(select.poll()).poll
+"""The real method.  Its replacement during a run costs more than the system call."""
 
 
 @dataclass(eq=False, slots=True)
@@ -47,14 +55,20 @@ class Process:
 
 @dataclass(eq=False, slots=True)
 class _Thread:
-    """One thread.  `deadline` is in nanoseconds on the monotonic clock, and `signal` is sent to its process at its next turn."""
+    """One thread.  `inbox` polls its channel, and `signal` is sent to its process at its next turn."""
 
     number: int
     process: Process
     channel: _socket.socket
     poller: int
-    deadline: int = NEVER
+    inbox: select.poll
     signal: int = 0
+
+
+def _pack(answer: Answer) -> bytes:
+    if isinstance(answer, bytes):
+        return HEADER.pack(0, 0, len(answer), 0) + answer
+    return HEADER.pack(0, answer, 0, 0)
 
 
 class Lockstep:
@@ -89,11 +103,13 @@ class Lockstep:
         self._group = group
         self._watch = watch
         self._threads: dict[int, _Thread] = {}
+        self._deadlines: dict[_Thread, int] = {}
+        """The threads that wake by themselves, with their times in nanoseconds on the monotonic clock."""
         self._poller = select.poll()
         self._callbacks: dict[int, Callable[[int], None]] = {}
         self._marked: dict[int, int] = {}
         self._wall = self._monotonic = self.ticks = 0
-        self._frozen_flag = b""
+        self._is_frozen = False
 
     def begin(self) -> None:
         """Wait until the first process is parked."""
@@ -102,7 +118,7 @@ class Lockstep:
     @property
     def deadline(self) -> int:
         """The earliest time at which a thread wakes by itself, in nanoseconds on the monotonic clock, or `NEVER`."""
-        return min([thread.deadline for thread in self._threads.values()], default=NEVER)
+        return min(self._deadlines.values()) if self._deadlines else NEVER
 
     @property
     def is_concurrent(self) -> bool:
@@ -111,10 +127,10 @@ class Lockstep:
 
     def set_time(self, wall: int, monotonic: int, *, is_frozen: bool) -> None:
         """Set the clocks, in nanoseconds.  Readings do not advance a frozen wall clock."""
-        self.ticks, self._frozen_flag = 0, bytes([is_frozen])
+        self.ticks, self._is_frozen = 0, is_frozen
         self._wall, self._monotonic = wall, monotonic
-        for thread in self._threads.values():
-            if thread.deadline <= monotonic:
+        for thread, deadline in self._deadlines.items():
+            if deadline <= monotonic:
                 self.runnable[thread.number] = thread
 
     def send_signal(self, process: Process, number: int) -> None:
@@ -139,10 +155,7 @@ class Lockstep:
         """Let the next `poll` treat a descriptor as readable, although its data has been taken."""
         self._marked[descriptor] = select.POLLIN
 
-    def _list_ready(self) -> list[tuple[int, int]]:
-        ready = self._poller.poll(0)
-        if not self._marked:
-            return ready
+    def _add_marked(self, ready: list[tuple[int, int]]) -> list[tuple[int, int]]:
         events = self._marked | dict(ready)
         self._marked.clear()
         return [(descriptor, events[descriptor]) for descriptor in self._callbacks if descriptor in events]
@@ -153,7 +166,10 @@ class Lockstep:
         self.has_changed = True
         while self.has_changed:
             self.has_changed = False
-            for descriptor, events in self._list_ready():
+            ready = _poll(self._poller, 0)
+            if self._marked:
+                ready = self._add_marked(ready)
+            for descriptor, events in ready:
                 callback = callbacks.get(descriptor)
                 if callback is not None:
                     callback(events)
@@ -194,9 +210,10 @@ class Lockstep:
         """
         runnable = self.runnable
         batch = sorted(runnable)
-        order = self.choose_order(len(batch)) if len(batch) > 1 else None
-        for place in order or range(len(batch)):
-            thread = runnable.get(batch[place])
+        if len(batch) > 1 and (order := self.choose_order(len(batch))):
+            batch = [batch[place] for place in order]
+        for number in batch:
+            thread = runnable.get(number)
             if thread is not None:
                 self._run(thread)
             if self.is_halted:
@@ -205,39 +222,54 @@ class Lockstep:
     def _run(self, thread: _Thread) -> None:
         del self.runnable[thread.number]
         self.running = thread.process
-        self._watch.begin_turn()
         number, thread.signal = thread.signal, 0
-        self._command(thread, HEADER.pack(RUN, self._wall + self.ticks, self._monotonic, number) + self._frozen_flag)
+        self._command(thread, RUN_COMMAND.pack(RUN, self._wall + self.ticks, self._monotonic, number, self._is_frozen))
         if 0 in self.processes:  # otherwise the engine polls, once it knows the exit status
             self.poll()
 
     def dump_stacks(self, process: Process) -> None:
         """Let a Python process write the stacks of its threads to the notes.  This does not change the run."""
-        self._watch.begin_turn()
         self._command(process.threads[0], HEADER.pack(DUMP_STACKS, 0, 0, 0))
 
     def _command(self, thread: _Thread, command: bytes) -> None:
         """Send a command, unless it is empty, and handle the thread's messages until it is parked or has ended."""
+        channel, is_first = thread.channel, True
         while True:
             if command:
-                with suppress(ConnectionError):
-                    thread.channel.send(command, _NO_SIGNAL)
-            self._watch.await_message(thread.channel.fileno(), thread.process.pid)
-            message = receive(thread.channel)
-            if message is None:
+                try:  # noqa: SIM105  # `suppress` would make three calls
+                    channel.send(command, _NO_SIGNAL)
+                except ConnectionError:
+                    pass
+            # A socket's own timeout would start again after each signal, and a search samples itself with SIGALRM.
+            looks = 0
+            while not _poll(thread.inbox, _PATIENCE_MS):
+                looks += 1
+                self._watch.check(thread.process.pid, looks)
+            try:
+                data, attached, _, _ = channel.recvmsg(MESSAGE_SIZE, ATTACHED_SIZE, _CLOSE_ON_EXEC)
+            except ConnectionError:
+                data = b""
+            if not data:
                 self._remove_process(thread.process)
                 return
-            if message.kind == _PARKED:
-                thread.deadline = message.first
+            kind, first, second, third = HEADER.unpack_from(data)
+            if kind == _PARKED:
+                if first == NEVER:
+                    self._deadlines.pop(thread, None)
+                else:
+                    self._deadlines[thread] = first
                 return
-            if message.kind == _THREAD_ENDED:
-                self._end_thread(thread, message.first)
+            if kind == _THREAD_ENDED:
+                self._end_thread(thread, first)
                 return
-            command = self._handle(thread, message)
-            self._watch.check_busy(thread.process.pid)
+            descriptors = tuple(memoryview(attached[0][2]).cast("i")) if attached else ()
+            message = Message(kind, first, second, third, data[HEADER.size :], descriptors)
+            command = self._handle(thread, message) if kind in _OF_THREADS else _pack(self.answer(message))
+            self._watch.check_busy(thread.process.pid, is_first=is_first)
+            is_first = False
 
     def _handle(self, thread: _Thread, message: Message) -> bytes:
-        """Act on a message, and return the answer or b"" if it needs none."""
+        """Act on a message about threads, and return the answer or b"" if it needs none."""
         kind = message.kind
         if kind == _WOKE:
             if message.first in self._threads:
@@ -257,7 +289,7 @@ class Lockstep:
             for other in [other for other in thread.process.threads if other is not thread]:
                 self._remove_thread(other)
             return b""
-        answer: Answer = 0
+        answer = 0
         if kind == _STARTED:
             self._start(thread.process, message)
         elif kind == _KILLED:
@@ -269,11 +301,7 @@ class Lockstep:
             answer = thread.process.death_signal
             if message.first >= 0:
                 thread.process.death_signal = message.first
-        else:
-            answer = self.answer(message)
-        if isinstance(answer, bytes):
-            return HEADER.pack(0, 0, len(answer), 0) + answer
-        return HEADER.pack(0, answer, 0, 0)
+        return _pack(answer)
 
     def _wake(self, threads: Sequence[_Thread]) -> None:
         for thread in threads:
@@ -291,7 +319,8 @@ class Lockstep:
 
     def _add_thread(self, number: int, process: Process, channel: _socket.socket, poller: int) -> None:
         channel.setblocking(True)  # whatever the default timeout is
-        thread = self._threads[number] = self.runnable[number] = _Thread(number, process, channel, poller)
+        thread = self._threads[number] = self.runnable[number] = _Thread(number, process, channel, poller, select.poll())
+        thread.inbox.register(channel, select.POLLIN)
         process.threads.append(thread)
         self.watch(poller, lambda _events: self.runnable.__setitem__(number, thread))
         self._command(thread, b"")
@@ -307,6 +336,7 @@ class Lockstep:
     def _remove_thread(self, thread: _Thread) -> None:
         del self._threads[thread.number]
         self.runnable.pop(thread.number, None)
+        self._deadlines.pop(thread, None)
         thread.process.threads.remove(thread)
         self.unwatch(thread.poller)
         thread.channel.close()

@@ -13,7 +13,7 @@ from pathlib import Path
 from ..base.c_library import BuildError, list_macros
 from .errors import StuckError
 
-__all__ = ["TurnWatch", "await_end"]
+__all__ = ["PATIENCE", "TurnWatch", "await_end"]
 
 PATIENCE = 0.2
 """The real seconds between two looks at a process that has the turn."""
@@ -38,40 +38,22 @@ class TurnWatch:
         self._limit = limit
         self._on_look = on_look
         self._on_wait = on_wait
-        self._blocked = 0
-        self.begin_turn()
+        self._blocked = self._busy_looks = 0
+        self._next_look = 0.0
 
-    def begin_turn(self) -> None:
-        """Start the count of `check_busy` again."""
-        self._busy_looks = 0
-        self._next_look = time.monotonic() + PATIENCE
-
-    def check_busy(self, pid: int) -> None:
-        """Apply the limit to a process that keeps sending messages, so that no single wait is long.
+    def check_busy(self, pid: int, *, is_first: bool) -> None:
+        """Apply the limit to a process that keeps sending messages, so that no single wait is long.  Call it after each message of a turn.
 
         Raises:
             StuckError: The turn has taken too long.
         """
         now = time.monotonic()
-        if now < self._next_look:
-            return
-        self._next_look = now + PATIENCE
-        self._busy_looks += 1
-        self._check_limit(pid, self._busy_looks)
-
-    def await_message(self, channel: int, pid: int) -> None:
-        """Wait until the channel of the process that has the turn is readable.
-
-        Raises:
-            StuckError: See `check`.
-        """
-        # A socket's own timeout would start again after each signal, and a search samples itself with SIGALRM.
-        poller = select.poll()
-        poller.register(channel, select.POLLIN)
-        looks = 0
-        while not poller.poll(PATIENCE * 1000):
-            looks += 1
-            self.check(pid, looks)
+        if is_first:
+            self._busy_looks, self._next_look = 0, now + PATIENCE
+        elif now >= self._next_look:
+            self._next_look = now + PATIENCE
+            self._busy_looks += 1
+            self._check_limit(pid, self._busy_looks)
 
     def check(self, pid: int, looks: int) -> None:
         """Look at the process that has the turn.  `looks` counts the looks of this turn.

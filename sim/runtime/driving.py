@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from threading import get_ident, main_thread
 from types import FrameType
 from typing import TYPE_CHECKING
@@ -133,12 +133,19 @@ def in_thread(thread: int, probe: Probe) -> Iterator[None]:
         _driven.remove(entry)
 
 
-@contextmanager
-def outside() -> Iterator[None]:
+class _Outside:
+    """A class, because a process host enters it for each slice and a generator would cost three times as much."""
+
+    __slots__ = ("_entry",)
+
+    def __enter__(self) -> None:
+        self._entry = None, get_ident(), Probe()
+        _driven.append(self._entry)
+
+    def __exit__(self, *_: object) -> None:
+        _driven.remove(self._entry)
+
+
+def outside() -> AbstractContextManager[None]:
     """Treat the code inside the block as outside every host, so that it gets the real standard library."""
-    entry = None, get_ident(), Probe()
-    _driven.append(entry)
-    try:
-        yield
-    finally:
-        _driven.remove(entry)
+    return _Outside()

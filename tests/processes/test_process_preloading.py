@@ -190,11 +190,11 @@ def test_the_profile_can_take_a_sample_in_the_middle_of_a_launch(script, monkeyp
     assert set(found) == {"starts of processes"}
 
 
-def test_the_profile_charges_a_wait_in_an_interposed_call_to_the_processes(script, monkeypatch):
+def test_the_profile_charges_the_wait_for_a_message_to_the_processes(script, monkeypatch):
     run_batch, found = Lockstep.run_batch, []
 
-    def sample(frame, event, _argument):
-        if event == "call" and frame.f_back.f_code is TurnWatch.await_message.__code__:
+    def sample(frame, event, function):
+        if event == "c_call" and function.__name__ == "poll":
             found.append(find_work(frame))
 
     def run_under_sampler(*arguments):
