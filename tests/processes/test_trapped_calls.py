@@ -176,3 +176,20 @@ def test_a_program_keeps_its_own_handler_for_sigsys(build):
         printf("%d\\n", raw(SYS_getpid, 0, 0, 0) == getpid());
     }"""
     assert printed(play_tool(build(source))) == ["handled", "1"]
+
+
+@pytest.mark.parametrize(
+    ("loop", "milliseconds"),
+    [("usleep(20)", 9005), ("usleep(20), getppid()", 50), ("usleep(100)", 100)],
+    ids=["idle", "working", "exact"],
+)
+def test_only_the_tiny_sleeps_of_an_idle_thread_grow(build, loop, milliseconds):
+    source = f"""
+    #define usleep(time) raw(SYS_nanosleep, (long)&(struct timespec){{0, time * 1000}}, 0, 0)
+    int main(void) {{
+        struct timespec now;
+        for (int count = 0; count < 1000; count++) {loop};
+        clock_gettime(CLOCK_MONOTONIC, &now);
+        printf("%ld\\n", now.tv_sec * 1000 + now.tv_nsec / 1000000);
+    }}"""
+    assert printed(play_tool(build(source, "cc", "-static"), seconds=10)) == [str(milliseconds)]
