@@ -2,7 +2,7 @@
 
     python -m benchmarks.servers.programs [--schedules 20] [CASE ...]
 
-MariaDB must also pass power losses, and fail them if it does not sync each commit.  The exit status is 1 after an unexpected result.
+MariaDB and etcd must also pass power losses, and fail them without their syncs.  The exit status is 1 after an unexpected result.
 """
 
 import subprocess
@@ -18,6 +18,7 @@ from killpoint.cli.arguments import FAILED, VALID
 
 SCENARIOS = Path(__file__).with_name("_program_scenarios.py")
 DEPOSITS = ROOT / "examples" / "mariadb_lost_update.py"
+REGISTER = ROOT / "examples" / "etcd_register.py"
 PROGRAMS = {
     "memcached": [f"{SCENARIOS}:Memcached"],
     "haproxy": [f"{SCENARIOS}:HAProxy"],
@@ -26,12 +27,14 @@ PROGRAMS = {
     "node": [f"{SCENARIOS}:Node"],
     "mariadb": [f"{DEPOSITS}:LockedDeposits", "--faults=kill"],
     "zookeeper": [f"{SCENARIOS}:ZooKeeper"],
+    "etcd": [f"{REGISTER}:NormalReads"],
+    "nats": [f"{SCENARIOS}:Nats", "--faults=kill"],
 }
 
 
 @dataclass(frozen=True)
 class Check:
-    """A `killpoint` command, and the property that it must report as failed, if any."""
+    """A `killpoint` command, and the property that it must report as failed, if any.  An empty name stands for any property."""
 
     claim: str
     arguments: list[str]
@@ -49,6 +52,9 @@ def list_checks(program: str, schedules: int) -> list[Check]:
         explore.append("--faults=power-loss")
         checks.append(Check("survives power losses", [*explore, f"{DEPOSITS}:LockedDeposits"]))
         checks.append(Check("loses unsynced commits", [*explore, f"{DEPOSITS}:UnsyncedDeposits"], "Linearizable"))
+    if program == "etcd":
+        checks.append(Check("survives power losses", [*explore, f"{REGISTER}:PowerLosses"]))
+        checks.append(Check("loses unsynced commits", [*explore, f"{REGISTER}:Unsynced"], ""))
     return checks
 
 

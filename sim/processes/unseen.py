@@ -1,4 +1,4 @@
-"""Take over the changes of an app's folder that the library has not reported, such as the writes of a static executable.
+"""Take over the changes of an app's folder that the library has not reported, such as the writes of an untrapped executable.
 
 A program that changes a file unseen may sync it unseen too.  So that file and its path count as synced, and a correct program does not
 fail.  All other files keep their pending changes.

@@ -160,7 +160,12 @@ def test_the_vsyscall_page_shows_virtual_time(build):
 
 
 def test_the_raw_calls_of_an_extension_module_are_simulated(build, script):
-    build("long nap(void) { raw(SYS_nanosleep, (long)&(struct timespec){3600}, 0, 0); return raw(SYS_time, 0, 0, 0); }", "cc", "-shared", "-fPIC")
+    build(
+        "long nap(void) { raw(SYS_nanosleep, (long)&(struct timespec){3600}, 0, 0); return raw(SYS_time, 0, 0, 0); }",
+        "cc",
+        "-shared",
+        "-fPIC",
+    )
     program = script("import ctypes\nprint(ctypes.CDLL('./tool').nap())")
     assert printed(play({"a": program}, seconds=3601)) == [str(int(EPOCH) + 3600)]
 

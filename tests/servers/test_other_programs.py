@@ -20,8 +20,10 @@ COMMANDS = {
     "node": ["node"],
     "mariadb": ["mariadbd", "mariadb-install-db"],
     "zookeeper": ["java", "/usr/share/zookeeper/bin/zkServer.sh"],
+    "etcd": ["etcd"],
+    "nats": ["nats-server"],
 }
-SCHEDULES = dict.fromkeys(COMMANDS, 20) | {"mariadb": 8, "zookeeper": 4}  # one schedule of these takes many seconds
+SCHEDULES = dict.fromkeys(COMMANDS, 20) | {"mariadb": 8, "zookeeper": 4, "nats": 5}  # one schedule of these takes many seconds
 CLIENTS = ["kazoo", "paho", "pymysql"]
 
 
@@ -52,6 +54,7 @@ def explore(folder, program, scenario):
         ("mosquitto", "mosquitto_consumer.py:CleanSession", "Durable"),
         ("mariadb", "mariadb_lost_update.py:Deposits", "Linearizable"),
         ("zookeeper", "zookeeper_lock.py:Tickets", "NoDuplicates"),
+        ("etcd", "etcd_register.py:SerializableReads", "Linearizable"),
     ],
 )
 def test_the_default_search_finds_the_bug(program, scenario, failure, tmp_path):
@@ -68,6 +71,7 @@ def test_the_default_search_finds_the_bug(program, scenario, failure, tmp_path):
         ("mosquitto", "mosquitto_consumer.py:PersistentSession"),
         ("mariadb", "mariadb_lost_update.py:LockedDeposits"),
         ("zookeeper", "zookeeper_lock.py:FencedTickets"),
+        ("etcd", "etcd_register.py:NormalReads"),
     ],
 )
 def test_the_correction_passes(program, scenario, tmp_path):
