@@ -7,6 +7,7 @@ import socket
 import sys
 import time
 from base64 import b64decode
+from contextlib import suppress
 from pathlib import Path
 
 from killpoint import Client, Failed, Scenario, Unknown, app, faults, operation, set_up, unique
@@ -190,19 +191,21 @@ class Nats(Scenario):
 
     @set_up(timeout=20)
     def create_stream(self, _client: Client) -> None:
+        """Ask until the servers have elected a leader."""
         while True:
-            try:
+            with suppress(Failed, Unknown):
                 ask_nats("n1", "$JS.API.STREAM.CREATE.items", json.dumps({"name": "items", "num_replicas": 3}))
                 return
-            except (Failed, Unknown):
-                time.sleep(0.5)
+            time.sleep(0.5)
 
     @operation(item=unique)
     def add(self, client: Client, item: int) -> None:
+        """Publish an item."""
         ask_nats(client.random.choice(NATS_HOSTS), "items", str(item))
 
     @operation(final=True, timeout=30)
     def read(self, client: Client) -> tuple[int, ...]:
+        """List the items."""
         host = client.random.choice(NATS_HOSTS)
         last = ask_nats(host, "$JS.API.STREAM.INFO.items")["state"]["last_seq"]
         answers = [ask_nats(host, "$JS.API.STREAM.MSG.GET.items", json.dumps({"seq": number})) for number in range(1, last + 1)]
