@@ -178,6 +178,10 @@ class HostModules:
             return self._found.pop(name)
         with self._outside():
             spec = _find_spec(name, *args)
+        if self._project.used is not None:
+            folders = (args[0] if args else None) or sys.path
+            self._project.used.update({(str(folder), True): None for folder in folders})
+            self._project.used.update({(location, False): None for location in _locations(spec)})
         if self._is_hidden:
             return spec
         loader = getattr(spec, "loader", None)

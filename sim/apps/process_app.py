@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from ..base.decisions import CodeUse
+from ..base.read_log import active_read_log
 from ..processes import ProcessProgram
 from ..processes.engine import LockstepEngine
 from ..processes.file_states import read_inputs
@@ -177,7 +178,11 @@ class ProcessApp(ProcessProgram):
         """Fork the first process."""
         machine.world.noise.threaded_code.add((CodeUse.PROCESSES, machine.name))
         machine.world.noise.threaded_code.update((CodeUse.SLOW_IMPORT, text) for text in self._obstacles[machine.name])
-        self._launch(machine, engine, self._zygotes[machine.name](machine.world.config.repeatable_ids), Flag.HAS_SCHEDULING_POINTS)
+        zygote, log = self._zygotes[machine.name](machine.world.config.repeatable_ids), active_read_log()
+        if log is None:
+            self._launch(machine, engine, zygote, Flag.HAS_SCHEDULING_POINTS)
+        else:
+            self._launch(machine, engine, zygote, Flag.HAS_SCHEDULING_POINTS | Flag.NOTES_READS).notes = log.notes.setdefault(self, {})
 
     def _launch(self, machine: Machine, engine: LockstepEngine, zygote: ForkServer, flags: Flag | None) -> Instance:
         command = self.command

@@ -16,6 +16,7 @@ import re
 import sys
 import tempfile
 import zipfile
+import zlib
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -25,12 +26,16 @@ from ..base.c_library import find_cache_folder
 from .file_states import ABSENT, Input, read_inputs, read_state
 from .fork_server import build_preload
 
-__all__ = ["Entry", "ReadCache"]
+__all__ = ["Entry", "ReadCache", "list_used_inputs"]
 
 _FORMAT = "killpoint.read-cache/2"
 _MANIFEST = "manifest.json"
 _GUEST = Path(__file__).resolve().with_name("guest")
 _MOST_ENTRIES = 64
+_DAMAGE = (OSError, ValueError, KeyError, TypeError, EOFError, RuntimeError, zipfile.BadZipFile, zlib.error)
+"""The errors of a damaged entry.  One wrong byte can make it look encrypted or compressed."""
+
+_used: dict[tuple[str, bool], None] = {}
 
 
 class Entry(NamedTuple):
@@ -48,12 +53,16 @@ class ReadCache:
         key: JSON values that identify the command.  They may contain paths.
         project: The top folder of the command's project.
         folders: The folders of its modules.
+        shelf: The folder in the cache.  Each keeps its own latest entries.
+        has_processes: Whether the result depends on the preloaded library, which needs a compiler.
 
     Attributes:
         name: Identifies the command in any checkout.
     """
 
-    def __init__(self, key: object, project: str, folders: Iterable[str] = ()) -> None:
+    def __init__(
+        self, key: object, project: str, folders: Iterable[str] = (), *, shelf: str = "results", has_processes: bool = True
+    ) -> None:
         self._roots = [project]
         for folder in (sys.prefix, *folders, str(_GUEST)):
             if not any(_is_inside(folder, root) for root in self._roots):
@@ -61,16 +70,18 @@ class ReadCache:
         guest = [read_state(str(path)) for path in sorted(_GUEST.glob("*.py"))]
         above = [os.path.relpath(root, project) if _is_inside(project, root) else None for root in self._roots]
         numbers = {root: f"\0{number}" for number, root in enumerate(self._roots)}
-        self.name = _hash((_FORMAT, _replace_roots(key, numbers), above, guest, sys.version, sys.base_prefix, build_preload().name))
-        self._file = find_cache_folder("results") / f"{self.name}-{_hash(self._roots)}.zip"
+        library = build_preload().name if has_processes else ""
+        self.name = _hash((_FORMAT, _replace_roots(key, numbers), above, guest, sys.version, sys.base_prefix, library))
+        self._file = find_cache_folder(shelf) / f"{self.name}-{_hash(self._roots)}.zip"
 
     def load(self) -> Entry | None:
         """Return a current result, with the paths of this checkout, or None."""
         for file in dict.fromkeys([self._file, *sorted(self._file.parent.glob(f"{self.name}-*.zip"))]):
-            with suppress(OSError, ValueError, KeyError, TypeError, EOFError, zipfile.BadZipFile), zipfile.ZipFile(file) as archive:
+            with suppress(*_DAMAGE), zipfile.ZipFile(file) as archive:
                 entry = self._read(archive)
                 if entry is not None:
                     os.utime(file)  # the oldest entries are removed first
+                    _note_use(entry)
                     return entry
         return None
 
@@ -93,6 +104,7 @@ class ReadCache:
 
     def store(self, entry: Entry, began: float) -> None:
         """Store a result, unless an input has changed since the real Unix time `began`, at which the command started."""
+        _note_use(entry)
         if any(each.has_changed_since(began) for each in entry.inputs):
             return
         folder = self._file.parent
@@ -106,6 +118,15 @@ class ReadCache:
             path.replace(self._file)
             for old in sorted(folder.glob("*.zip"), key=lambda file: file.stat().st_mtime)[:-_MOST_ENTRIES]:
                 old.unlink()
+
+
+def list_used_inputs() -> list[tuple[str, bool]]:
+    """Return the inputs of all results that this process has loaded or made, each as its path and whether it was listed."""
+    return list(_used)
+
+
+def _note_use(entry: Entry) -> None:
+    _used.update({(each.path, each.is_listed): None for each in entry.inputs})
 
 
 def _hash(value: object) -> str:

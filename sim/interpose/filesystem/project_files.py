@@ -20,6 +20,7 @@ from stat import S_ISDIR, S_ISREG
 from typing import NamedTuple
 
 from ...base.frames import is_installed
+from ...base.read_log import active_read_log
 from ...fs.filesystem import PRESENT, TEMPORARY
 from ...threaded.context import as_real_thread
 from .. import current as running
@@ -86,7 +87,8 @@ class ProjectFiles:
     """
 
     def __init__(self, hide: Sequence[str] | None = ()) -> None:
-        self.used: dict[tuple[str, bool], None] | None = None
+        log = active_read_log()
+        self.used = None if log is None else log.paths
         """If it is not None, each real path that the process has looked for, and whether it has listed it."""
         self._hide = hide
         self._roots: tuple[str, ...] = ()
@@ -117,6 +119,8 @@ class ProjectFiles:
     def has_file(self, path: str) -> bool:
         """Return True if an absolute path is the real path of a visible file."""
         real = posixpath.normpath(path)
+        if self.used is not None and self.covers(real):
+            self.used[real, False] = None
         return self.covers(real) and S_ISREG(read_mode(real)) and self._is_visible(real)
 
     def list_along(self, path: str, *, is_relative: bool) -> Iterator[ProjectEntry]:
@@ -183,6 +187,8 @@ class ProjectFiles:
             return True
         step = ""
         for name in real.removeprefix(root).split("/"):
+            if self.used is not None:
+                self.used[f"{root[:-1]}{step}/.gitignore", False] = None
             step += f"/{name}"
             if name.startswith(".") or is_hidden(step, self._hide):
                 return False
