@@ -115,6 +115,11 @@ class Drive:
         return self._alarmed and isinstance(error, NeverYieldsError)
 
     @property
+    def was_interrupted(self) -> bool:
+        """True once the watchdog has interrupted a host."""
+        return self._alarmed
+
+    @property
     def is_entered(self) -> bool:
         """True inside a `with` block."""
         return self._depth > 0
