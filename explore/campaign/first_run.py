@@ -1,4 +1,6 @@
-"""Begin the search of an application with its cheapest run: start each host and call each operation once, without faults or noise.
+"""Check the set-up of an application in its cheapest run: start each host and call each operation once, without faults or noise.
+
+This **first run** is reported in place of schedule 0.  It is not needed if that schedule has passed, and each operation has succeeded in it.
 
 A failed call proves nothing, because a host may start slowly and an operation may fail on an empty system.  So a search stops only if a
 host reports an error, and a second run with many later calls serves no client either.
@@ -17,7 +19,7 @@ from ...sim.execution import number_in_order
 from ...sim.record import Record
 from ...sim.recording import list_last_output
 from ...sim.scenario import Scenario, ScenarioError
-from ...sim.schedule import Call, Noise, Schedule
+from ...sim.schedule import Call, Noise
 from ...sim.session import run
 from ..calibration import RUNS
 from ..generate import generate
@@ -34,14 +36,17 @@ _LATE_CALLS, _LATE_SPAN = 40, 60.0
 _ERROR = re.compile(r"Traceback \(most recent call last\)|\b(ERROR|CRITICAL|FATAL)\b|\wError\b")
 
 
-def check_first_run(scenario: type[Scenario], header: Schedule, seed: int) -> Record | None:
-    """Return the first run if a program crashes in it.  Other violations are left to the search.  Cost: at most two runs.
+def check_first_run(scenario: type[Scenario], searched: Record, seed: int) -> Record | None:
+    """Return the first run if a program crashes in it.  `searched` is the run of schedule 0.  Cost: at most two runs.
+
+    Other violations are left to the search.
 
     Raises:
         ScenarioError: No call succeeds, and a host has reported an error.
     """
+    header = searched.schedule
     owner = scenario.mutant(header.mutant)
-    if not list_apps(owner):
+    if not list_apps(owner) or _shows_service(owner, searched):
         return None
     quiet = header.replace(actions=(), noise=Noise(), overrides=())
     if not owner._draws_calls():
@@ -58,6 +63,14 @@ def check_first_run(scenario: type[Scenario], header: Schedule, seed: int) -> Re
         if header.mutant is not None or not _is_broken(record):  # a planted bug is for the properties to find
             return None
     raise ScenarioError(_describe_errors(scenario, record))
+
+
+def _shows_service(scenario: type[Scenario], record: Record) -> bool:
+    """Return True if a run has no violation, and a success of each operation that the first run would call."""
+    if record.failure is not None or not scenario._draws_calls():
+        return False
+    served = {call.function for call in record.history.operations if call.ok}
+    return all(spec.name in served for spec in scenario.operations().values() if spec.weight > 0 or spec.final)
 
 
 def _call_each_once(scenario: type[Scenario], calls: Sequence[Call]) -> list[Call]:

@@ -6,7 +6,7 @@ run any ranges of numbers without talking to each other (`batch.py`).
 
 A number usually costs one run.  Drawing or calibrating may need that same run, which is then shared.  The loop adds runs in three cases:
 
-- Before schedule 0, an app runs without faults (`first_run.py`).  Otherwise a mistake in its set-up would waste the whole search.
+- Unless schedule 0 shows that an app works, the app runs without faults (`first_run.py`).  A mistake in its set-up would waste the search.
 - Some passing schedules are repeated without their faults (`fault_free.py`), because only such a run shows a hang that needs no fault.
 - A failure with triggered faults is repeated with ordinary ones (`pin_failure`).
 
@@ -77,17 +77,14 @@ def search(
             schedule = schedule.replace(scenario=reference or schedule.scenario, actions=schedule.actions[:max_actions])
             if LONG in nemeses and schedule.actions != generated.schedule.actions:  # it may now end in the middle of an outage
                 schedule = schedule.replace(catch_up=True)
-            crashed = None
-            if number == 0 and nemeses and all(map(is_built_in, nemeses)):  # a user's nemesis may have to order the calls
-                crashed = check_first_run(scenario, schedule, seed)
-            if crashed is not None:
-                record = crashed
-            elif execute is not None:
+            if execute is not None:
                 record = execute(schedule)
             elif nemeses:
                 record = generated.find_run(schedule) or calibrate(scenario).run(schedule, number)
             else:  # a script or a marked test draws its own schedules, and needs no calibration
                 record = run(schedule, scenario)
+            if number == 0 and nemeses and all(map(is_built_in, nemeses)):  # a user's nemesis may have to order the calls
+                record = check_first_run(scenario, record, seed) or record
             if has_silent_break(record):
                 record = repeat_with_catch_up(record, execute or partial(run, scenario=scenario))
             if record.failure is None and not check_watcher.stopped:  # a request to stop should not wait for another run
