@@ -11,10 +11,13 @@ from msgspec.structs import replace
 from ....sim.fault import Fault
 from ....sim.faults import CompromiseKey, Hold, Kill, Partition, Pause, PowerLoss
 from ....sim.faults.contract import Contract
+from ....sim.processes import find_process_hosts
+from ....sim.scenario import Scenario
 from ....sim.schedule import Action, Boundary, Inject
 from ....sim.session import Session
+from ...inspection.cost import is_expensive
 
-__all__ = ["LiveRun"]
+__all__ = ["LiveRun", "choose_most_work"]
 
 _DIGITS = 5
 """Times are rounded to keep schedules readable.  A tick is still far shorter than the latency of a message."""
@@ -28,15 +31,40 @@ _OPEN_ENDED = (CompromiseKey, Hold, Kill, Partition, Pause, PowerLoss)
 _UNDECIDED = 1e8
 """The duration of a fault whose end is not decided yet."""
 
+_PROCESS_WORK, _APP_WORK = 25_000, 250_000
+"""The events and wake-ups for which a nemesis draws faults, with process hosts or servers and with in-process apps.
+
+Either takes several CPU seconds.  A system whose hosts poll through a failover of half a minute still gets about four of them.
+"""
+
+
+def choose_most_work(scenario: type[Scenario]) -> float:
+    """Return the `most_work` of a run whose phases or rounds are counted.  Those of a system with long timeouts can cost minutes."""
+    if find_process_hosts(scenario):
+        return _PROCESS_WORK
+    return _APP_WORK if is_expensive(scenario) else inf
+
 
 class LiveRun:
     """A session that takes at most `most_actions` further actions, none of them after the virtual time `until`.
 
     `planned` holds actions that were drawn beforehand, in order of time.  They are applied while the run waits.  Every fault is fitted
     to the `contract` first.
+
+    It also takes no action later than `most_work` events and wake-ups after the first fault that was not planned.  So a slow start cannot
+    leave a run without faults.  Such a run recovers and is checked like any other.
     """
 
-    def __init__(self, session: Session, contract: Contract, most_actions: int, until: float = inf, planned: Iterable[Action] = ()) -> None:
+    def __init__(
+        self,
+        session: Session,
+        contract: Contract,
+        most_actions: int,
+        until: float = inf,
+        planned: Iterable[Action] = (),
+        *,
+        most_work: float = inf,
+    ) -> None:
         self.session = session
         self.world = session.world
         self._most_actions = session.applied + most_actions
@@ -44,22 +72,37 @@ class LiveRun:
         self._until = until
         self._planned = deque(planned)
         self._open: list[int] = []
+        self._most_work = most_work
+        self._last_work = inf
 
     @property
     def is_over(self) -> bool:
         """True if the run takes no more actions."""
-        return self.world.stopped or self.session.applied >= self._most_actions or self.world.now + 2 * _TICK > self._until
+        if self.world.stopped or self._has_spent_work():
+            return True
+        return self.session.applied >= self._most_actions or self.world.now + 2 * _TICK > self._until
+
+    def _has_spent_work(self) -> bool:
+        return self.world.event_log.digest.length >= self._last_work
+
+    def _note_fault(self) -> None:
+        self._last_work = min(self._last_work, self.world.event_log.digest.length + self._most_work)
 
     def wait(self, seconds: float, until: Callable[[], bool] = bool) -> None:
         """Process events for `seconds`, or until a condition holds."""
         world = self.world
+
+        def is_done_or_spent() -> bool:
+            return until() or self._has_spent_work()
+
+        is_done = is_done_or_spent if self._most_work < inf else until  # it is called for each event
         deadline = min(world.now + seconds, self._until)
         while self._planned and self._planned[0].at <= deadline + _TICK and not self.is_over:
-            if world.run_until(until, within=self._planned[0].at - _TICK - world.now):
+            if world.run_until(is_done, within=self._planned[0].at - _TICK - world.now):
                 return
             self.apply(self._planned.popleft())
         if not self.is_over:
-            world.run_until(until, within=deadline - world.now)
+            world.run_until(is_done, within=deadline - world.now)
 
     def apply_remaining(self) -> None:
         """Wait for the planned actions that have not been applied yet."""
@@ -68,13 +111,15 @@ class LiveRun:
 
     def inject(self, fault: Fault) -> None:
         """Inject a fault now.  It ends after its duration."""
-        self.apply(Inject(self.world.now, fault))
+        if self.apply(Inject(self.world.now, fault)) is not None:
+            self._note_fault()
 
     def inject_here(self, fault: Fault, boundary: Boundary) -> None:
         """Inject a fault at the boundary that a host is reaching.  Its ordinal counts the host's hits in this instant."""
         action = self._fit(Inject(self.world.now, fault, boundary))
         if action is not None and action.boundary == boundary and not self.is_over:
             self.session.apply_at_hit(action)
+            self._note_fault()
 
     def begin(self, fault: Fault, longest: float = _UNDECIDED) -> int | None:
         """Inject a fault that lasts until `end` is called with the result.  Return None if it ends after its own duration instead."""
@@ -84,6 +129,7 @@ class LiveRun:
         number = self.apply(Inject(self.world.now, replace(fault, duration=longest)))
         if number is not None:
             self._open.append(number)
+            self._note_fault()
         return number
 
     def end(self, numbers: Iterable[int | None], after: float = 0.0) -> None:

@@ -15,7 +15,7 @@ from ..context import MAX_ACTIONS, Context
 from ..swarm import SLOW_NETWORK
 from . import tuning
 from .allowed_faults import list_examples
-from .live_run import LiveRun
+from .live_run import LiveRun, choose_most_work
 from .phases import Director
 from .style import Style, draw_style
 
@@ -44,7 +44,8 @@ def stale_leader(ctx: Context) -> Sequence[Action] | None:
 
 def play_phases(ctx: Context, session: Session, operations: Mapping[str, OperationSpec], phases: int) -> None:
     """Direct some phases of a run that has begun already, with calls of these `operations`."""
-    Director(ctx, LiveRun(session, ctx.contract, MAX_ACTIONS), operations, _draw_style(ctx), _draw_unit(ctx)).play(phases)
+    run = LiveRun(session, ctx.contract, MAX_ACTIONS, most_work=choose_most_work(ctx.scenario))
+    Director(ctx, run, operations, _draw_style(ctx), _draw_unit(ctx)).play(phases)
 
 
 def _direct(ctx: Context, style: Style) -> Sequence[Action] | None:
@@ -58,13 +59,13 @@ def _direct(ctx: Context, style: Style) -> Sequence[Action] | None:
     _reduce_noise(ctx)
     unit = _draw_unit(ctx)
     phases = tuning.EXPENSIVE_PHASES if is_expensive(scenario) else tuning.PHASES
-    until = scenario._duration() or inf
+    until, most_work = scenario._duration() or inf, choose_most_work(scenario)
     ctx.swarm.start, ctx.swarm.span = 0.0, min(phases * tuning.PHASE_UNITS * unit, until)
     background = ctx.draw_backgrounds()
     ctx.calls.collect_examples()
 
     def play(session: Session) -> None:
-        run = LiveRun(session, ctx.contract, MAX_ACTIONS, until, background)
+        run = LiveRun(session, ctx.contract, MAX_ACTIONS, until, background, most_work=most_work)
         Director(ctx, run, session.operations, style, unit).play(phases)
         run.apply_remaining()
         session.end_faults_at(round(session.now + tuning.CLOSING_UNITS * unit, 4))

@@ -13,7 +13,7 @@ from ....sim.session import Session, run_with
 from ...inspection.cost import is_expensive
 from ..base import built_in
 from ..context import MAX_ACTIONS, Context
-from ..director.live_run import LiveRun
+from ..director.live_run import LiveRun, choose_most_work
 from .late_write import can_hold_back, play_late_writes
 from .recovery import can_crash, play_recoveries
 from .rehearsal import Rehearsal, sample_faults
@@ -61,7 +61,7 @@ REHEARSED = {
 
 def play_rounds(name: str, ctx: Context, session: Session, operations: Mapping[str, OperationSpec], phases: int) -> None:
     """Let a nemesis of `REHEARSED` continue a run, for about as long as `phases` of the director."""
-    rehearsal = Rehearsal(ctx, LiveRun(session, ctx.contract, MAX_ACTIONS), operations)
+    rehearsal = Rehearsal(ctx, LiveRun(session, ctx.contract, MAX_ACTIONS, most_work=choose_most_work(ctx.scenario)), operations)
     with rehearsal.observe():
         REHEARSED[name].play(rehearsal, ceil(phases / _PHASES_PER_ROUND))
 
@@ -77,11 +77,12 @@ def _run_schedule(ctx: Context, player: _Player) -> Sequence[Action] | None:
     ctx.set_noise(latency=0.0, loss=0.0, duplicate=0.0, reorder=0.0, tcp=0.0, threads=0.0)
     has_leader = ctx.election_seconds is not None  # the measurement is a run of its own, so it must come first
     rounds = _EXPENSIVE_ROUNDS if has_leader or is_expensive(scenario) else _ROUNDS
+    most_work = choose_most_work(scenario)
     background = ctx.draw_backgrounds()
     ctx.calls.collect_examples()
 
     def play(session: Session) -> None:
-        run = LiveRun(session, ctx.contract, MAX_ACTIONS, scenario._duration() or inf, background)
+        run = LiveRun(session, ctx.contract, MAX_ACTIONS, scenario._duration() or inf, background, most_work=most_work)
         rehearsal = Rehearsal(ctx, run, session.operations)
         with rehearsal.observe():
             player.play(rehearsal, rounds)
