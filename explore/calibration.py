@@ -8,24 +8,26 @@ ALICE (Pillai et al. 2014) and CrashTuner (Lu et al. 2019) also place faults at 
 this, because hosts report their role and phase.
 
 A `Calibration` holds these points and all other measurements of a scenario.  It depends only on the scenario's code.  Cost of the points: up
-to `RUNS` traced runs, once per process, and less than twice `event_budget` events.
+to `RUNS` traced runs, once per process, and less than twice `event_budget` events.  The measurements of an expensive scenario are also kept
+on disk (`sim/execution/measurements.py`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import closing
+from contextlib import AbstractContextManager, closing, nullcontext
 from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cached_property, partial
 from random import Random
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar, cast
 from weakref import ref
 
 import msgspec
+from msgspec import UNSET
 
 from ..properties.history import Observe
 from ..sim.base.thread_observer import ThreadObserver, observe_threads
-from ..sim.execution import await_programs, find_returned, is_server
+from ..sim.execution import MeasurementCache, await_programs, find_returned, is_server
 from ..sim.faults import Kill
 from ..sim.noise import LATENCY
 from ..sim.processes import find_process_hosts
@@ -65,6 +67,8 @@ EVENTS, EXPENSIVE_EVENTS = 200_000, 3_000
 """The number of traced events after which calibration ends, in general and for an expensive scenario without roles and phases."""
 
 STARTED, FAILOVER_TIMEOUT = SETTLED, USUAL
+
+_Measurement = TypeVar("_Measurement")
 
 
 class InjectionPoint(msgspec.Struct, frozen=True, order=True):
@@ -157,6 +161,7 @@ class Calibration:
     _draw_usual: Callable[[Calibration], Schedule]
     _observations: dict[int, RunObservation] = field(default_factory=dict)
     _targets: dict[str | None, tuple[Target, ...]] = field(default_factory=dict)
+    _caches: dict[str | None, MeasurementCache] = field(default_factory=dict)
 
     @property
     def scenario(self) -> type[Scenario]:
@@ -178,7 +183,9 @@ class Calibration:
     @cached_property
     def failover(self) -> FailoverMeasurement | None:
         """How the scenario replaces its leader, or None if it has no single leader."""
-        return measure_failover(self.scenario)
+        if not self.scenario.roles:
+            return None
+        return self._recall("failover", FailoverMeasurement | None, partial(measure_failover, self.scenario))
 
     @cached_property
     def election_seconds(self) -> float | None:
@@ -189,7 +196,7 @@ class Calibration:
         if not is_protocol(scenario):
             return None
         calls = [[action for action in schedule.actions if isinstance(action, Call)] for schedule in self._schedules]
-        return measure_outage(scenario, max(calls, key=len))
+        return self._recall("outage", float | None, partial(measure_outage, scenario, max(calls, key=len)))
 
     def report_failover(self) -> FailoverTime | None:
         """Return the failover time for a summary.  Return None if no schedule has needed it, or if the scenario can have none."""
@@ -200,11 +207,14 @@ class Calibration:
     @cached_property
     def programs(self) -> ProgramMeasurement:
         """How the programs of the system's hosts end."""
-        return measure_programs(self.scenario)
+        return self._recall("programs", ProgramMeasurement, partial(measure_programs, self.scenario))
 
     @cached_property
     def usual_work(self) -> int:
         """The mean work of an ordinary run, as `EventLog.work` counts it.  Cost: up to three runs."""
+        return self._recall("work", int, self._measure_usual_work)
+
+    def _measure_usual_work(self) -> int:
         schedules = [self._schedules[RUNS // 2], self._draw_usual(self)]
         return sum(_measure_work(schedule, self.scenario) for schedule in schedules) // len(schedules)
 
@@ -217,7 +227,8 @@ class Calibration:
         if mutant not in self._targets:
             observations = list(self.observe())
             has_threads = any(observation.has_threads for observation in observations)
-            self._targets[mutant] = self._survey_threads(self, mutant) if has_threads else ()
+            survey = partial(self._survey_threads, self, mutant)
+            self._targets[mutant] = self._recall("targets", tuple[Target, ...], survey, mutant) if has_threads else ()
         return self._targets[mutant]
 
     def observe(self, stop: Callable[[], bool] = lambda: False) -> Iterator[RunObservation]:
@@ -227,7 +238,7 @@ class Calibration:
             if remaining <= 0 or stop():
                 return
             if number not in self._observations:
-                self._observations[number] = observe_run(schedule, self.scenario)
+                self._observations[number] = self._recall(f"run {number}", RunObservation, partial(observe_run, schedule, self.scenario))
             observation = self._observations[number]
             yield observation
             if observation.aborted:  # every further run might also wait for the watchdog
@@ -239,10 +250,34 @@ class Calibration:
         is_pending = 0 <= number < RUNS and number not in self._observations and schedule.mutant is None
         if not is_pending or schedule != self._schedules[number].replace(scenario=schedule.scenario):
             return run(schedule, self.scenario)
-        record, observation = _observe_checked_run(schedule, self.scenario)
-        if observation is not None:
-            self._observations[number] = observation
+        cache, name = self._open_cache(), f"run {number}"
+        if cache is not None and cache.load(name, RunObservation) is not UNSET:
+            return run(schedule, self.scenario)
+        with _measuring(cache) as results:
+            record, observation = _observe_checked_run(schedule, self.scenario)
+            if observation is not None:
+                results[name] = self._observations[number] = observation
         return record
+
+    def _recall(self, name: str, kind: object, measure: Callable[[], _Measurement], mutant: str | None = None) -> _Measurement:
+        """Return a measurement of the type `kind` from the disk, or else make it and store it."""
+        cache = self._open_cache(mutant)
+        stored = UNSET if cache is None else cache.load(name, kind)
+        if stored is not UNSET:
+            return cast("_Measurement", stored)
+        with _measuring(cache) as results:
+            results[name] = value = measure()
+        return value
+
+    def _open_cache(self, mutant: str | None = None) -> MeasurementCache | None:
+        """Return the stored measurements, or None for a scenario that is measured faster than its files are compared."""
+        if mutant not in self._caches and is_expensive(self.scenario):
+            self._caches[mutant] = MeasurementCache(lambda: dict.fromkeys([self.scenario, self.scenario.mutant(mutant)]), Session)
+        return self._caches.get(mutant)
+
+
+def _measuring(cache: MeasurementCache | None) -> AbstractContextManager[dict[str, object]]:
+    return nullcontext({}) if cache is None else cache.measuring()
 
 
 class _ThreadProbe(ThreadObserver):

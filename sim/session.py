@@ -32,6 +32,7 @@ from msgspec.structs import asdict, replace
 
 from ..properties.history import Outcome, Value
 from ..properties.verdict import Monitor, Property, Verdict
+from .base.read_log import active_read_log
 from .base.thread_observer import observe_threads
 from .devices.clock import UPTIME
 from .execution.clients import Clients
@@ -369,6 +370,9 @@ class Session:
     def _tear_down(self) -> None:
         if self._cut_short is None:
             self._cut_short = self.world.stopped
+        reads = active_read_log()
+        if reads is not None and (self.world.drive.was_interrupted or self.world.event_log.inconclusive is not None):
+            reads.is_repeatable = False
         self._clients.close()
         self._dispatcher.close()
         self.world.tear_down()

@@ -16,7 +16,7 @@ class ReadLog:
     Attributes:
         paths: Each real path that an in-process app has looked for, and whether it has listed it.
         notes: The notes of the apps that are process hosts, by program.
-        is_repeatable: False if a run was aborted.  A limit on real time may have caused that.
+        is_repeatable: False if a host was interrupted or given up, which may depend on real time.
     """
 
     paths: dict[tuple[str, bool], None] = field(default_factory=dict)

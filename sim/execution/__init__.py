@@ -19,6 +19,7 @@ from .keys import (
     takes_keys,
 )
 from .learning import prepare_hosts
+from .measurements import MeasurementCache
 from .message_kinds import classify_message
 from .message_noise import allows_fault, restrict_noise
 from .nested_values import list_leaves, list_parts, replace_parts
@@ -32,7 +33,16 @@ from .stuck import CycleWatch, describe_call, report_busy, report_stuck
 from .unique_values import count_unused, has_unique, map_unique, number_in_order, renew_unique
 from .validation import first_scenario_problem, list_properties_in, list_spelling_warnings
 
-__all__ = ["MARKER_SETTINGS", "POOL", "ClientSendTrace", "CycleWatch", "allows_fault", "argument_pool", "await_programs"]
+__all__ = [
+    "MARKER_SETTINGS",
+    "POOL",
+    "ClientSendTrace",
+    "CycleWatch",
+    "MeasurementCache",
+    "allows_fault",
+    "argument_pool",
+    "await_programs",
+]
 __all__ += ["can_share", "classify_message", "count_unused", "describe_call", "describe_place", "fill", "fill_keys", "find_apps"]
 __all__ += ["find_keys", "find_layout", "find_returned", "find_stateful_packages", "find_unknown_names"]
 __all__ += ["find_unknown_names_in", "first_scenario_problem", "guess_effects", "has_unique"]

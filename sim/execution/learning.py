@@ -35,7 +35,7 @@ from .app_hosts import TrialSession, list_programs, open_trial
 from .argument_pools import argument_pool
 from .placeholders import fill
 
-__all__ = ["prepare_hosts"]
+__all__ = ["list_sources", "prepare_hosts"]
 
 _ROUNDS = 3
 """How often each operation is called.  A call may come before its server listens, or need the effect of another operation."""
@@ -113,7 +113,7 @@ def _load_or_learn(scenario: Scenario, open_session: Callable[..., TrialSession]
     with learning_imports(commands.values(), scenario.loop) as learners:
         is_complete = _run(type(scenario), open_session)
     preloads: dict[Hashable, Preload | None] = {}
-    used = [(str(path), False) for path in _list_sources(type(scenario))]
+    used = [(str(path), False) for path in list_sources(type(scenario))]
     for app, command in commands.items():
         notes = learners[app].notes
         preloads[app] = plan_preload(command, scenario.loop, notes) if notes else None
@@ -153,7 +153,8 @@ def _list_module_files(kind: type[Scenario]) -> list[str]:
     return sorted(str(Path(file).absolute()) for file in files if Path(file).is_file())
 
 
-def _list_sources(kind: type[Scenario]) -> Iterator[Path]:
+def list_sources(kind: type[Scenario]) -> Iterator[Path]:
+    """Yield the user's files of the scenario and of its in-process programs, and those that they import."""
     for file in _list_module_files(kind):
         yield from find_sources(Path(file))
     for program in list_programs(kind):

@@ -285,7 +285,7 @@ ALLOWED = {
     ("sim/processes/guest/sitecustomize.py", "time"): "runs in a host, whose clocks are virtual",
     **{
         (f"sim/{name}.py", "time"): "compares a command's start with the files that it read"
-        for name in ("apps/process_app", "apps/zygotes", "execution/learning", "servers/schemas")
+        for name in ("apps/process_app", "apps/zygotes", "execution/learning", "execution/measurements", "servers/schemas")
     },
     ("sim/state/memos.py", "datetime"): "recognizes a time zone by its type",
     **{(f"sim/servers/{name}.py", "time"): "compares the server's clock with a simulated client's" for name in ("postgres", "redis")},
