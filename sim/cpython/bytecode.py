@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from .opcodes import ENDS, JUMPS, can_switch_after, line_of, name_of
 
-__all__ = ["Instruction", "describe_code", "is_yield"]
+__all__ = ["Instruction", "describe_code", "is_yield", "list_code_parts"]
 
 _SILENT = frozenset(
     {"RESUME", "SEND", "END_SEND", "YIELD_VALUE", "JUMP_BACKWARD_NO_INTERRUPT", "CLEANUP_THROW", "RETURN_GENERATOR", "POP_TOP", "NOP"}
@@ -112,3 +112,8 @@ def _compute_depths(code: CodeType, listed: list[dis.Instruction]) -> dict[int, 
         if each.opname not in ENDS and place + 1 < len(listed):
             pending.append((listed[place + 1].offset, depth + dis.stack_effect(each.opcode, each.arg, jump=False)))
     return depths
+
+
+def list_code_parts(code: CodeType) -> tuple[object, ...]:
+    """Return the values that identify a code object in any process of this interpreter."""
+    return code.co_filename, code.co_firstlineno, code.co_code, code.co_consts, code.co_names, code.co_varnames

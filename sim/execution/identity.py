@@ -24,6 +24,7 @@ from types import (
 from typing import Any
 
 from ..apps.command import Command
+from ..cpython.bytecode import list_code_parts
 from ..processes import ProcessProgram
 from ..scenario import Scenario
 from ..state.packages import is_user_module
@@ -41,7 +42,7 @@ _MOST_VALUES = 100_000
 
 
 def digest_value(value: object) -> str | None:
-    """Return a digest of a value and of all that it refers to.  Return None if some state cannot be read, such as that of a socket."""
+    """Return a digest of a value and of the objects that it reaches.  Return None if one has unreadable state, as a socket does."""
     try:
         description = _Describer().describe(value)
     except Exception:  # noqa: BLE001  # `__reduce_ex__` may raise anything
@@ -86,7 +87,7 @@ def _list_parts(value: Any) -> Iterator[object]:
     elif kind is FunctionType:
         yield from _list_function_parts(value)
     elif kind is CodeType:
-        yield from (value.co_filename, value.co_firstlineno, value.co_code, value.co_consts, value.co_names, value.co_varnames)
+        yield from list_code_parts(value)
     elif kind is CellType:
         with suppress(ValueError):  # the variable is not assigned
             yield value.cell_contents

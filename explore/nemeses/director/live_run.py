@@ -39,7 +39,7 @@ Either takes several CPU seconds.  A system whose hosts poll through a failover 
 
 
 def choose_most_work(scenario: type[Scenario]) -> float:
-    """Return the `most_work` of a run whose phases or rounds are counted.  Those of a system with long timeouts can cost minutes."""
+    """Return the `most_work` of a run whose phases or rounds are counted.  With long timeouts, a few phases can cost minutes."""
     if find_process_hosts(scenario):
         return _PROCESS_WORK
     return _APP_WORK if is_expensive(scenario) else inf
