@@ -34,6 +34,7 @@ from ..state.holders import globals_of
 from .app_hosts import TrialSession
 from .identity import digest_value
 from .learning import list_sources, prepare_hosts
+from .validation import first_scenario_problem
 
 __all__ = ["MeasurementCache"]
 
@@ -106,6 +107,9 @@ class MeasurementCache:
         scenarios = tuple(self._list_scenarios())
         starts = []
         for kind in scenarios:
+            if first_scenario_problem(kind) is not None:  # the run reports it
+                return None
+            kind.operations()  # the first call adds their types to the methods
             prepare_hosts(kind(), self._open_session)
             starts += [(name, program.describe_start(name)) for name, program in find_process_hosts(kind)]
         variables = sorted(item for item in os.environ.items() if item[0] not in _BOOKKEEPING)
