@@ -23,6 +23,7 @@ from types import CodeType, ModuleType, SimpleNamespace
 from typing import Any
 
 from ..base.frames import part_of_importlib
+from ..base.read_log import active_read_log
 from ..cpython.lazy_imports import PendingSubmodules
 from ..interpose import current as running
 from ..interpose.filesystem.project_files import ProjectFiles
@@ -178,10 +179,10 @@ class HostModules:
             return self._found.pop(name)
         with self._outside():
             spec = _find_spec(name, *args)
-        if self._project.used is not None:
+        if (log := active_read_log()) is not None:
             folders = (args[0] if args else None) or sys.path
-            self._project.used.update({(str(folder), True): None for folder in folders})
-            self._project.used.update({(location, False): None for location in _locations(spec)})
+            log.paths.update({(str(folder), True): None for folder in folders})
+            log.paths.update({(location, False): None for location in _locations(spec)})
         if self._is_hidden:
             return spec
         loader = getattr(spec, "loader", None)
