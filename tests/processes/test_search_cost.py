@@ -139,6 +139,14 @@ def test_a_file_that_only_a_restart_reads_invalidates_the_calibration(project, m
     assert measure(process=process)[0] - events == {"disk:fsync"}
 
 
+def test_a_module_that_only_an_app_imports_invalidates_the_calibration(project, measure):
+    (project / "server.py").write_text("__import__('plugin')" + SERVER)
+    (project / "plugin.py").write_text("")
+    events, _ = measure(process=False)
+    (project / "plugin.py").write_text("import os; os.fsync(os.open('state', os.O_CREAT | os.O_WRONLY))")
+    assert measure(process=False)[0] - events == {"disk:fsync"}
+
+
 def test_a_value_in_memory_or_a_variable_invalidates_the_calibration(measure, monkeypatch):
     assert "send" in measure(process=False)[0]
     monkeypatch.setenv("SHOP_MODE", "other")
