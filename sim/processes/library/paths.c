@@ -38,7 +38,7 @@ static const char *locate_in_proc(const char *path, char *buffer) {
     return buffer;
 }
 
-/* The paths that a zygote has used, as lines of a kind and a path.  zygote.py decides whether they are code. */
+/* The paths that a zygote has used, as lines of a kind and a path.  guest/killpoint_code_paths.py decides whether they are code. */
 static char used_paths[1 << 20];
 static size_t used_size;
 
@@ -85,7 +85,7 @@ static const char *redirect_relative(int folder, const char *path, char *buffer)
 const char *locate_at(int folder, const char *path, char *buffer) {
     if (!path || !*path) return path;
     note_read("path", path);
-    if (!is_attached()) return path;
+    if (!*shared->root) return path; /* there is no folder yet */
     if (shows_real_interfaces(path)) return "";
     if (starts_with(path, "/proc/")) return locate_in_proc(path, buffer);
     int error = errno;
