@@ -14,6 +14,7 @@ from ..formatting import clean
 __all__ = ["describe_slow_starts", "find_code_doubts"]
 
 _SHOWN = 8
+_SHARE_IMPORT = 'Move that work from the import into a function, or remove preload="all".  Starts are correct, but slower.'
 
 _TEMPLATES = {
     CodeUse.SHARED: Doubt(
@@ -81,6 +82,8 @@ def find_code_doubts(uses: Mapping[str, Mapping[str, int]]) -> Iterator[Doubt]:
         if names:
             listed = join_first([clean(name, 40) for name in sorted(names)], _SHOWN)
             yield msgspec.structs.replace(template, message=template.message.format(listed))
+    for reason in sorted(uses.get(CodeUse.UNSHARED_IMPORT, {}))[:_SHOWN]:
+        yield Doubt("import-not-shared", Severity.WARNING, f'Despite preload="all", {clean(reason, 400)}.', _SHARE_IMPORT)
 
 
 def describe_slow_starts(uses: Mapping[str, Mapping[str, int]]) -> list[str]:

@@ -128,6 +128,8 @@ class CodeUse(StrEnum):
     """A process host ran Python without the hooks that report its exceptions."""
     SLOW_IMPORT = "slow import"
     """One module kept many others out of an app's zygote.  A description takes the place of the name."""
+    UNSHARED_IMPORT = "unshared import"
+    """An app with `preload="all"` imported some of its own modules in each start.  The reason takes the place of the name."""
     UVLOOP = "uvloop"
     """A host asked for uvloop, and got asyncio's loop."""
 

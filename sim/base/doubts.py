@@ -31,7 +31,7 @@ CODES = (
     *("host-unreached", "host-exited", "server-unused", "shared-state", "write-tail", "restart-without-fault"),
     # The limits of the simulation
     *("escape", "refused-call", "failed-after-refusal", "unlike-linux", "unseen-files", "unwatched-python", "process-host"),
-    *("uvloop-replaced", "hidden-files", "all-files-synced", "guard-off"),
+    *("uvloop-replaced", "hidden-files", "all-files-synced", "guard-off", "import-not-shared"),
     # Threads and tasks
     *("not-preempted", "no-overlap", "unfinished-work", "garbage-not-collected"),
 )
