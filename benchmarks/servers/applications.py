@@ -4,10 +4,16 @@
 
 The schedules are drawn without calibration, so two versions of Killpoint can run the same ones: `--saved` names a folder that keeps them.
 With `--search SEED`, it measures `killpoint explore` instead: the runs and CPU seconds of finding, shrinking and reporting a bug.
+
+    python -m benchmarks.servers.applications --django CHECKOUT [--schedules 14] [--search 1]
+
+compares a passing search of the Django example, with the tutorial's fix, with that of another checkout.  Each runs its own copy of the
+example twice, and the second search counts, so caches are warm.
 """
 
 import io
 import runpy
+import shutil
 import tempfile
 import traceback
 from contextlib import redirect_stdout, suppress
@@ -16,8 +22,9 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
+from benchmarks import ROOT
 from benchmarks.support.command import Parser
-from benchmarks.support.processes import read_total_cpu
+from benchmarks.support.processes import read_total_cpu, time_module
 from killpoint import Schedule
 from killpoint.explore.catalog import find_scenario
 from killpoint.explore.generate import generate
@@ -75,19 +82,41 @@ def measure_search(reference: str, seed: int) -> None:
         print(f"    {phase}: {len(seconds)} times, {sum(seconds):.1f} s", flush=True)
 
 
+def measure_django(checkout: Path, schedules: int, seed: int) -> float:
+    """Return the CPU seconds of the second of two searches of a checkout's Django example."""
+    with tempfile.TemporaryDirectory() as folder:
+        shutil.copytree(checkout / "examples" / "django_postgres", folder, dirs_exist_ok=True)
+        views = Path(folder, "shop", "urls.py")
+        views.write_text(views.read_text().replace("wallet = Wallet.objects.get", "wallet = Wallet.objects.select_for_update().get"))
+        command = ["killpoint", "explore", "scenario.py:Wallets", "--seed", str(seed), "--examples", str(schedules), "--jobs", "1"]
+        timings = [time_module(*command, folder=folder, checkout=checkout) for _ in range(2)]
+    for timing in timings:
+        if timing.process.returncode:
+            raise SystemExit(f"the search did not pass in {checkout}:\n{timing.process.stdout}{timing.process.stderr}")
+    print(f"{checkout}: {timings[1].cpu:.1f} s, after a first search of {timings[0].cpu:.1f} s", flush=True)
+    return timings[1].cpu
+
+
 def main() -> None:
     """Print one line for each scenario."""
     parser = Parser(__doc__)
-    parser.add_argument("scenarios", nargs="+")
-    parser.add_argument("--schedules", type=int, default=6)
+    parser.add_argument("scenarios", nargs="*")
+    parser.add_argument("--schedules", type=int)
     parser.add_argument("--saved", type=Path)
     parser.add_argument("--search", type=int, metavar="SEED")
+    parser.add_argument("--django", type=Path, metavar="CHECKOUT")
     options = parser.parse_args()
+    if bool(options.scenarios) == bool(options.django):
+        parser.error("give either scenarios or --django")
+    if options.django:
+        seed = 1 if options.search is None else options.search
+        theirs, ours = (measure_django(checkout, options.schedules or 14, seed) for checkout in (options.django.resolve(), ROOT))
+        print(f"{theirs / ours:.2f} times as cheap")
     for reference in options.scenarios:
         if options.search is not None:
             measure_search(reference, options.search)
             continue
-        scenario, schedules = find_scenario(reference), list_schedules(reference, options.schedules, options.saved)
+        scenario, schedules = find_scenario(reference), list_schedules(reference, options.schedules or 6, options.saved)
         run(schedules[0].replace(actions=()), scenario)
         before = read_total_cpu()
         failures = sum(run(schedule, scenario).failure is not None for schedule in schedules)

@@ -10,7 +10,8 @@ ENV = {
     "DB_HOST": "db",
     "DB_PASSWORD": "secret",
 }
-web = app("gunicorn", args=["shop.wsgi", "-b", "0.0.0.0:8000"], env=ENV, process=True)
+ARGS = ["shop.wsgi", "-b", "0.0.0.0:8000"]
+web = app("gunicorn", args=ARGS, env=ENV, process=True, preload="all")
 db = servers.postgres(app("prepare.py", env=ENV, process=True))
 
 

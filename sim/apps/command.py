@@ -16,6 +16,7 @@ from importlib import metadata
 from importlib.machinery import PathFinder
 from importlib.util import find_spec
 from pathlib import Path
+from typing import Literal
 
 from ..base.restart_policy import NEVER, RestartPolicy
 from ..interpose.filesystem.project_files import ProjectFiles, find_project, is_hidden
@@ -55,7 +56,7 @@ class Command:
     reload: frozenset[str]
     folder: Path
     hide: tuple[str, ...]
-    preload: bool = True
+    preload: bool | Literal["all"] = True
     restart: RestartPolicy = NEVER
     env_files: tuple[Path, ...] = ()
     """The files whose variables `env` includes."""
@@ -193,7 +194,7 @@ class Command:
     def open_cache(self, key: object) -> ReadCache:
         """Return the stored results of this command, also those of other checkouts.  `key` has JSON values for all else that matters."""
         files = hashlib.sha256(ascii(sorted(self.files.items())).encode()).hexdigest()
-        options = str(self.target), self.args, files, sorted(self.reload), self.hide
+        options = str(self.target), self.args, files, sorted(self.reload), self.hide, self.preload == "all"
         places = self.entry_point, self.folders, any(name.startswith("../") for name in self.list_visible())
         env = self.build_environment()
         if EDITS in env:  # all removals of `killpoint safeguards` share the results of its first search, and no other command gets them

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import reduce
 from pathlib import Path, PurePosixPath
-from typing import Any, NamedTuple, Protocol
+from typing import Any, Literal, NamedTuple, Protocol
 from weakref import WeakKeyDictionary
 
 from ...properties._secrets.masking import note_arguments, note_settings
@@ -32,7 +32,7 @@ from .output_roles import compile_roles
 from .process_app import ProcessApp
 from .sources import find_sources
 
-__all__ = ["App", "AppRunner", "Launch", "app", "list_started_apps"]
+__all__ = ["App", "AppRunner", "Launch", "app", "list_settings", "list_started_apps"]
 
 _NAME = r"[^\W\d]\w*(?:\.[^\W\d]\w*)*"
 
@@ -52,7 +52,7 @@ def app(
     reload: Sequence[str] = (),
     hide: Sequence[str] = (),
     process: bool = False,
-    preload: bool = True,
+    preload: bool | Literal["all"] = True,
     restart: str = "no",
     prepare: str | Sequence[str | os.PathLike[str]] | None = None,
     roles: Mapping[str, str] | None = None,
@@ -80,6 +80,7 @@ def app(
         hide: Names or glob patterns of real files and folders of the project that the app must not see, such as data from a real run.
         process: Run the app as a process host.  This needs Linux with glibc, and a C compiler.
         preload: With `process`, import installed modules once for all starts.  With False, each start imports everything, which is slower.
+            With `"all"`, your own modules are imported once too, before the entry point runs, unless hosts would then share a value.
         restart: When the app starts again after it has ended: `"no"`, `"on-failure"`, `"on-failure:N"`, `"always"` or `"unless-stopped"`.
             A failed assertion and a crash loop still fail the run.
         prepare: With `process`, a command that creates more initial files, such as an empty database.  It is a string for `sh -e`, or a
@@ -106,11 +107,14 @@ def app(
             raise ScenarioError(f"app(): cannot reload {package!r}; name a top-level package other than trio and the standard library")
     caller = sys._getframe(1).f_globals.get("__file__")
     folder = Path(caller).resolve().parent if caller else Path.cwd()
-    for name, switch in (("process", process), ("preload", preload)):
-        if type(switch) is not bool:
-            raise ScenarioError(f"app(): `{name}` must be True or False, not {switch!r}")
+    if type(process) is not bool:
+        raise ScenarioError(f"app(): `process` must be True or False, not {process!r}")
+    if type(preload) is not bool and preload != "all":
+        raise ScenarioError(f'app(): `preload` must be True, False or "all", not {preload!r}')
     if not preload and not process:
         raise ScenarioError("app(): preload=False needs process=True; without it, name the packages in `reload`")
+    if preload == "all" and not process:
+        raise ScenarioError('app(): preload="all" needs process=True, because in-process hosts would share the globals of your modules')
     if prepare is not None and not process:
         raise ScenarioError("app(): `prepare` needs process=True; without it, give the content in `files`")
     if roles is not None and not process:
@@ -132,6 +136,17 @@ def app(
     if any("/" in pattern.rstrip("/") for pattern in hide):
         raise ScenarioError("app(): with process=True, `hide` applies only to names in the working directory, so it cannot have a '/'")
     return ProcessApp(replace(command, prepare=_resolve_prepare(prepare, folder), roles=patterns))
+
+
+def list_settings(program: object) -> list[object]:
+    """Return the arguments, the values of the variables and the content of the files that `app` has given a program, if any."""
+    if type(program) is App:
+        command = program._command
+    elif type(program) is ProcessApp:
+        command = program.command
+    else:
+        return []
+    return [*command.args, *command.env.values(), *command.files.values()]
 
 
 def list_started_apps(machines: Iterable[Machine]) -> dict[str, float]:

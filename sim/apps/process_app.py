@@ -28,12 +28,13 @@ from ..processes.folders import DataFolder, Snapshot
 from ..processes.fork_server import ForkServer, find_fork_server
 from ..processes.guest import killpoint_ids
 from ..processes.instance import Instance
-from ..processes.protocol import HOME, Flag
+from ..processes.protocol import Flag
 from ..processes.read_cache import Entry
 from ..processes.setup import open_setup_world
 from ..processes.shadow import Shadow
 from ..processes.tracing import is_trace_complete
 from .command import Command
+from .initial_files import install_files
 from .output_roles import observe_role
 from .prepared import PreparedFiles, Tree, compare_trees, read_tree
 from .sources import find_sources
@@ -177,7 +178,10 @@ class ProcessApp(ProcessProgram):
         """Fork the first process."""
         machine.world.noise.threaded_code.add((CodeUse.PROCESSES, machine.name))
         machine.world.noise.threaded_code.update((CodeUse.SLOW_IMPORT, text) for text in self._obstacles[machine.name])
-        self._launch(machine, engine, self._zygotes[machine.name](machine.world.config.repeatable_ids), Flag.HAS_SCHEDULING_POINTS)
+        zygote = self._zygotes[machine.name](machine.world.config.repeatable_ids)
+        if zygote.unshared:
+            machine.world.noise.threaded_code.add((CodeUse.UNSHARED_IMPORT, zygote.unshared))
+        self._launch(machine, engine, zygote, Flag.HAS_SCHEDULING_POINTS)
 
     def _launch(self, machine: Machine, engine: LockstepEngine, zygote: ForkServer, flags: Flag | None) -> Instance:
         command = self.command
@@ -202,20 +206,7 @@ class ProcessApp(ProcessProgram):
         return instance
 
     def _install(self, folder: DataFolder) -> None:
-        """Link the project's entries into the working directory, and write the initial files."""
-        for name, entry in self.command.list_visible().items():
-            link = folder.path / name
-            if link.is_symlink():  # an earlier version has made it
-                link.unlink()
-            if not link.exists():
-                link.symlink_to(entry)
-        for path, content in self.command.files.items():
-            if not path.startswith("/"):
-                _unlink_along(folder.path, path)
-            if content is None:
-                folder.make_folder(path if path.startswith("/") else f"{HOME}/{path}")
-            else:
-                folder.install(path, content)
+        install_files(self.command, folder)
 
 
 class TracedApp(ProcessApp):
@@ -287,21 +278,6 @@ def learning_imports(commands: Iterable[Command], loop: str) -> Iterator[Mapping
 def is_learning() -> bool:
     """Return True inside `learning_imports`."""
     return bool(_learners)
-
-
-def _unlink_along(top: Path, path: str) -> None:
-    """Remove the link at a relative path.  A link to a folder on the way becomes a folder of links, so that no write follows it."""
-    *parents, name = path.split("/")
-    for parent in parents:
-        top /= parent
-        if top.is_symlink():
-            real = top.readlink()
-            top.unlink()
-            top.mkdir()
-            for entry in sorted(real.iterdir()) if real.is_dir() else ():
-                (top / entry.name).symlink_to(entry)
-    if (top / name).is_symlink():
-        (top / name).unlink()
 
 
 def _visit(name: str, host: SimHost) -> None:

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import json
+import os
 import sys
 import tempfile
 import time
 import warnings
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from importlib.machinery import SourceFileLoader
 from importlib.util import cache_from_source
 from pathlib import Path
@@ -18,11 +19,14 @@ import msgspec
 
 from ..processes.errors import ServerError
 from ..processes.file_states import read_inputs, read_state
+from ..processes.folders import Snapshot, acquire_folder
 from ..processes.fork_server import ForkServer
 from ..processes.protocol import HOME
 from ..processes.read_cache import Entry
 from ..state.packages import is_user_path
 from .command import GUEST, Command
+from .initial_files import install_files
+from .own_imports import OwnImports, read_own_imports
 
 __all__ = ["Preload", "plan_preload", "start_zygote"]
 
@@ -52,6 +56,7 @@ class Preload(msgspec.Struct, frozen=True):
         installed: The files of the other modules that the app imports.  Those that are not in `modules` are only compiled.
         executes_python: Whether the app starts Python by exec.  A fork of the zygote then takes such a process over.
         obstacles: The modules that keep many others out of `modules`, the worst first.
+        own: With `preload="all"`, the app's own modules, which are imported after `modules`.
     """
 
     modules: tuple[str, ...] = ()
@@ -63,10 +68,11 @@ class Preload(msgspec.Struct, frozen=True):
     installed: Mapping[str, str] = {}
     executes_python: bool = False
     obstacles: tuple[Obstacle, ...] = ()
+    own: OwnImports = OwnImports()
 
     def read_states(self) -> list[str]:
-        """Return values that change when a module of the user's is edited."""
-        return [read_state(path) for path in self.sources.values()]
+        """Return values that change when a module of the user's is edited, or a file that a shared import has read."""
+        return [read_state(path) for path in (*self.sources.values(), *self.own.inputs)]
 
     def describe_obstacles(self) -> list[str]:
         """Return a clause for each obstacle."""
@@ -74,6 +80,7 @@ class Preload(msgspec.Struct, frozen=True):
         return [
             f"{each.dependents:,} of {total:,} modules are imported again each time, because they need {each.module}, which {each.reason}"
             for each in self.obstacles
+            if each.module not in self.own.loaded
         ]
 
 
@@ -83,13 +90,17 @@ def plan_preload(command: Command, loop: str, notes: Mapping[tuple[str, str], No
     Cost: a few imports of those modules.  The result is kept on disk, because most edits of a scenario do not change the imports.
     """
     wanted = _read_notes(command, notes)
-    cache = command.open_cache(("preload/1", loop, msgspec.to_builtins(wanted)))
+    own = read_own_imports(command, notes, wanted.sources) if command.preload == "all" else OwnImports()
+    cache = command.open_cache(("preload/1", loop, msgspec.to_builtins((wanted, own))))
     entry = cache.load()
     if entry is not None:
         with suppress(msgspec.ValidationError):
             return msgspec.convert(entry.data, Preload)
     began = time.time()
-    preload = _try_imports(command, loop, wanted)
+    preload = msgspec.structs.replace(_try_imports(command, loop, wanted), own=own, variables=wanted.variables)
+    if own.modules:
+        trial = _start(command, loop, preload, learns=False, is_trial=True)
+        preload = msgspec.structs.replace(preload, own=own.limit(trial.early_output or ""))
     cache.store(Entry(msgspec.to_builtins(preload), {}, read_inputs(command.list_dependencies(notes))), began)
     return preload
 
@@ -102,7 +113,8 @@ def _read_notes(command: Command, notes: Mapping[tuple[str, str], None]) -> Prel
         if origin.startswith("/") and is_user_path(origin):
             excluded.add(name.partition(".")[0])  # another program of the app may import an installed package of that name
             real = next(filter(lambda path: Path(path).is_file(), command.list_real_paths(origin)), None)
-            if real is not None and origin.endswith(".py"):
+            is_replaced = origin in command.files or origin.removeprefix(f"{HOME}/") in command.files
+            if real is not None and origin.endswith(".py") and not is_replaced:
                 sources[origin] = real
         elif not name.endswith("__main__"):
             installed[name] = origin
@@ -170,7 +182,11 @@ def start_zygote(command: Command, loop: str, preload: Preload, *, learns: bool 
     _cache_bytecode([*map(str, GUEST.iterdir()), *preload.installed.values()])
     server = _start(command, loop, preload, learns=learns, is_trial=False)
     if server.early_output is None:
+        server.unshared = preload.own.obstacle
         return server
+    if preload.own.modules:  # the trial had another environment, such as no `repeatable_ids`
+        own = preload.own.limit(server.early_output)
+        return start_zygote(command, loop, msgspec.structs.replace(preload, own=own), learns=learns)
     if preload.modules:  # an import is not repeatable, so leave all to the hosts
         return start_zygote(command, loop, msgspec.structs.replace(preload, modules=()), learns=learns)
     raise ServerError(
@@ -194,12 +210,22 @@ def _cache_bytecode(files: Iterable[str]) -> None:
 
 def _start(command: Command, loop: str, preload: Preload, *, learns: bool, is_trial: bool) -> ForkServer:
     target, imported = command.target, set(preload.modules)
-    settings = msgspec.to_builtins(preload) | {"target": command.entry_point, "loop": loop, "learns": learns, "is_trial": is_trial}
+    settings = msgspec.to_builtins(preload) | {"target": command.entry_point, "loop": loop, "is_trial": is_trial}
+    settings["learns"] = str(command.preload) if learns else ""
     settings["installed"] = [file for name, file in preload.installed.items() if name not in imported and file.endswith(".py")]
     settings["argv"] = command.argv
     settings["path"] = str(target.parent) if isinstance(target, Path) else HOME
     settings["own_paths"] = [HOME, *(path for path in command.files if path.startswith("/"))]
-    with tempfile.NamedTemporaryFile("w", encoding="utf-8", prefix="killpoint-") as file:
+    with tempfile.NamedTemporaryFile("w", encoding="utf-8", prefix="killpoint-") as file, ExitStack() as stack:
+        if preload.own.modules:
+            folder = acquire_folder("zygote", for_server=False)
+            stack.callback(folder.release)
+            folder.reset_root(command.module_path)
+            folder.restore(Snapshot())
+            install_files(command, folder)
+            settings |= {"root": str(folder.root), "project": [os.path.realpath(path) for path in command.module_path]}
+        else:
+            settings["own"] = None
         json.dump(settings, file)
         file.flush()
         return ForkServer([sys.executable, str(GUEST / "zygote.py"), file.name], command.build_environment(), is_app=True)

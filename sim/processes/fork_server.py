@@ -120,7 +120,10 @@ class ForkServer:
     Attributes:
         close: Ends the fork server.  It also ends when nothing refers to it.
         early_output: The output of a command that has ended instead of getting ready, or else None.
+        unshared: Why a zygote has not imported all modules that `preload="all"` asks for, or "".
     """
+
+    unshared = ""
 
     def __init__(self, command: Sequence[str], env: Mapping[str, str], *, is_app: bool = False) -> None:
         self.flags = Flag.IS_APP if is_app else Flag(0)

@@ -255,6 +255,7 @@ ALLOWED = {
     ("explore/safeguards/runner.py", "time"): "gives up on a worker that does not answer, and the report says so",
     ("explore/campaign/abandon.py", "threading"): "ends a run after Ctrl-C, and that run has no result",
     ("sim/processes/guest/killpoint_errors.py", "threading"): "reports the exceptions of an app's threads, and starts none",
+    ("sim/processes/guest/killpoint_preloader.py", "random"): "counts the draws of imports",
     ("sim/processes/guest/zygote.py", "random"): "seeds it from the host's entropy at each start",
     ("sim/runtime/driving.py", "threading"): "asks which thread is calling",
     **{
@@ -281,7 +282,8 @@ ALLOWED = {
     ("sim/cpython/thread_state.py", "threading"): "finds the data of `threading.local` in a thread state",
     ("sim/processes/stuck.py", "time"): "limits the real time of a turn, as the watchdog does",
     ("sim/processes/instance.py", "time"): "recognizes the real time stamps of files, which are then replaced",
-    ("sim/processes/guest/zygote.py", "time"): "counts the readings of imports",
+    ("sim/processes/guest/killpoint_preloader.py", "time"): "counts the readings of imports",
+    ("sim/processes/guest/killpoint_own_imports.py", "time"): "ends an import that sleeps",
     ("sim/processes/guest/sitecustomize.py", "time"): "runs in a host, whose clocks are virtual",
     **{
         (f"sim/{name}.py", "time"): "compares a command's start with the files that it read"
@@ -334,7 +336,8 @@ def test_no_clock_and_no_entropy_enters_a_result() -> None:
                 used.add((name, target))
         for node in ast.walk(tree):
             if isinstance(node, ast.Attribute):
-                allowed = name in ("sim/interpose/entropy/randomness.py", "sim/processes/guest/zygote.py")  # the second runs in a host
+                in_hosts = ("sim/processes/guest/zygote.py", "sim/processes/guest/killpoint_preloader.py")
+                allowed = name in ("sim/interpose/entropy/randomness.py", *in_hosts)
                 assert allowed or node.attr not in ("urandom", "getrandom"), f"{name}:{node.lineno} reads the system's entropy"
     assert used == set(ALLOWED), "ALLOWED has an unused entry"
 

@@ -88,7 +88,10 @@ def _has_any_module(folder: str, modules: Collection[str]) -> bool:
     """Return True if the folder has a module that would be imported in place of one of `modules`."""
     for entry in os.listdir(folder):
         name, suffix = os.path.splitext(entry)
-        if name in modules and (suffix == ".py" or os.path.isfile(f"{folder}/{entry}/__init__.py")):
+        file = f"{folder}/{entry}" if suffix == ".py" else f"{folder}/{entry}/__init__.py"
+        if name not in modules or not os.path.isfile(file):
+            continue
+        if os.path.realpath(file) != os.path.realpath(getattr(sys.modules.get(name), "__file__", None) or "/"):
             return True
     return False
 

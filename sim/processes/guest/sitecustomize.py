@@ -27,7 +27,7 @@ _DUMP_SIGNAL = 60
 """This must match `library/lockstep.h`."""
 _HERE = os.path.dirname(__file__)  # noqa: PTH120  # pathlib takes long to import
 LEARNS = "KILLPOINT_LEARNS"
-"""The environment variable that makes each new interpreter report its imports."""
+"""The environment variable that makes each new interpreter report its imports.  With the value `all`, it also reports their results."""
 
 
 class _UvloopFinder:
@@ -79,6 +79,8 @@ def learn_imports() -> None:
         for module in importing:
             note("variable", f"{module} {variable}")
 
+    if os.environ[LEARNS] == "all":
+        load = __import__("killpoint_import_results").report_results(load, note)
     bootstrap._load_unlocked = note_and_load
     sys.addaudithook(note_variable)
 
