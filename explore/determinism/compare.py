@@ -8,8 +8,11 @@ The check therefore runs the schedules in two fresh processes with different has
 with a shuffled heap and more frequent garbage collection.  All digests must match.  FoundationDB and turmoil also rerun a seed; Killpoint
 additionally varies order, addresses and hash seeds.  If the scenario pins a hash seed, both processes use that one.
 
-If a digest differs, further processes rerun that schedule and change one factor at a time to find the cause.  Their traces show the first
-event that differs.  Cost: two runs per schedule, in parallel.
+In reverse order, the first comparison comes only after half of the runs.  So a **quick round** goes first: two more processes trace a few
+schedules in the same order, without calibration, and the second runs its first schedule twice.  Most differences show in its first run.
+
+The check stops at the first difference.  Further processes then rerun that schedule and change one factor at a time to find the cause.
+Cost: two runs per schedule, in parallel, and at most 17 for the quick round.
 """
 
 from __future__ import annotations
@@ -17,11 +20,13 @@ from __future__ import annotations
 import sys
 import tempfile
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import partial
+from itertools import islice, product
 from pathlib import Path
 from subprocess import DEVNULL
+from typing import NamedTuple
 
 import msgspec
 
@@ -33,6 +38,7 @@ from ..generate import calibrate, generate
 from ..nemeses.default import is_directed
 from ..support.workers import Worker, WorkerDiedError, WorkerError, messages
 from .confirm import foreign_environment, fresh_environment
+from .import_values import describe_differences, find_differences
 from .job import Event, Request, ScheduleResult, run_schedules
 
 __all__ = ["DeterminismReport", "DeterminismWorkerError", "Divergence", "check_determinism"]
@@ -40,8 +46,11 @@ __all__ = ["DeterminismReport", "DeterminismWorkerError", "Divergence", "check_d
 HASH_SEEDS = (1, 2)
 """The values of `PYTHONHASHSEED` for the two processes, unless the scenario pins one."""
 
-ENOUGH = 3
-"""The comparison stops after this many differing digests."""
+ENOUGH = 1
+"""The number of differing digests at which the comparison stops."""
+
+_QUICK = 8
+"""The quick round has one in this many schedules, and at most this many."""
 
 CONTEXT = 3
 """The number of matching events to show before the first difference."""
@@ -65,6 +74,7 @@ class Divergence(msgspec.Struct, frozen=True):
         left_stack: The lines of the user's code that produced `left`, outermost first.
         right_stack: The same for `right`.
         remedies: The likely sources of the difference, each with the change that removes it.
+        imported: The variables that have different values after their import, each with its line, the likeliest cause first.
     """
 
     number: int
@@ -77,6 +87,7 @@ class Divergence(msgspec.Struct, frozen=True):
     left_stack: tuple[str, ...] = ()
     right_stack: tuple[str, ...] = ()
     remedies: tuple[str, ...] = ()
+    imported: tuple[str, ...] = ()
 
 
 class DeterminismReport(msgspec.Struct, frozen=True):
@@ -149,7 +160,7 @@ class _CheckParameters(msgspec.Struct, frozen=True):
     traced_schedule: str = ""
     saved: str = ""
 
-    def request(self, numbers: Sequence[int], *, unlike: bool = False, traced: int | None = None, stack_at: int | None = None) -> Request:
+    def request(self, numbers: Sequence[int], *, unlike: bool = False, traced: int | None = None, traces_all: bool = False) -> Request:
         return Request(
             self.scenario,
             self.seed,
@@ -159,17 +170,49 @@ class _CheckParameters(msgspec.Struct, frozen=True):
             traced,
             self.census,
             self.faults,
-            stack_at,
-            self.traced_schedule,
-            self.saved,
+            traced_schedule=self.traced_schedule,
+            saved=self.saved,
+            traces_all=traces_all,
         )
 
-    def last_answer(self, how: _Conditions, *, stack_at: int | None = None) -> ScheduleResult:
+    def last_answer(self, how: _Conditions, stop: Callable[[], bool]) -> ScheduleResult:
         """Run schedules in a fresh process, and return the traced result of the last one."""
-        request = self.request(how.numbers, unlike=how.unlike, traced=how.numbers[-1], stack_at=stack_at)
+        request = self.request(how.numbers, unlike=how.unlike, traced=how.numbers[-1])
         with _start_worker(request, how.hash_seed, self.python if how.foreign else None) as worker:
-            results: list[ScheduleResult] = [result for _, result in messages([worker])]
+            results: list[ScheduleResult] = [result for _, result in messages([worker], stop)]
+        if len(results) < len(how.numbers):
+            raise DeterminismWorkerError("it was interrupted")
         return results[-1]
+
+
+class _Round(NamedTuple):
+    """The results of two processes, in the order of their runs.  If a pair `differs`, each list ends with its half of that pair."""
+
+    left: list[ScheduleResult]
+    right: list[ScheduleResult]
+    compared: int
+    differs: bool
+
+
+def _compare(parameters: _CheckParameters, *, is_quick: bool, each: Callable[[int], None], stop: Callable[[], bool]) -> _Round:
+    """Run the schedules in two processes until a digest differs."""
+    numbers, seeds = parameters.numbers, parameters.hash_seeds
+    others = (numbers[0], *numbers) if is_quick else numbers[::-1]
+    results: tuple[list[ScheduleResult], list[ScheduleResult]] = ([], [])
+    places: tuple[dict[int, list[int]], dict[int, list[int]]] = ({}, {})
+    with (
+        _start_worker(parameters.request(numbers, traces_all=is_quick), seeds[0]) as one,
+        _start_worker(parameters.request(others, unlike=True, traces_all=is_quick), seeds[1], parameters.python) as other,
+    ):
+        for worker, result in messages((one, other), stop):
+            side = (one, other).index(worker)
+            places[side].setdefault(result.number, []).append(len(results[side]))
+            results[side].append(result)
+            each(len(results[0]) + len(results[1]))
+            for left, right in product(places[0].get(result.number, ()), places[1].get(result.number, ())):
+                if results[0][left].digest != results[1][right].digest:
+                    return _Round(results[0][: left + 1], results[1][: right + 1], len(places[0].keys() & places[1].keys()), differs=True)
+    return _Round(*results, len(places[0].keys() & places[1].keys()), differs=False)
 
 
 def check_determinism(
@@ -184,6 +227,8 @@ def check_determinism(
     saved: Path | None = None,
     each: Callable[[int], None] = lambda _runs: None,
     stop: Callable[[], bool] = lambda: False,
+    on_step: Callable[[str], None] = lambda _step: None,
+    on_difference: Callable[[Divergence], None] = lambda _found: None,
 ) -> DeterminismReport:
     """Compare the digests of schedules `first` to `first + schedules - 1` in two fresh processes.
 
@@ -196,8 +241,10 @@ def check_determinism(
         faults: Fault kinds to use instead of the scenario's, separated by commas.
         python: Another interpreter for the second process.  It needs Killpoint and the scenario's dependencies.
         saved: A schedule file to run in place of each drawn schedule.
-        each: Called after each run with the total number of runs of both processes.
+        each: Called after each run of the full round with the total number of runs of both processes.
         stop: Called several times a second.  The check ends early if it returns True.
+        on_step: Called with a description of each step when it begins.
+        on_difference: Called with the first difference as soon as it is found, before its cause is known.
 
     Raises:
         UnknownScenarioError: There is no such scenario.
@@ -207,49 +254,45 @@ def check_determinism(
     kind = with_faults(find_scenario(scenario), faults)
     pinned = kind.mutant(mutant).hash_seed
     seeds = HASH_SEEDS if pinned is None else (pinned, pinned)
-    census = () if saved else calibrate(kind).points
-    parameters = _CheckParameters(scenario, seed, mutant, numbers, census, faults, python, seeds, saved=str(saved or ""))
-    answers: tuple[dict[int, ScheduleResult], dict[int, ScheduleResult]] = ({}, {})
-    differing: list[int] = []
-    backwards = parameters.numbers[::-1]
-    with (
-        _start_worker(parameters.request(parameters.numbers), seeds[0]) as one,
-        _start_worker(parameters.request(backwards, unlike=True), seeds[1], python) as other,
-    ):
-        for worker, answer in messages((one, other), stop):
-            side = (one, other).index(worker)
-            answers[side][answer.number] = answer
-            each(len(answers[0]) + len(answers[1]))
-            there = answers[1 - side].get(answer.number)
-            if there is not None and there.digest != answer.digest:
-                differing.append(answer.number)
-                if len(differing) == ENOUGH:
-                    break
-    compared = len(answers[0].keys() & answers[1].keys())
-    struck = Counter(kind for answer in answers[0].values() for kind in answer.struck)
-    crossed = Counter(name for answer in answers[0].values() for name in answer.crossed)
-    number = min(differing, key=differing.index, default=None)
+    undirected = (number for number in numbers if saved or not is_directed(kind, number))  # the director needs calibration
+    quick = tuple(islice(undirected, min(_QUICK, max(schedules // _QUICK, 1))))
+    parameters = _CheckParameters(scenario, seed, mutant, quick, (), faults, python, seeds, saved=str(saved or ""))
+    last = _Round([], [], 0, differs=False)
+    if quick:
+        describe = f"a quick round, {{}} of {2 * len(quick) + 1} runs".format
+        on_step(describe(0))
+        last = _compare(parameters, is_quick=True, each=lambda runs: on_step(describe(runs)), stop=stop)
+    if not last.differs and not stop():
+        on_step("measuring the scenario")
+        parameters = msgspec.structs.replace(parameters, numbers=numbers, census=() if saved else calibrate(kind).points)
+        on_step("two processes, the second backwards")
+        last = _compare(parameters, is_quick=False, each=each, stop=stop)
     divergence = None
-    if number is not None:
-        left, right = answers[0][number], answers[1][number]
+    if last.differs:
+        divergence = _compare_traces(_UNKNOWN, last.left[-1], last.right[-1])
+        on_difference(divergence)
         # The director reacts to a difference, so only replays of one schedule can locate it.
-        if saved is None and is_directed(kind, number):
-            parameters = msgspec.structs.replace(parameters, traced_schedule=codec.encode(generate(kind, seed, number, mutant=mutant)))
+        if saved is None and is_directed(kind, divergence.number):
+            schedule = generate(kind, seed, divergence.number, mutant=mutant)
+            parameters = msgspec.structs.replace(parameters, traced_schedule=codec.encode(schedule))
         try:
-            divergence = _diagnose(parameters, left, right)
+            divergence = msgspec.structs.replace(_diagnose(parameters, last, on_step, stop), digests=divergence.digests)
         except DeterminismWorkerError:
             if not stop():
                 raise
-            divergence = Divergence(number, (left.digest, right.digest), "a cause that was not found before the interruption")
+    struck = Counter(kind for answer in last.left for kind in answer.struck)
+    crossed = Counter(name for answer in last.left for name in answer.crossed)
+    differing = () if divergence is None else (divergence.number,)
     covered = dict(sorted(struck.items())), dict(sorted(crossed.items()))
     never = tuple(name for name in make_empty_tally(kind).struck if name not in struck)
     never += tuple(name for name in kind.killpoints if name not in crossed)
-    return DeterminismReport(compared, tuple(sorted(differing)), divergence, *covered, never, pinned)
+    return DeterminismReport(last.compared, differing, divergence, *covered, never, pinned)
 
 
 # -- diagnosing a difference ---------------------------------------------------------------------------
 
 
+_UNKNOWN = "a cause that was not found before the interruption"
 _SCHEDULES = "the schedules themselves: the scenario's operations generate different calls in each process"
 _WORLD = "the outside world: it differs even under identical conditions; look for a clock, unseeded randomness or an address"
 _HASHES = "the hash seed: look for iteration over a set of strings, or a call of hash()"
@@ -260,6 +303,10 @@ _GARBAGE = "the runs before it in the same process, or what their garbage does w
 
 _SORT_STRINGS = "Sort the set, or set `hash_seed = 0` in the scenario if the set is in a library."
 _MOVE_STATE = "Create that state inside the host's program, or run the program through killpoint.app."
+_MOVE_VALUE = (
+    "An import outside a host gets the real clock and entropy.  Use a fixed value, create it inside the host's program, or run the "
+    "program through killpoint.app, with the variable's package in `reload`."
+)
 _DEFINE_REPR = "The event contains a default repr, which shows an address.  Define __repr__ for that class, or send a name instead."
 _REPLACE_ID = "If the event contains a result of id(), use a counter instead, or name the module in the scenario's `repeatable_ids`."
 _SEED_GENERATOR = "this generator was seeded or used before the run.  Create it in the host's program, or use the functions of `random`."
@@ -269,79 +316,70 @@ _ORDER_OBJECTS = (
 )
 
 
-def _diagnose(parameters: _CheckParameters, left: ScheduleResult, right: ScheduleResult) -> Divergence:
-    """Find the cause of a difference by changing one factor at a time until the runs differ."""
-    number = left.number
-    digests = (left.digest, right.digest)
+def _diagnose(parameters: _CheckParameters, last: _Round, on_step: Callable[[str], None], stop: Callable[[], bool]) -> Divergence:
+    """Find the cause of a round's difference by changing one factor at a time until the runs differ."""
+    left, right = last.left[-1], last.right[-1]
+    number, digests = left.number, (left.digest, right.digest)
     if left.schedule != right.schedule and not parameters.traced_schedule:
         return Divergence(number, digests, _SCHEDULES)
+    before, after = (tuple(result.number for result in results) for results in (last.left, last.right))
     one, other = parameters.hash_seeds
-    reference = _Conditions((number,), one)
-    alone = parameters.last_answer(reference)
-    before = _up_to(parameters.numbers, number)
-    after = _up_to(parameters.numbers[::-1], number)
     circumstances = [
-        (_WORLD, reference),
+        (_WORLD, _Conditions((number,), one)),
         # Test memory first: a new hash seed also moves objects, but shuffling the heap does not change string hashes.
         (_MEMORY, _Conditions((number,), one, unlike=True)),
         *([(_HASHES, _Conditions((number,), other))] if other != one else []),
-        (_EARLIER, _Conditions(before, one)),
+        *([(_EARLIER, _Conditions(before, one))] if len(before) > 1 else []),
         (_GARBAGE, _Conditions(after, other, unlike=True)),
     ]
     if parameters.python is not None:
         circumstances.insert(1, (_INTERPRETER, _Conditions((number,), one, foreign=True)))
-    for cause, how in circumstances:
-        answer = parameters.last_answer(how)
+    if after == (number, number):  # both processes agree on its first run
+        return _compare_traces(_EARLIER if right.leaked else _GARBAGE, last.right[0], right)
+    alone = left
+    if len(before) > 1 or not left.events:
+        on_step(f"tracing schedule {number}")
+        alone = parameters.last_answer(_Conditions((number,), one), stop)
+    innocent: set[str] = set()
+    for step, (cause, how) in enumerate(circumstances, 1):
+        on_step(f"looking for the cause, test {step} of at most {len(circumstances)}")
+        answer = parameters.last_answer(how, stop)
         if answer.digest != alone.digest:
-            return _with_stacks(parameters, _compare_traces(number, digests, cause, alone, answer), reference, how)
+            return _compare_traces(cause, alone, answer, innocent)
+        innocent.update(find_differences(alone.values, answer.values))
     if left.schedule != right.schedule:
         return Divergence(number, digests, _SCHEDULES)
-    return Divergence(
-        number, digests, f"something that did not happen again: it differed once, and in {len(circumstances)} more processes it did not"
-    )
+    cause = f"something that did not happen again: it differed once, and in {len(circumstances)} more processes it did not"
+    return _compare_traces(cause, left, right, innocent)
 
 
-def _with_stacks(parameters: _CheckParameters, found: Divergence, reference: _Conditions, how: _Conditions) -> Divergence:
-    """Repeat both runs to capture the stacks of the first differing events.  A stack is omitted if its event does not recur."""
-    if found.left is None and found.right is None:
-        return found
-    stacks = []
-    for circumstances, event in ((reference, found.left), (how, found.right)):
-        stacks.append(() if event is None else _capture_stack(parameters, circumstances, event))
-    return msgspec.structs.replace(found, left_stack=stacks[0], right_stack=stacks[1])
-
-
-def _capture_stack(parameters: _CheckParameters, how: _Conditions, event: Event) -> tuple[str, ...]:
-    answer = parameters.last_answer(how, stack_at=event.place)
-    recurs = any((each.place, each.kind) == (event.place, event.kind) for each in answer.events)
-    return answer.stack if recurs else ()
-
-
-def _up_to(numbers: Sequence[int], last: int) -> tuple[int, ...]:
-    return tuple(numbers[: numbers.index(last) + 1])
-
-
-def _compare_traces(number: int, digests: tuple[str, str], cause: str, left: ScheduleResult, right: ScheduleResult) -> Divergence:
-    """Return a `Divergence` that describes the first difference between two traces."""
+def _compare_traces(cause: str, left: ScheduleResult, right: ScheduleResult, innocent: Collection[str] = ()) -> Divergence:
+    """Describe the first difference between two runs.  The variables in `innocent` have differed between equal runs."""
     place = 0
     for one, other in zip(left.events, right.events, strict=False):
         if (one.time, one.kind, one.host, one.detail) != (other.time, other.kind, other.host, other.detail):  # log lines shift the indices
             break
         place += 1
-    leaked = right.leaked if len(right.leaked) >= len(left.leaked) else left.leaked
+    events = [result.events[place] if place < len(result.events) else None for result in (left, right)]
+    stacks = [() if event is None else result.stacks.get(event.place, ()) for result, event in zip((left, right), events, strict=True)]
+    details = [event.detail if event else "" for event in events]
+    imported, is_likely = describe_differences(left.values, right.values, details, stacks[0], innocent)
     return Divergence(
-        number,
-        digests,
+        left.number,
+        (left.digest, right.digest),
         cause,
         left.events[max(place - CONTEXT, 0) : place],
-        left.events[place] if place < len(left.events) else None,
-        right.events[place] if place < len(right.events) else None,
-        leaked,
-        remedies=_suggest_remedies(cause, left, place),
+        events[0],
+        events[1],
+        max(right.leaked, left.leaked, key=len),
+        stacks[0],
+        stacks[1],
+        _suggest_remedies(cause, left, place, blames_import=is_likely),
+        imported,
     )
 
 
-def _suggest_remedies(cause: str, result: ScheduleResult, place: int) -> tuple[str, ...]:
+def _suggest_remedies(cause: str, result: ScheduleResult, place: int, *, blames_import: bool) -> tuple[str, ...]:
     """Return advice for a cause.  `place` is the position of the first differing event among the events of `result`."""
     if cause == _HASHES:
         return (_SORT_STRINGS,)
@@ -352,4 +390,6 @@ def _suggest_remedies(cause: str, result: ScheduleResult, place: int) -> tuple[s
     if any(" at 0x" in event.detail for event in result.events[place : place + 1]):
         return (_DEFINE_REPR,)
     remedies = [f"{name}: {_SEED_GENERATOR}" for name in result.generators]
+    if blames_import and cause == _WORLD:
+        remedies.append(_MOVE_VALUE)
     return (*remedies, _REPLACE_ID, _ORDER_OBJECTS)

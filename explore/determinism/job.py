@@ -7,12 +7,14 @@ addresses or on the timing of collections, which two identical processes could h
 from __future__ import annotations
 
 import gc
-import traceback
+import sys
 from binascii import crc32
 from collections.abc import Iterator
+from functools import cache
 from multiprocessing.connection import Connection
 from pathlib import Path
 from random import Random
+from types import FrameType
 
 import msgspec
 
@@ -27,6 +29,7 @@ from ..calibration import InjectionPoint
 from ..catalog import find_scenario, with_faults
 from ..generate import Generated, generate_named
 from ..nemeses.default import is_directed
+from .import_values import ImportValues
 from .leaks import Leaks
 
 __all__ = ["Event", "Request", "ScheduleResult", "run_schedules"]
@@ -38,7 +41,7 @@ COLLECT_EVERY = 64
 class Request(msgspec.Struct, frozen=True):
     """A request to run the schedules `numbers` in that order.
 
-    `traced` selects the schedule whose events are returned, and `stack_at` the event whose stack is captured.  `faults` overrides the
+    `traced` selects the schedule whose events are returned, unless `traces_all` is set, and `stack_at` one event.  `faults` overrides the
     scenario's fault kinds (see `catalog.with_faults`).  `census` holds the calibrated injection points, so that all workers generate the
     same schedules even if calibration is nondeterministic.  The director's schedules follow the run, so they may still differ.
     `traced_schedule` is an encoded schedule that replaces the one with the number `traced`.  The schedule in the file `saved` replaces all.
@@ -55,6 +58,7 @@ class Request(msgspec.Struct, frozen=True):
     stack_at: int | None = None
     traced_schedule: str = ""
     saved: str = ""
+    traces_all: bool = False
 
 
 class Event(msgspec.Struct, frozen=True):
@@ -72,8 +76,9 @@ class ScheduleResult(msgspec.Struct, frozen=True, omit_defaults=True):
     """The result of one schedule.
 
     `schedule` is a checksum of the schedule.  `struck` lists the injected fault kinds, and `crossed` the injection points that were
-    reached.  Only the traced schedule has `events`, `leaked` (see `leaks.py`) and `stack`, which lists the user's frames at the requested
-    event, outermost first.  It also has `generators`, the shared random generators that the runs have drawn from.
+    reached.  Only a traced schedule has `events`, `leaked` (see `leaks.py`), `values` (see `import_values.py`) and `stacks`, which has the
+    user's frames at each place of the trace, outermost first.  `stack` is the one of the requested event.  It also has `generators`, the
+    shared random generators that the runs have drawn from.
     """
 
     number: int
@@ -85,6 +90,8 @@ class ScheduleResult(msgspec.Struct, frozen=True, omit_defaults=True):
     struck: tuple[str, ...] = ()
     crossed: tuple[str, ...] = ()
     generators: tuple[str, ...] = ()
+    stacks: dict[int, tuple[str, ...]] = {}
+    values: ImportValues | None = None
 
 
 def run_schedules(request: Request, parent: Connection) -> None:
@@ -94,27 +101,28 @@ def run_schedules(request: Request, parent: Connection) -> None:
         scenario = scenario.fitted(codec.header(Path(request.saved)).settings)
     scenario.mutant(request.mutant)
     scattered = scatter() if request.unlike else []
-    leaks = Leaks() if request.traced is not None else None
+    leaks = Leaks() if request.traces_all or request.traced is not None else None
     rebind_imported_names()  # before freezing hides the modules' objects from `gc`
     gc.collect()
     gc.freeze()
     for done, number in enumerate(request.numbers):
         generated = _select_schedule(request, scenario, number)
         schedule = generated.schedule.replace(scenario=request.scenario)
-        traced = number == request.traced
-        stack: list[str] = []
-        if traced:
-            record = run(schedule, scenario, trace=True, trace_to=_StackCapturingTrace(request.stack_at, stack))
-        else:
+        trace = _TraceWithStacks() if request.traces_all or number == request.traced else None
+        if trace is None:
             record = generated.find_run(schedule) or run(schedule, scenario)
+        else:
+            record = run(schedule, scenario, trace=True, trace_to=trace)
         struck = tuple(sorted({strike.fault for strike in record.strikes if strike.struck}))
         crossed = tuple(sorted(name for name, count in record.statistics.boundaries.items() if count))
-        answer = ScheduleResult(number, record.digest, crc32(repr(schedule).encode()), stack=tuple(stack), struck=struck, crossed=crossed)
-        if traced and leaks is not None:
-            answer = msgspec.structs.replace(answer, events=tuple(_events(record)), leaked=tuple(leaks.find_changes()))
-            answer = msgspec.structs.replace(answer, generators=leaks.list_used_generators())
-        elif leaks is not None:
+        answer = ScheduleResult(number, record.digest, crc32(repr(schedule).encode()), struck=struck, crossed=crossed)
+        if leaks is not None:
             leaks.add_imported()
+        if leaks is not None and trace is not None:
+            stacks = trace.format_stacks()
+            stack = () if request.stack_at is None else stacks.get(request.stack_at, ())
+            answer = msgspec.structs.replace(answer, events=tuple(_events(record)), stacks=stacks, stack=stack, values=leaks.values)
+            answer = msgspec.structs.replace(answer, leaked=tuple(leaks.find_changes()), generators=leaks.list_used_generators())
         parent.send(answer)
         if request.unlike or done % COLLECT_EVERY == COLLECT_EVERY - 1:
             gc.collect()
@@ -141,21 +149,34 @@ def scatter() -> list[bytes]:
     return blocks
 
 
-class _StackCapturingTrace(list[TraceEvent]):
-    """A trace that captures the user's stack when the event at index `place` is appended."""
+_Stack = tuple[tuple[str, int, str], ...]
 
-    def __init__(self, place: int | None, stack: list[str]) -> None:
+
+class _TraceWithStacks(list[TraceEvent]):
+    """A trace that keeps the user's stack at each event, which spares a second run for the event that differs."""
+
+    def __init__(self) -> None:
         super().__init__()
-        self._place = place
-        self._stack = stack
+        self._numbers: dict[_Stack, int] = {}
+        self._stacks: dict[int, int] = {}
 
     def append(self, event: TraceEvent) -> None:
-        if len(self) == self._place:
-            frames = (frame for frame in traceback.extract_stack() if is_program(frame.filename))
-            self._stack += [f"{frame.filename}:{frame.lineno} in {frame.name}" for frame in frames if not _is_harness_file(frame.filename)]
+        frames = []
+        frame: FrameType | None = sys._getframe(1)
+        while frame is not None:
+            if is_program(frame.f_code.co_filename):
+                frames.append((frame.f_code.co_filename, frame.f_lineno, frame.f_code.co_name))
+            frame = frame.f_back
+        self._stacks[len(self)] = self._numbers.setdefault(tuple(reversed(frames)), len(self._numbers))
         super().append(event)
 
+    def format_stacks(self) -> dict[int, tuple[str, ...]]:
+        """Return the lines of the stack at each place of the trace."""
+        texts = [tuple(f"{file}:{line} in {name}" for file, line, name in stack if not _is_harness_file(file)) for stack in self._numbers]
+        return {place: texts[number] for place, number in self._stacks.items()}
 
+
+@cache
 def _is_harness_file(filename: str) -> bool:
     """Return True for a file of `explore`, which runs the schedule and is not part of a host."""
     return Path(filename).resolve().is_relative_to(Path(__file__).resolve().parents[1])

@@ -23,6 +23,7 @@ from ...sim.state import (
     is_user_module,
     list_standard_objects,
 )
+from .import_values import ImportValues
 
 __all__ = ["Leaks"]
 
@@ -32,13 +33,18 @@ def _is_watched(module: str) -> bool:
 
 
 class Leaks:
-    """A snapshot of the loaded modules, for comparison after some runs."""
+    """A snapshot of the loaded modules, for comparison after some runs.
+
+    Attributes:
+        values: The data in the modules, as it was when they were added to the snapshot.
+    """
 
     def __init__(self) -> None:
         seen = list_standard_objects()
         self._watch = StateWatch(_is_watched, seen)
         self._late_watch = StateWatch(_is_watched, seen)
         self._globals: dict[int, list[str]] = {}
+        self.values = ImportValues({}, {})
         holders = self._watch.add_loaded(_is_watched)
         self._add_globals(holders)
         generators = dict(_find_generators(holders))
@@ -66,6 +72,7 @@ class Leaks:
         return [texts[name] for name in names]
 
     def _add_globals(self, holders: list[Holder]) -> None:
+        self.values.add(holders)
         for holder in holders:
             if issubclass(type(holder.owner), ModuleType):
                 for key, value in holder.saved:

@@ -6,7 +6,9 @@ from ...properties._secrets.masking import mask
 from .compare import DeterminismReport, Divergence
 from .job import Event
 
-__all__ = ["describe_replays", "divergence_lines"]
+__all__ = ["describe_first_difference", "describe_replays", "divergence_lines"]
+
+_FIRST_SUSPECTS = 3
 
 
 def divergence_lines(scenario: str, report: DeterminismReport, *, interrupted: bool = False) -> list[str]:
@@ -17,7 +19,7 @@ def divergence_lines(scenario: str, report: DeterminismReport, *, interrupted: b
     if report.divergence is None:
         return [f"{head}0 differing digests.", *_describe_coverage(report)]
     return [
-        f"{head}schedules {', '.join(map(str, report.differing))} differ.",
+        f"{head}schedule {report.divergence.number} differs.",
         *_describe_divergence(f"Schedule {report.divergence.number}", report.divergence),
     ]
 
@@ -32,6 +34,16 @@ def describe_replays(file: str, report: DeterminismReport, *, interrupted: bool 
         f"{file}: {2 * report.compared} runs in two processes: 0 differing digests.",
         "    To look for state that other schedules leave behind, run `killpoint determinism` on the scenario.",
     ]
+
+
+def describe_first_difference(found: Divergence) -> list[str]:
+    """Return the lines that announce a difference while its cause is sought."""
+    lines = ["Two runs differ.  Looking for the cause; Ctrl-C reports what is known."]
+    if found.left is not None or found.right is not None:
+        lines += [f"    one   {_describe_event(found.left)}", f"    other {_describe_event(found.right)}"]
+    lines += [f"    at {line}" for line in found.left_stack[-1:]]
+    lines += [f"    differs after its import: {text}" for text in found.imported[:_FIRST_SUSPECTS]]
+    return lines
 
 
 def _describe_coverage(report: DeterminismReport) -> list[str]:
@@ -54,6 +66,9 @@ def _describe_divergence(subject: str, found: Divergence) -> list[str]:
         lines += [f"          {_describe_event(event)}" for event in found.before]
         for side, event, stack in (("one  ", found.left, found.left_stack), ("other", found.right, found.right_stack)):
             lines += [f"    {side} {_describe_event(event)}", *(f"              {line}" for line in stack)]
+    if found.imported:
+        lines.append("    Variables that differ after their import:")
+        lines += [f"        {text}" for text in found.imported]
     if found.leaked:
         lines.append("    Attributes that outlive a run:")
         lines += [f"        {text}" for text in found.leaked]

@@ -6,8 +6,8 @@ from argparse import Namespace
 from pathlib import Path
 
 from ..explore.catalog import with_faults
-from ..explore.determinism.compare import DeterminismWorkerError, check_determinism
-from ..explore.determinism.report import describe_replays, divergence_lines
+from ..explore.determinism.compare import DeterminismWorkerError, Divergence, check_determinism
+from ..explore.determinism.report import describe_first_difference, describe_replays, divergence_lines
 from ..run import read, reference_from
 from .arguments import FAILED, INTERRUPTED, VALID, UsageError
 from .console import ProgressLog, print_json, progress_bar, show
@@ -35,12 +35,19 @@ def run(options: Namespace) -> int:
     with_faults(load_valid_scenario(options.scenario, options.mutant), options.faults)
     interrupt = Interruptible()
     with interrupt, progress_bar(quiet=options.json) as progress:
-        pulse, two = ProgressLog(quiet=options.json), "two processes, the second backwards"
-        task = progress.add_task("comparing", total=2 * options.seeds, told=two)
+        pulse = ProgressLog(quiet=options.json)
+        task = progress.add_task("comparing", total=2 * options.seeds, told="")
 
-        def show_progress(runs: int) -> None:
-            progress.update(task, completed=runs)
-            pulse.tell("comparing", runs, 2 * options.seeds, two)
+        def show_progress_or_stop() -> bool:
+            """Write the progress even while one run takes long."""
+            shown = progress.tasks[0]
+            pulse.tell("comparing", int(shown.completed), 2 * options.seeds, shown.fields["told"])
+            return interrupt()
+
+        def show_difference(found: Divergence) -> None:
+            if not options.json:
+                progress.console.soft_wrap = True
+                show(describe_first_difference(found), progress.console)
 
         try:
             report = check_determinism(
@@ -52,8 +59,10 @@ def run(options: Namespace) -> int:
                 faults=options.faults,
                 python=options.python,
                 saved=saved,
-                each=show_progress,
-                stop=interrupt,
+                each=lambda runs: progress.update(task, completed=runs),
+                stop=show_progress_or_stop,
+                on_step=lambda step: progress.update(task, told=step),
+                on_difference=show_difference,
             )
         except DeterminismWorkerError as error:
             raise UsageError(f"a fresh process cannot run {options.scenario}: {error}") from None
