@@ -87,6 +87,7 @@ UNOBSERVABLE = {
 """The options that are only stored."""
 
 ONLY_DEFAULT = {"SO_RCVLOWAT": _Rule(1), "TCP_CORK": _FLAG, "TCP_DEFER_ACCEPT": _Rule()}
+ONLY_DEFAULT |= {"TCP_SYNCNT": _Rule(6, 1, 127), "TCP_LINGER2": _Rule(60), "TCP_WINDOW_CLAMP": _Rule()}  # py-amqp reads and sets them
 """The options for which every value but the default is refused."""
 
 _READ_ONLY = dict.fromkeys(("SO_TYPE", "SO_DOMAIN", "SO_PROTOCOL", "SO_ERROR", "SO_ACCEPTCONN"), _Rule()) | {"SO_SNDLOWAT": _Rule(1)}

@@ -127,6 +127,19 @@ def test_a_refusal_names_the_feature(call, named):
     assert named in run_in_threads(program)
 
 
+@pytest.mark.skipif(not hasattr(socket, "TCP_SYNCNT"), reason="only Linux has these options")
+def test_the_options_that_amqp_copies_accept_their_defaults():
+    def program():
+        with socket.socket() as sock:
+            options = socket.TCP_SYNCNT, socket.TCP_LINGER2, socket.TCP_WINDOW_CLAMP
+            values = [sock.getsockopt(socket.IPPROTO_TCP, option) for option in options]
+            for option, value in zip(options, values, strict=True):
+                sock.setsockopt(socket.IPPROTO_TCP, option, value)
+            return values
+
+    assert run_in_threads(program) == [6, 60, 0]
+
+
 def test_a_caught_refusal_is_counted():
     def main(host):
         with socket.socket() as sock:
