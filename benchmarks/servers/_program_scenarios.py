@@ -6,6 +6,8 @@ import socket
 import sys
 from pathlib import Path
 
+import amqp
+
 from killpoint import Client, Scenario, Unknown, app, faults, operation, unique
 from killpoint.properties import Durable, Progress
 
@@ -46,6 +48,13 @@ require("http").createServer(async (request, response) => {
     response.end(await fs.readFile("items"));
 }).listen(80);
 """
+RABBITMQ_ENV = {
+    "RABBITMQ_CONFIG_FILE": "/srv/host/rabbitmq.conf",
+    "RABBITMQ_ENABLED_PLUGINS_FILE": "/srv/host/plugins",
+    "RABBITMQ_MNESIA_BASE": "/srv/host/data",
+    "RABBITMQ_LOG_BASE": "/srv/host/log",
+    "RABBITMQ_LOGS": "-",
+}
 
 memcached = app("memcached", args=["-u", "nobody"], process=True)
 nginx = app(
@@ -53,6 +62,7 @@ nginx = app(
 )
 haproxy = app("haproxy", args=["-f", "haproxy.cfg"], files={"haproxy.cfg": HAPROXY_CONFIG}, process=True)
 node = app("node", args=["server.js"], files={"server.js": NODE_SERVER, "items": ""}, process=True)
+rabbitmq = app("/usr/lib/rabbitmq/bin/rabbitmq-server", env=RABBITMQ_ENV, files={"rabbitmq.conf": "loopback_users = none\n"}, process=True)
 
 
 class Killed(Scenario):
@@ -131,6 +141,26 @@ class Mosquitto(Killed):
     def publish(self, client: Client) -> None:
         """Publish a message with QoS 1."""
         mosquitto_consumer.send(client.random.randrange(1000))
+
+
+class RabbitMQ(Killed):
+    """RabbitMQ delivers a persistent message that it has confirmed."""
+
+    hosts = {"broker": rabbitmq}
+
+    @operation(final=True, weight=1, timeout=5)
+    def publish(self, client: Client) -> None:
+        """Publish a message to the client's own queue, and receive one."""
+        name = client.name
+        try:
+            with amqp.Connection("broker", confirm_publish=True) as connection:
+                channel = connection.channel()
+                channel.queue_declare(name, durable=True, auto_delete=False)
+                channel.basic_publish(amqp.Message(name, delivery_mode=2), routing_key=name)
+                message = channel.basic_get(name, no_ack=True)
+        except (OSError, amqp.ConnectionError) as error:
+            raise Unknown(type(error).__name__) from error
+        assert message.body == name
 
 
 class ZooKeeper(Killed):

@@ -25,6 +25,7 @@ PROGRAMS = {
     "mosquitto": [f"{SCENARIOS}:Mosquitto"],
     "node": [f"{SCENARIOS}:Node"],
     "mariadb": [f"{DEPOSITS}:LockedDeposits", "--faults=kill"],
+    "rabbitmq": [f"{SCENARIOS}:RabbitMQ"],
     "zookeeper": [f"{SCENARIOS}:ZooKeeper"],
 }
 

@@ -151,8 +151,8 @@ PIPE_USES = {
     "exec has closed it": ("child = subprocess.Popen(['sleep', '9'])", 0),
     "exec has kept it": ("os.posix_spawnp('sleep', ['sleep', '9'], os.environ, file_actions=[(os.POSIX_SPAWN_DUP2, reader, 0)])", 2),
     "a child receives it later": (
-        "os.fork() or (os.close(reader), os.close(writer), time.sleep(1.5), socket.recv_fds(far, 1, 1), time.sleep(9))\n"
-        "socket.send_fds(near, [b'x'], [reader])",
+        """socket.send_fds(near, [b'x'], [reader])
+os.fork() or (os.close(reader), os.close(writer), time.sleep(1.5), socket.recv_fds(far, 1, 1), time.sleep(9))""",
         1,
     ),
     "it has a name": ("os.mkfifo('fifo'); writer = os.open('fifo', os.O_RDWR)", 2),

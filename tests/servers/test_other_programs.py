@@ -19,9 +19,10 @@ COMMANDS = {
     "mosquitto": ["mosquitto"],
     "node": ["node"],
     "mariadb": ["mariadbd", "mariadb-install-db"],
+    "rabbitmq": ["/usr/lib/rabbitmq/bin/rabbitmq-server"],
     "zookeeper": ["java", "/usr/share/zookeeper/bin/zkServer.sh"],
 }
-SCHEDULES = dict.fromkeys(COMMANDS, 20) | {"mariadb": 8, "zookeeper": 4}  # one schedule of these takes many seconds
+SCHEDULES = dict.fromkeys(COMMANDS, 20) | {"mariadb": 8, "rabbitmq": 2, "zookeeper": 4}  # one schedule of these takes many seconds
 CLIENTS = ["kazoo", "paho", "pymysql"]
 
 
