@@ -3,17 +3,16 @@
 from __future__ import annotations
 
 import os
-import re
 import select
 import time
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-from ..base.c_library import BuildError, list_macros
 from .errors import StuckError
+from .traps import name_system_call
 
-__all__ = ["TurnWatch", "await_end"]
+__all__ = ["PATIENCE", "TurnWatch", "await_end"]
 
 PATIENCE = 0.2
 """The real seconds between two looks at a process that has the turn."""
@@ -21,7 +20,7 @@ PATIENCE = 0.2
 _BLOCKED_LOOKS = 15
 """No other thread runs, so one that sleeps in the kernel at this many successive looks will not wake."""
 _YIELDS_PER_LOOK = 20_000
-_RECEIVING = "recvmsg"
+_RECEIVING = "the system call recvmsg"
 """The system call in which a parked thread sleeps."""
 
 
@@ -38,40 +37,22 @@ class TurnWatch:
         self._limit = limit
         self._on_look = on_look
         self._on_wait = on_wait
-        self._blocked = 0
-        self.begin_turn()
+        self._blocked = self._busy_looks = 0
+        self._next_look = 0.0
 
-    def begin_turn(self) -> None:
-        """Start the count of `check_busy` again."""
-        self._busy_looks = 0
-        self._next_look = time.monotonic() + PATIENCE
-
-    def check_busy(self, pid: int) -> None:
-        """Apply the limit to a process that keeps sending messages, so that no single wait is long.
+    def check_busy(self, pid: int, *, is_first: bool) -> None:
+        """Apply the limit to a process that keeps sending messages, so that no single wait is long.  Call it after each message of a turn.
 
         Raises:
             StuckError: The turn has taken too long.
         """
         now = time.monotonic()
-        if now < self._next_look:
-            return
-        self._next_look = now + PATIENCE
-        self._busy_looks += 1
-        self._check_limit(pid, self._busy_looks)
-
-    def await_message(self, channel: int, pid: int) -> None:
-        """Wait until the channel of the process that has the turn is readable.
-
-        Raises:
-            StuckError: See `check`.
-        """
-        # A socket's own timeout would start again after each signal, and a search samples itself with SIGALRM.
-        poller = select.poll()
-        poller.register(channel, select.POLLIN)
-        looks = 0
-        while not poller.poll(PATIENCE * 1000):
-            looks += 1
-            self.check(pid, looks)
+        if is_first:
+            self._busy_looks, self._next_look = 0, now + PATIENCE
+        elif now >= self._next_look:
+            self._next_look = now + PATIENCE
+            self._busy_looks += 1
+            self._check_limit(pid, self._busy_looks)
 
     def check(self, pid: int, looks: int) -> None:
         """Look at the process that has the turn.  `looks` counts the looks of this turn.
@@ -118,15 +99,12 @@ def _is_asleep(pid: int) -> bool:
 
 def _name_call(pid: int) -> str:
     """Return a phrase for the system call in which a process is blocked."""
-    names: dict[str, str] = {}
-    with suppress(BuildError):
-        names = {number: name for name, number in re.findall(r"#define __NR(?:3264)?_(\w+) (\d+)", list_macros("sys/syscall.h"))}
     found = "a system call"
     for task in _list_tasks(pid):
         with suppress(OSError):
             number = Path(task, "syscall").read_text(encoding="ascii").partition(" ")[0]
-            found = f"the system call {names.get(number, number)}"
-            if names.get(number) != _RECEIVING:
+            found = name_system_call(number)
+            if found != _RECEIVING:
                 break
     return found
 
