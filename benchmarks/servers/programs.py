@@ -26,6 +26,7 @@ PROGRAMS = {
     "mosquitto": [f"{SCENARIOS}:Mosquitto"],
     "node": [f"{SCENARIOS}:Node"],
     "mariadb": [f"{DEPOSITS}:LockedDeposits", "--faults=kill"],
+    "rabbitmq": [f"{SCENARIOS}:RabbitMQ"],
     "zookeeper": [f"{SCENARIOS}:ZooKeeper"],
     "etcd": [f"{REGISTER}:NormalReads"],
     "nats": [f"{SCENARIOS}:Nats", "--faults=kill"],

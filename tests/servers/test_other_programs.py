@@ -19,11 +19,12 @@ COMMANDS = {
     "mosquitto": ["mosquitto"],
     "node": ["node"],
     "mariadb": ["mariadbd", "mariadb-install-db"],
+    "rabbitmq": ["/usr/lib/rabbitmq/bin/rabbitmq-server"],
     "zookeeper": ["java", "/usr/share/zookeeper/bin/zkServer.sh"],
     "etcd": ["etcd"],
     "nats": ["nats-server"],
 }
-SCHEDULES = dict.fromkeys(COMMANDS, 20) | {"mariadb": 8, "zookeeper": 4, "nats": 5}  # one schedule of these takes many seconds
+SCHEDULES = dict.fromkeys(COMMANDS, 20) | {"mariadb": 8, "zookeeper": 4, "nats": 5, "rabbitmq": 2}  # these are slow
 CLIENTS = ["kazoo", "paho", "pymysql"]
 
 
