@@ -1,5 +1,6 @@
 """Find the executable of an app, and recognize one that cannot run."""
 
+import platform
 import shutil
 import subprocess
 import sys
@@ -118,3 +119,40 @@ def test_a_missing_command_is_a_usage_error(tmp_path):
     (tmp_path / "broker").touch()
     with pytest.raises(ScenarioError, match="not executable"):
         app(tmp_path / "broker", process=True)
+
+
+LEFTOVERS = r"""
+#include <setjmp.h>
+#include <stdio.h>
+#include <string.h>
+static unsigned long found[64];
+static void clear(void) { char below[1024]; memset(below, 0, sizeof below); }
+static void leave_cookies(void) { jmp_buf place; setjmp(place); }
+static void pick_up(void) { unsigned long unset[64]; memcpy(found, unset, sizeof unset); }
+static void descend(void) { char gap[64]; memset(gap, 0, sizeof gap); leave_cookies(); }
+int main(int count, char **arguments) {
+    char small[8];
+    if (count > 1) return !strcpy(small, arguments[1]);
+    clear();
+    descend();
+    pick_up();
+    for (int index = 0; index < 64; index++) printf("%lx\n", found[index] >> 48); /* the bits that no address has */
+}
+"""
+PROTECTED = "-w", "-fstack-protector-all", "-Wl,-z,now"
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(platform.machine() != "x86_64", reason="the cookies are fixed only on x86-64")
+def test_uninitialized_memory_shows_no_entropy_of_the_kernel(build):
+    broker = app(build(LEFTOVERS, *PROTECTED), process=True)
+    first, second = (printed(play({"a": broker})) for _ in range(2))
+    assert len(set(first)) > 2  # the canary, a mangled address and zero
+    assert first == second
+
+
+@pytest.mark.slow
+def test_an_overflow_of_the_stack_still_aborts_the_program(build):
+    record = play({"a": app(build(LEFTOVERS, *PROTECTED), args=["x" * 20], process=True)})
+    assert record.status == "invalid"
+    assert any("stack smashing detected" in line.text for line in record.logs)
