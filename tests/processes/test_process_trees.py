@@ -178,6 +178,43 @@ def test_a_shell_script_and_a_console_script_can_be_the_target(script):
     assert line[0].isdecimal()
 
 
+ORPHAN = """
+import ctypes, os, sys, time
+def look(pid):
+    seen = [os.path.exists(f"/proc/{pid}"), str(pid) in os.listdir("/proc")]
+    for send in (os.kill, os.killpg):
+        try:
+            seen.append(send(pid, 0) is None)
+        except ProcessLookupError:
+            seen.append(False)
+    return set(seen)
+def start_family():
+    if os.fork() == 0:
+        os.setsid()
+        time.sleep(1)
+        os._exit(7)
+    time.sleep(float(sys.argv[1]))
+    os._exit(0)
+if "subreaper" in sys.argv:
+    ctypes.CDLL(None).prctl(36, 1)
+grandchild = (os.fork() or start_family()) + 1
+for pause in (0.7, 1, 1):
+    time.sleep(pause)
+    print(*look(grandchild))
+if "subreaper" in sys.argv:
+    print(os.waitpid(grandchild, 0)[1] >> 8)
+"""
+
+
+@pytest.mark.parametrize(
+    ("args", "expected"),
+    [(["0"], "True False False"), (["2"], "True True False"), (["0", "subreaper"], "True True True 7")],
+    ids=["a daemon", "a zombie whose parent ends", "an adopted zombie"],
+)
+def test_an_orphan_is_gone_once_it_ends_unless_a_process_of_the_host_has_adopted_it(script, args, expected):
+    assert printed(play({"a": script(ORPHAN, args=args)})) == expected.split()
+
+
 SUPERVISOR = """
 import os, signal, sys, time
 signal.signal(signal.SIGTERM, lambda *_: (print("stops"), sys.exit(0)))

@@ -6,12 +6,6 @@
 
 static __thread struct thread *forked __attribute__((tls_model("initial-exec")));
 
-/* Return the number of the process with a logical id, or -1. */
-int find_process(pid_t pid) {
-    int process = pid - shared->first_pid;
-    return process >= 0 && process < shared->count && shared->processes[process].real ? process : -1;
-}
-
 /* Return the real process that the parent of a process waits for. */
 pid_t find_waited(int process) { return shared->processes[process].stub ?: shared->processes[process].real; }
 
@@ -23,6 +17,42 @@ pid_t find_logical_id(pid_t real) {
         if (entry->real == real || entry->stub == real || entry->reaped == real) return shared->first_pid + process;
     }
     return 0;
+}
+
+static void mark_reaped(int process) {
+    struct process *entry = &shared->processes[process];
+    forget_waiters(process);
+    entry->reaped = find_waited(process);
+    entry->real = entry->stub = 0;
+}
+
+/* Return whether a process is a zombie whose real parent is outside the host. */
+static int is_ended_orphan(int process) {
+    int parent = shared->processes[process].parent;
+    if (parent <= 0 || parent == self || is_alive(process)) return 0; /* the first process lives as long as the host */
+    char path[32], text[128] = "";
+    snprintf(path, sizeof path, "/proc/%d/stat", find_waited(process));
+    int file = sys(SYS_openat, AT_FDCWD, path, O_RDONLY);
+    if (file < 0) return 0;
+    sys(SYS_read, file, text, sizeof text - 1);
+    sys(SYS_close, file);
+    const char *rest = strrchr(text, ')');
+    return rest && starts_with(rest, ") Z ") && !find_logical_id(atoi(rest + strlen(") Z ")));
+}
+
+/* Return whether a number names a process that has not been reaped.  On a real machine, init reaps an orphan as soon as it ends.
+ * Here the fork server keeps the zombie, so that its real id is not reused. */
+int has_process(int process) {
+    int error = errno;
+    if (shared->processes[process].real && is_ended_orphan(process)) mark_reaped(process);
+    errno = error;
+    return shared->processes[process].real != 0;
+}
+
+/* Return the number of the process with a logical id, or -1. */
+int find_process(pid_t pid) {
+    int process = pid - shared->first_pid;
+    return process >= 0 && process < shared->count && has_process(process) ? process : -1;
 }
 
 /* Number a thread, and open its channel and its poller.  Return -1 on failure. */
@@ -140,11 +170,7 @@ pid_t setsid(void) {
 static pid_t identify(pid_t real, int is_reaped) {
     for (int process = shared->count - 1; process >= 0; process--) {
         if (find_waited(process) != real) continue;
-        if (is_reaped) {
-            forget_waiters(process);
-            shared->processes[process].reaped = real;
-            shared->processes[process].real = shared->processes[process].stub = 0;
-        }
+        if (is_reaped) mark_reaped(process);
         return shared->first_pid + process;
     }
     return real;

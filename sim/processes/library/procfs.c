@@ -156,7 +156,7 @@ static struct dirent *read_proc(struct listing *listing) {
     for (struct dirent *entry; (entry = REAL(readdir)(listing->folder));) {
         if (!atoi(entry->d_name)) return entry;
     }
-    while (listing->process < shared->count && !shared->processes[listing->process].real) listing->process++;
+    while (listing->process < shared->count && !has_process(listing->process)) listing->process++;
     if (listing->process == shared->count) return NULL;
     sprintf(listing->entry.d_name, "%d", id_of(listing->process++));
     return &listing->entry;
