@@ -1,0 +1,45 @@
+"""Three unmodified Patroni hosts lose an acknowledged order in a failover, unless replication is synchronous."""
+
+import os
+import runpy
+import shutil
+import sysconfig
+from pathlib import Path
+
+import pytest
+
+from killpoint import Call, Inject, Schedule, faults
+from killpoint.sim.session import run
+
+pytestmark = [pytest.mark.slow, pytest.mark.nightly, pytest.mark.usefixtures("needs_postgres")]
+
+EXAMPLE = Path(__file__).resolve().parents[2] / "examples/patroni_orders.py"
+ACTIONS = (
+    Call(0.5, "c1", "add", {"order": 1}),
+    Inject(0.6, faults.Partition(target="primary", duration=26.0)),
+    Call(0.7, "c1", "add", {"order": 2}),
+    Call(40.0, "c2", "add", {"order": 3}),
+)
+
+
+@pytest.fixture(autouse=True)
+def _needs_patroni():
+    if shutil.which("patroni", path=sysconfig.get_path("scripts")):
+        return
+    reason = "patroni[raft] must be installed: see docs/reference/programs.md"
+    if os.environ.get("KILLPOINT_REQUIRE_SERVERS") == "1":
+        pytest.fail(reason, pytrace=False)
+    pytest.skip(reason)
+
+
+@pytest.mark.parametrize(("name", "failure", "outcome"), [("Orders", "Durable(add)", "ok"), ("SynchronousOrders", None, "info")])
+def test_an_order_on_a_primary_that_is_cut_off_is_lost_unless_its_commit_waits_for_a_replica(name, failure, outcome):
+    scenario = type(name, (runpy.run_path(str(EXAMPLE))[name],), {"calm": 1.0})  # the fault is long over by then
+    record = run(Schedule(name, seed=1, actions=ACTIONS), scenario)
+    operations = record.history.operations
+    assert [str(operation.outcome) for operation in operations] == ["ok", outcome, "ok", "ok"]
+    assert operations[-1].result == (1, 3)
+    assert (record.failure and record.failure.name) == failure
+    (old_primary,) = record.strikes[0].struck
+    later = [line.text for line in record.logs if line.host == old_primary and line.time > 1]
+    assert any("a secondary, and following a leader" in text for text in later), "the old primary has not rejoined"
