@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from enum import StrEnum, auto
+from errno import EACCES
 from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
@@ -108,14 +109,14 @@ class Failures:
     Attributes:
         fatal: The exception that ends the host, if any.
         is_restartable: Whether a restart policy covers `fatal`.
-        refusals: The paths and calls that the host was refused.
+        refusals: The paths and calls that the host was refused, each with its errno.
         has_exited: Whether the host has ended by itself.
     """
 
     def __init__(self, machine: Machine, first_pid: int, locate: Callable[[str], str]) -> None:
         self.fatal: Crash | None = None
         self.is_restartable = False
-        self.refusals: list[str] = []
+        self.refusals: dict[str, int] = {}
         self.has_exited = False
         self._machine = machine
         self._incarnation = machine.incarnation
@@ -202,8 +203,10 @@ class Failures:
 
     def _describe(self, error: GuestError, remark: str = "") -> Crash:
         message = error.message
-        if any(subject in message for subject in self.refusals):
+        errors = [number for subject, number in self.refusals.items() if subject in message]
+        if errors:
             self._machine.world.errors.has_died_of_refusal = True
+        if EACCES in errors:
             message += f" (a host writes only to its own folder; name the place in `files`, or use a path below {HOME} or /tmp)"
         lines = [f'  File "{file}", line {line}, in {function}\n    {source}'.rstrip() for file, line, function, source in error.frames]
         lines.append(f"{error.name}: {message}")

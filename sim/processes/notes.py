@@ -98,7 +98,7 @@ class Notes:
             del counts[key]
 
     def _refuse(self, call: str, where: str, subject: str, error: int) -> None:
-        self.failures.refusals.append(subject)
+        self.failures.refusals[subject] = error
         self._machine.world.errors.count_refusal(Handling.REFUSED, call, where, OSError(error, call))
 
     def _locate(self, file: str) -> str:
