@@ -30,7 +30,7 @@ from ..processes.fork_server import ForkServer, find_fork_server
 from ..processes.guest import killpoint_ids
 from ..processes.instance import Instance
 from ..processes.protocol import Flag
-from ..processes.read_cache import Entry
+from ..processes.read_cache import Entry, ReadCache
 from ..processes.setup import open_setup_world
 from ..processes.shadow import Shadow
 from ..processes.tracing import is_trace_complete
@@ -56,7 +56,7 @@ _MOST_PREPARED = 8
 
 _learners: dict[Hashable, TracedApp] = {}
 """The programs that run in place of the apps during a learning run, by `Command.identify`."""
-_prepared: dict[Hashable, PreparedFiles] = {}
+_prepared: dict[Hashable, tuple[PreparedFiles, ReadCache]] = {}
 """The results of `prepare` commands by `Command.identify`, the least recently used first."""
 
 
@@ -115,10 +115,15 @@ class ProcessApp(ProcessProgram):
         command = self.command.preparation
         if command is None:
             return ""
-        files = _prepared.pop(command.identify(), None)
-        if files is None or not files.is_current():
-            files = PreparedFiles(_load_or_prepare(command, f"the `prepare` command of {self}"))
-        self._prepared = _prepared[command.identify()] = files
+        known = _prepared.pop(command.identify(), None)
+        if known is not None and known[0].is_current():
+            files, cache = known
+            cache.renew()  # a fresh process needs these very files to repeat a run, and the command may give other bytes next time
+        else:
+            cache = _open_prepared(command)
+            files = PreparedFiles(_load_or_prepare(command, cache, f"the `prepare` command of {self}"))
+        self._prepared = files
+        _prepared[command.identify()] = files, cache
         if len(_prepared) > _MOST_PREPARED:
             del _prepared[next(iter(_prepared))]
         return files.digest
@@ -247,11 +252,14 @@ class _Preparation(TracedApp):
         self.before = dict(read_tree(folder.root))
 
 
-def _load_or_prepare(command: Command, purpose: str) -> Entry:
-    """Run a `prepare` command alone in a setup world, unless its result is on disk and nothing that it has read has changed."""
+def _open_prepared(command: Command) -> ReadCache:
     umask = os.umask(0o077)  # only setting it returns it
     os.umask(umask)
-    cache = command.open_cache(("prepare/1", os.geteuid(), os.getegid(), umask))  # these decide the owners and the modes
+    return command.open_cache(("prepare/1", os.geteuid(), os.getegid(), umask))  # these decide the owners and the modes
+
+
+def _load_or_prepare(command: Command, cache: ReadCache, purpose: str) -> Entry:
+    """Run a `prepare` command alone in a setup world, unless its result is on disk and nothing that it has read has changed."""
     entry = cache.load()
     if entry is not None:
         return entry

@@ -85,6 +85,12 @@ class ReadCache:
                     return entry
         return None
 
+    def renew(self) -> None:
+        """Count the stored results as just used, so that they are the last to be removed."""
+        for file in self._file.parent.glob(f"{self.name}-*.zip"):
+            with suppress(OSError):
+                os.utime(file)
+
     def _read(self, archive: zipfile.ZipFile) -> Entry | None:
         manifest = json.loads(archive.read(_MANIFEST))
         inputs = [Input(*fields) for fields in manifest["inputs"]]

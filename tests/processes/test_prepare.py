@@ -8,6 +8,7 @@ from process_runs import play, printed
 from killpoint import ScenarioError, app
 from killpoint.sim.apps import process_app
 from killpoint.sim.apps.prepared import PreparedFiles, compare_trees, read_tree
+from killpoint.sim.processes import read_cache
 from killpoint.sim.processes.errors import ServerError
 
 
@@ -32,6 +33,20 @@ def test_the_result_is_cached_until_an_input_changes(script, tmp_path, monkeypat
     assert printed(play(hosts))[0] == "uno"
     (seed / "2").write_text("two\n")
     assert printed(play(hosts))[:2] == ["uno", "two"]
+
+
+@pytest.mark.slow
+def test_other_results_do_not_push_the_files_of_a_running_search_out_of_the_cache(script, tmp_path, monkeypatch):
+    runs = []
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    monkeypatch.setattr(read_cache, "_MOST_ENTRIES", 2)
+    monkeypatch.setattr(process_app, "compare_trees", lambda *trees: runs.append(1) or compare_trees(*trees))
+    hosts = {"a": script("cat rows", "main.sh", prepare="echo one > rows", preload=False)}
+    for number in range(3):
+        play(hosts)
+        read_cache.ReadCache(number, str(tmp_path)).store(read_cache.Entry(number, {}, ()), began=0)
+    process_app._prepared.clear()
+    assert (printed(play(hosts)), len(runs)) == (["one"], 1)
 
 
 @pytest.mark.slow
