@@ -2,9 +2,10 @@
 
 With asynchronous replication, a failover loses acknowledged orders. With `synchronous_mode_strict`, it does not.
 
-    pip install 'patroni[raft]' 'psycopg[binary]'
-    killpoint explore examples/patroni_orders.py:Orders --examples 5               # fails
-    killpoint explore examples/patroni_orders.py:SynchronousOrders --examples 5    # passes
+    apt install postgresql
+    pip install 'patroni[raft,psycopg2-binary]' 'psycopg[binary]'
+    killpoint explore examples/patroni_orders.py:Orders --examples 5 --seed 1               # fails
+    killpoint explore examples/patroni_orders.py:SynchronousOrders --examples 5 --seed 1    # passes
 """
 
 import asyncio

@@ -40,6 +40,6 @@ def test_an_order_on_a_primary_that_is_cut_off_is_lost_unless_its_commit_waits_f
     assert [str(operation.outcome) for operation in operations] == ["ok", outcome, "ok", "ok"]
     assert operations[-1].result == (1, 3)
     assert (record.failure and record.failure.name) == failure
-    (old_primary,) = record.strikes[0].struck
+    (old_primary,) = record.strikes[0].hosts
     later = [line.text for line in record.logs if line.host == old_primary and line.time > 1]
     assert any("a secondary, and following a leader" in text for text in later), "the old primary has not rejoined"
