@@ -3,6 +3,7 @@
 import platform
 import signal
 import subprocess
+import uuid
 
 import pytest
 from process_runs import play, printed
@@ -215,3 +216,38 @@ def test_a_process_reads_and_sets_its_capabilities_by_its_own_id(script):
         print(libc.capget(header, sets), libc.capset(header, sets))
     """
     assert printed(play({"a": script(source)})) == ["0 0"]
+
+
+def test_an_executable_begins_with_the_default_action_for_sigpipe(script):
+    source = "(yes; echo $? >status) | head -n 1; cat status"
+    assert printed(play({"a": script(source, "start.sh", preload=False)})) == ["y", "141"]
+
+
+def test_the_uuids_of_the_kernel_follow_the_seed(script):
+    hosts = {"a": script("for name in uuid uuid boot_id boot_id; do cat /proc/sys/kernel/random/$name; done", "start.sh", preload=False)}
+    first, again, other = (printed(play(hosts, seed=seed)) for seed in (1, 1, 2))
+    assert first == again
+    assert {uuid.UUID(text).version for text in first} == {4}
+    assert first[0] != first[1]
+    assert first[2] == first[3] != other[2]
+
+
+@needs_x86
+def test_each_way_to_list_proc_shows_logical_ids(script):
+    source = """
+        import ctypes, os, time
+        child = os.fork() or time.sleep(9)
+        wanted = [str(os.getpid()), str(child)]
+        folder, buffer = os.open("/proc", os.O_RDONLY), ctypes.create_string_buffer(999)
+        raw = []
+        while size := ctypes.CDLL(None).syscall(217, folder, buffer, 999):
+            place = 0
+            while place < size:
+                raw.append(ctypes.string_at(ctypes.addressof(buffer) + place + 19).decode())
+                place += int.from_bytes(buffer[place + 16 : place + 18], "little")
+        os.chdir("/proc")
+        listings = [raw, os.listdir("."), os.listdir(os.open(".", os.O_RDONLY))]
+        print([sorted(filter(str.isdigit, names)) == sorted(wanted) for names in listings])
+        print(os.readlink("/proc/self") == wanted[0], open(f"{child}/stat").read().split()[0] == wanted[1])
+    """
+    assert printed(play({"a": script(source)})) == ["[True, True, True]", "True True"]

@@ -95,6 +95,9 @@ def _run_target(target: str, loop: str) -> object:
         return None
     if target.startswith("/"):
         command = [target, *sys.argv[1:]] if os.access(target, os.X_OK) else ["/bin/sh", *sys.argv]
+        signals: Any = importlib.import_module("_signal")
+        for number in (signals.SIGPIPE, signals.SIGXFSZ):  # Python ignores them, and the program would inherit that
+            signals.signal(number, signals.SIG_DFL)
         os.execv(command[0], command)  # noqa: S606
     module, _, function = target.partition(":")
     if not function:

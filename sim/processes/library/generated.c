@@ -4,9 +4,12 @@
 #include "lockstep.h"
 
 #include <sys/mman.h>
+#include <sys/random.h>
 
 #define HOSTS "/etc/hosts"
 #define AUXILIARY "/proc/self/auxv"
+#define NEW_UUID "/proc/sys/kernel/random/uuid"
+#define BOOT_UUID "/proc/sys/kernel/random/boot_id"
 
 static const char *find_fixed_content(const char *path) {
     if (strcmp(path, "/etc/nsswitch.conf") == 0) return "hosts: files\n";
@@ -14,8 +17,20 @@ static const char *find_fixed_content(const char *path) {
     return NULL;
 }
 
+static int is_uuid(const char *path) { return strcmp(path, NEW_UUID) == 0 || strcmp(path, BOOT_UUID) == 0; }
+
+/* Write a random UUID, which for BOOT_UUID is the same during one start of a host. */
+static const char *write_uuid(const char *path, char *text) {
+    uint64_t seed = shared->boot;
+    if (strcmp(path, NEW_UUID) == 0 && getrandom(&seed, sizeof seed, 0) < 0) return "";
+    uint64_t high = mix_bits(seed), low = mix_bits(high);
+    sprintf(text, "%08lx-%04lx-4%03lx-a%03lx-%012lx\n", high >> 32, high >> 16 & 0xFFFF, high & 0xFFF, low >> 52, low & 0xFFFFFFFFFFFF);
+    return text;
+}
+
 int is_generated(const char *path) {
     if (!path) return 0;
+    if (is_uuid(path)) return has_shadow();
     if (strcmp(path, AUXILIARY) == 0) return find_auxiliary(&(const void *){NULL}) > 0;
     if (strcmp(path, HOSTS) && !find_fixed_content(path)) return 0;
     return has_shadow() && LOCATED(path) == path;
@@ -24,7 +39,8 @@ int is_generated(const char *path) {
 int open_generated(const char *path, int flags) {
     int file = sys(SYS_memfd_create, "generated", flags & O_CLOEXEC ? MFD_CLOEXEC : 0);
     if (file < 0) return -1;
-    const void *content = find_fixed_content(path);
+    char uuid[40];
+    const void *content = is_uuid(path) ? write_uuid(path, uuid) : find_fixed_content(path);
     size_t size = content ? strlen(content) : 0;
     if (strcmp(path, AUXILIARY) == 0) size = find_auxiliary(&content);
     if (strcmp(path, HOSTS) == 0) exchange(&(struct message){.kind = LIST_NAMES}, 0, &file, 1);

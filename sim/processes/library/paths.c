@@ -78,7 +78,9 @@ static const char *redirect_relative(int folder, const char *path, char *buffer)
     else if (sys(SYS_getcwd, absolute, sizeof absolute) < 0) return NULL;
     if (*absolute != '/' || is_below_root(absolute) || strlen(absolute) + strlen(path) + sizeof "/" > sizeof absolute) return NULL;
     if (absolute[1]) strcat(absolute, "/");
-    return redirect(strcat(absolute, path), buffer);
+    strcat(absolute, path);
+    if (starts_with(absolute, "/proc/") && strcmp(absolute + strlen("/proc/"), path) == 0 && atoi(path)) return locate_in_proc(absolute, buffer);
+    return redirect(absolute, buffer);
 }
 
 /* Return the path for the kernel.  It may be in `buffer`, which has PATH_MAX bytes. */

@@ -2,6 +2,7 @@
 #include "lockstep.h"
 
 #include <linux/magic.h>
+#include <stddef.h>
 #include <sys/mman.h>
 #include <sys/statfs.h>
 #include <sys/sysinfo.h>
@@ -10,6 +11,7 @@
 #define CLOCK_TICK (10 * MILLISECOND)
 #define FIRST_COPIED_FIELD 7 /* proc(5) numbers the fields of `stat` from 1 */
 enum { START_FIELD = 22, VIRTUAL_FIELD, RESIDENT_FIELD };
+#define ROOT_INODE 1
 #define KIB 1024
 
 static pid_t id_of(int process) { return shared->first_pid + process; }
@@ -142,9 +144,16 @@ static struct listing **find_listing(DIR *folder) {
     return link;
 }
 
+static int is_proc_root(int folder) {
+    struct stat status;
+    struct statfs system;
+    if (!is_scheduled() || sys(SYS_fstat, folder, &status) || status.st_ino != ROOT_INODE) return 0;
+    return sys(SYS_fstatfs, folder, &system) == 0 && system.f_type == PROC_SUPER_MAGIC;
+}
+
 /* Return a folder that was just opened, and remember it if it is /proc. */
-DIR *adapt_proc_folder(DIR *folder, const char *path) {
-    if (!folder || !is_scheduled() || (strcmp(path, "/proc") && strcmp(path, "/proc/"))) return folder;
+DIR *adapt_proc_folder(DIR *folder) {
+    if (!folder || !is_proc_root(dirfd(folder))) return folder;
     struct listing *added = malloc(sizeof *added);
     if (!added) return folder;
     *added = (struct listing){.folder = folder, .entry = {.d_ino = 1, .d_reclen = sizeof added->entry, .d_type = DT_DIR}, .next = listings};
@@ -165,6 +174,34 @@ static struct dirent *read_proc(struct listing *listing) {
 struct dirent *read_entry(DIR *folder) {
     struct listing *listing = *find_listing(folder);
     return listing ? read_proc(listing) : REAL(readdir)(folder);
+}
+
+/* Give an entry of /proc its logical name and the size for that.  Return 0 for a process that the host must not see. */
+static int rename_entry(struct dirent *entry) {
+    pid_t real = atoi(entry->d_name);
+    int process = real ? find_process(find_logical_id(real)) : 0;
+    if (real && (process < 0 || shared->processes[process].real != real)) return 0;
+    if (real) sprintf(entry->d_name, "%d", id_of(process));
+    entry->d_reclen = (offsetof(struct dirent, d_name) + strlen(entry->d_name)) / 8 * 8 + 8;
+    return 1;
+}
+
+/* Act as the system call getdents64.  Only half of the buffer is read, because a logical name may be longer. */
+long list_folder(int folder, char *buffer, size_t size) {
+    note_read_at("list", folder, ".");
+    if (!is_proc_root(folder)) return sys(SYS_getdents64, folder, buffer, size);
+    char real[TEXT_BYTES] __attribute__((aligned(8)));
+    long count = 0, used = 0;
+    while (!used && (count = sys(SYS_getdents64, folder, real, size / 2 < sizeof real ? size / 2 : sizeof real)) > 0) {
+        for (char *place = real; place < real + count; place += ((struct dirent *)place)->d_reclen) {
+            struct dirent entry = {0};
+            memcpy(&entry, place, ((struct dirent *)place)->d_reclen);
+            if (!rename_entry(&entry)) continue;
+            memcpy(buffer + used, &entry, entry.d_reclen);
+            used += entry.d_reclen;
+        }
+    }
+    return used ?: count;
 }
 
 int closedir(DIR *folder) {
