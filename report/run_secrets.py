@@ -13,6 +13,7 @@ __all__ = ["note_run_secrets"]
 
 _EVENTS, _LENGTH = 1000, 4096
 """The events and log lines that are searched at each end of a run, and the characters of each value.  Both bound the cost."""
+_KEY_LINES = 200
 
 
 def note_run_secrets(record: Record) -> None:
@@ -29,3 +30,13 @@ def note_run_secrets(record: Record) -> None:
             note_text(safe_repr(value)[:_LENGTH])
     for line in [*record.logs[:_EVENTS], *record.logs[_EVENTS:][-_EVENTS:]]:
         note_text(line.text[:_LENGTH])
+    _note_printed_keys(record)
+
+
+def _note_printed_keys(record: Record) -> None:
+    """Remember each private key that a host has printed.  Only its first line shows what the others are."""
+    logs = record.logs
+    for place, first in enumerate(logs):
+        if "PRIVATE KEY" in first.text and "-----BEGIN" in first.text:
+            lines = [line.text[:_LENGTH] for line in logs[place : place + _KEY_LINES] if line.host == first.host]
+            note_text("\n".join(lines))

@@ -70,12 +70,14 @@ class _Job(NamedTuple):
         token: A unique identifier of this use.
         killpoint: The digest of Killpoint's source files on the calling machine.
         escapes: The caller's `--escapes` setting.
+        hash_seed: The scenario's `hash_seed`.  dask gives its workers one of its own.
     """
 
     token: str
     folder: str
     killpoint: str
     escapes: str
+    hash_seed: int | None
 
 
 @contextmanager
@@ -93,8 +95,8 @@ def cluster(address: str, campaign: Campaign, timeout: float = 5.0) -> Iterator[
         distributed: Any = import_module("distributed")  # an optional dependency without type annotations
     except ImportError:
         raise PoolError("a cluster needs dask.distributed, which is not installed: pip install 'killpoint[dask]'") from None
-    code = find_scenario(campaign.scenario).mutant(campaign.mutant).code_digest()
-    check = partial(_require_same_code, LocalSources(), campaign.scenario, code)
+    scenario = find_scenario(campaign.scenario).mutant(campaign.mutant)
+    check = partial(_require_same_code, LocalSources(), campaign.scenario, scenario.code_digest())
     try:
         client = distributed.Client(address, timeout=timeout, set_as_default=False)
     except (OSError, ValueError) as error:
@@ -103,7 +105,7 @@ def cluster(address: str, campaign: Campaign, timeout: float = 5.0) -> Iterator[
         threads = client.nthreads()
         if not threads:
             raise PoolError(f"the dask scheduler at {address} has no workers: start some with `dask worker {address}`")
-        job = _Job(client.id, str(Path.cwd()), killpoint_digest(), os.environ.get(ESCAPES, ""))
+        job = _Job(client.id, str(Path.cwd()), killpoint_digest(), os.environ.get(ESCAPES, ""), scenario.hash_seed)
         _require_same_killpoint(client, job)
         probes = {worker: client.submit(_run_on_worker, job, campaign, 0, 0, workers=[worker], pure=False) for worker in threads}
         for worker, future in probes.items():
@@ -171,6 +173,8 @@ def _child_for(job: _Job) -> Worker:
         environment = {name: value for name, value in os.environ.items() if name != ESCAPES}
         if job.escapes:
             environment[ESCAPES] = job.escapes
+        if job.hash_seed is not None:
+            environment["PYTHONHASHSEED"] = str(job.hash_seed)
         child = Worker.spawn(answer_calls, env=environment)
         child.call(partial(enter_folder, job.folder))
     children[job.token] = child

@@ -26,6 +26,7 @@ import msgspec
 
 from ...report.failures.fitting import wrap_lines
 from ...report.formatting import clean, format_count
+from ...report.run_secrets import note_run_secrets
 from ...report.text import conditions_text, unusual_conditions_text
 from ...sim.record import Record
 from ...sim.scenario import Scenario
@@ -169,6 +170,7 @@ def format_saved_notice(path: Path, record: Record | None = None) -> str:
     notice = f"A failure was found and is saved in {path} while it is being {'shrunk' if read_shrink_limit() else 'confirmed'}."
     if record is None or record.failure is None:
         return notice
+    note_run_secrets(record)
     reason = f"    {clean(record.failure.signature[0], _NAME_WIDTH)}: {clean(record.failure.reason, _REASON_WIDTH)}"
     return "\n".join([notice, *wrap_lines([reason, *list_crash_cause(record)])])
 

@@ -14,6 +14,7 @@ from ..properties._support.plugins import PluginError
 from ..properties.consistency import GUARANTEES
 from ..properties.history import Value
 from ..properties.isolation import LEVELS, WORKLOADS, Isolation
+from ..properties.isolation.levels import SYNONYMS
 from ..properties.models.user_model import guard_specification
 from ..properties.registry import Checker, all_checkers, find_checker
 from ..properties.specification import Specification
@@ -103,7 +104,7 @@ def _require_checker(name: str) -> Checker:
 
 
 def _check_isolation(isolation: str, names: Sequence[str]) -> None:
-    if isolation not in LEVELS:
+    if isolation not in LEVELS and isolation not in SYNONYMS:
         near = get_close_matches(isolation.lower(), LEVELS)
         hint = f"did you mean {' or '.join(near)}?" if near else f"choose one of {', '.join(LEVELS)}"
         raise UnknownModelError(f"there is no level of isolation {isolation!r}: {hint}")

@@ -83,7 +83,8 @@ def tallies_of(
     for due, (start, batch) in zip(count(first, BATCH_SIZE), batches(pool, campaign, rows, stop, in_order=True)):
         if start != due:  # an earlier batch was stopped without a result, and a resumed campaign must not skip it
             return False
-        if isinstance(batch, WorkerAuthorError):  # the caller's own run raises and reports it
+        # The caller's own run raises and reports this error too, unless the worker is on a cluster and has another environment.
+        if isinstance(batch, WorkerAuthorError) and pool.check is None:
             return True
         if isinstance(batch, BaseException):
             tell(f"The search continues in one process, because a worker failed: {clean(str(batch), 300)}")

@@ -19,7 +19,7 @@ from rich.text import Text
 
 from ..explore.campaign.check_timeout import CheckTimer, monitor_checks
 from ..explore.support.throttle import LOG_INTERVAL, Throttle
-from ..properties._secrets.masking import mask, mask_document
+from ..properties._secrets.masking import mask_document
 from ..properties.verdict import Status, Verdict
 from ..report.json_text import encode_json
 from .arguments import FAILED, UNKNOWN, VALID, UsageError
@@ -87,7 +87,7 @@ _stderr = _ErrorConsole()
 
 def tell(line: str) -> None:
     """Write a line to standard error, above the progress display if there is one."""
-    (_stderr.console or Console(file=sys.stderr, highlight=False)).print(mask(line), markup=False, soft_wrap=True)
+    (_stderr.console or Console(file=sys.stderr, highlight=False)).print(mask_document(line), markup=False, soft_wrap=True)
 
 
 def tell_progress(line: str) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from binascii import crc32
 from pathlib import Path
 
@@ -12,6 +13,7 @@ from ..explore.findings.regressions import SavedFailure
 from ..explore.nemeses.default import DIRECTED
 from ..explore.storage.schedule_files import UNSHRUNK, file_name, write_failure
 from ..explore.support.options import ExploreOptions
+from ..properties._secrets.masking import note_settings
 from ..report.formatting import clean
 from ..report.text import conditions_text, failing_lines, schedule_lines
 from ..sim.record import Record
@@ -42,6 +44,7 @@ class FirstFailure:
             write_failure(self._path, run, self._scenario)
             self._options.tell(format_saved_notice(self._path, run))
         else:
+            note_settings(os.environ)  # before the message is cut
             self._options.tell(f"A failure was found and is being shrunk.\n    {type(error).__name__}: {clean(str(error), 300)}")
 
     def discard(self) -> None:

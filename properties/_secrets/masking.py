@@ -18,7 +18,17 @@ from itertools import pairwise
 from json.encoder import encode_basestring_ascii
 from typing import Any, NamedTuple
 
-from .secret_patterns import MASK, find_in_text, find_in_value, find_random_words, is_distinctive, is_secret_setting
+from .secret_patterns import (
+    MASK,
+    find_in_text,
+    find_in_value,
+    find_locations,
+    find_random_words,
+    is_distinctive,
+    is_random,
+    is_secret_setting,
+    split_lines,
+)
 
 __all__ = [
     "LONGEST_SECRET",
@@ -139,7 +149,7 @@ def mask(text: str, name: str = "") -> str:
     for start, end in spans:
         _note_seen(text[start:end])
         matches.append(_Match(start, end, _choose_label(text[start:end])))
-    matches += _find_known(text)
+    matches += _skip_locations(text, list(_find_known(text)))
     if not matches:
         return text
     parts = []
@@ -198,7 +208,7 @@ def _remember(secret: str, labels: dict[str, str]) -> None:
     if secret in labels or secret in _secrets.configured:
         return
     label = _choose_label(secret)
-    for spelling in _list_spellings(secret):
+    for spelling in _list_spellings(secret) + split_lines(secret):
         if len(spelling) >= _SHORTEST:
             labels.setdefault(spelling, label)
 
@@ -240,6 +250,17 @@ def _find_known(text: str) -> Iterator[_Match]:
         if is_cut and secret[-_SHORTEST:] in text:
             for start, end in _find_starts(secret[::-1], text[::-1]):
                 yield _Match(len(text) - end, len(text) - start, label)
+
+
+def _skip_locations(text: str, matches: list[_Match]) -> list[_Match]:
+    """Drop the matches that are names in a command or a path.  A test database's password is often the name of its project."""
+    locations = find_locations(text) if matches else []
+    kept = []
+    for match in matches:
+        is_located = any(start <= match.start and match.end <= end for start, end in locations)
+        if not is_located or match.end - match.start >= _LONG_PART or is_random(text[match.start : match.end]):
+            kept.append(match)
+    return kept
 
 
 def _find_starts(secret: str, text: str) -> Iterator[tuple[int, int]]:

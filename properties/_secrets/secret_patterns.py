@@ -6,7 +6,18 @@ import re
 from collections.abc import Iterator
 from functools import lru_cache
 
-__all__ = ["MASK", "Span", "find_in_text", "find_in_value", "find_random_words", "is_distinctive", "is_secret_setting"]
+__all__ = [
+    "MASK",
+    "Span",
+    "find_in_text",
+    "find_in_value",
+    "find_locations",
+    "find_random_words",
+    "is_distinctive",
+    "is_random",
+    "is_secret_setting",
+    "split_lines",
+]
 
 Span = tuple[int, int]
 
@@ -67,7 +78,7 @@ _FORMS = re.compile(
         | [Bb]earer[ ](?![a-z]{1,14}\b(?![-.]\w))([\w.~+/-]{4,}=*)
         | Basic[ ](?![A-Z]?[a-z]+\b)([A-Za-z0-9+/]{8,}=*)
         | (?<![\w-])(eyJ[\w-]{8,}+\.[\w-]{2,}+\.[\w-]*)
-        | -----BEGIN[ A-Z]{1,20}PRIVATE[ ]KEY-----(?:\s|\\n)*+([^-'"]+)
+        | -----BEGIN[ A-Z]{1,20}PRIVATE[ ]KEY(?:[ ]BLOCK)?-----(?:\s|\\n)*+((?:[^-'"]|-(?!-))++)
         | (?<![\w-])((?:[sr]k_(?:live|test)_|sk-|gh[opsu]_|github_pat_|glpat-|whsec_|xox[abps]-|AKIA)[\w-]{10,})
     """,
     re.VERBOSE,
@@ -76,6 +87,14 @@ _LONG_WORD = re.compile(r"[\w+=-]{16,}")
 _DIGIT_IN_WORD = re.compile(r"\d[A-Za-z]")
 _RANDOM_DIGITS = 3
 """A word in which a letter follows a digit this often is taken for random."""
+_ENCODED = re.compile(r"[A-Za-z0-9+/=]{16,}")
+_LOCATION = re.compile(
+    r"""  (?<![\w/-])(?:killpoint[ ][a-z]+|pytest)[ ].*                            # a command, up to the end of its line
+        | (?<![\w./@+~:-])[\w./@+~-]*
+          (?: \.py\b(?:::?\w+)* | \.html\b | (?:-[0-9a-f]{8}|\.unshrunk|\.crashes)\.json\b )  # a source file, a page or a saved schedule
+    """,
+    re.VERBOSE,
+)
 
 
 def is_distinctive(value: str) -> bool:
@@ -97,7 +116,25 @@ def is_secret_setting(name: str, value: str) -> bool:
 
 def find_random_words(text: str) -> list[str]:
     """Return the words that look generated, such as the last part of a webhook's URL."""
-    return [word for word in _LONG_WORD.findall(text) if len(_DIGIT_IN_WORD.findall(word)) >= _RANDOM_DIGITS]
+    return [word for word in _LONG_WORD.findall(text) if is_random(word)]
+
+
+def is_random(word: str) -> bool:
+    """Return True if a word looks generated, and so is not also the name of a project or a file."""
+    return len(_DIGIT_IN_WORD.findall(word)) >= _RANDOM_DIGITS
+
+
+def split_lines(secret: str) -> list[str]:
+    """Return the parts of a secret of several lines that output may show one by one.  A logger may have put a prefix before each."""
+    if "\n" not in secret:
+        return []
+    lines = [line.strip() for line in secret.splitlines()]
+    return [line for line in lines if " " not in line and is_distinctive(line)] + _ENCODED.findall(secret)
+
+
+def find_locations(text: str) -> list[Span]:
+    """Return the commands, source locations and names of saved files in a text.  A reader must be able to copy them."""
+    return [found.span() for found in _LOCATION.finditer(text)]
 
 
 def find_in_value(name: str, value: str) -> list[Span]:

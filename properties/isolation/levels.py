@@ -34,7 +34,20 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from functools import cache
 
-__all__ = ["ANOMALIES", "LEVELS", "implied_anomalies", "ruled_out", "strongest", "weakest"]
+__all__ = ["ANOMALIES", "LEVELS", "SYNONYMS", "implied_anomalies", "ruled_out", "strongest", "weakest"]
+
+SYNONYMS = {
+    "strong-serializable": "strict-serializable",
+    "PL-SS": "strict-serializable",
+    "PL-3": "serializable",
+    "PL-2.99": "repeatable-read",
+    "PL-SI": "snapshot-isolation",
+    "PL-2+": "consistent-view",
+    "PL-CS": "cursor-stability",
+    "PL-2": "read-committed",
+    "PL-1": "read-uncommitted",
+}
+"""The other names that Elle and Adya have for levels."""
 
 LEVELS: Mapping[str, tuple[str, ...]] = {
     "strict-serializable": ("strong-session-serializable", "strong-snapshot-isolation"),

@@ -16,7 +16,7 @@ from .analysis import WORKLOADS, Analysis, analyse
 from .anomalies import describe_anomaly_kind
 from .explain_cycle import explained
 from .explain_transactions import Places, format_txn_name, in_history
-from .levels import LEVELS, ruled_out, weakest
+from .levels import LEVELS, SYNONYMS, ruled_out, weakest
 
 __all__ = ["Isolation"]
 
@@ -73,6 +73,8 @@ class Isolation:
     _checker_kind = "transactions"  # see `registry.Checker.kind`
 
     def __post_init__(self) -> None:
+        if isinstance(self.level, str):
+            object.__setattr__(self, "level", SYNONYMS.get(self.level, self.level))  # verdicts have one name for a level
         if self.level not in LEVELS:
             raise SpecificationError(f"unknown isolation level {self.level!r}: choose one of {', '.join(LEVELS)}")
         if self.workload not in WORKLOADS:

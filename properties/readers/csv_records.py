@@ -12,6 +12,7 @@ Cells have no types, so they are parsed by these rules:
 - A JSON or EDN value (`3`, `true`, `[1,2]`, `[3 4]`, `"3"`) is that value.
 - A number in a non-canonical form (`007`, `1.10`) stays a string, so that it differs from `7` or `1.1`.  `3` and `3.0` are equal, because
   data frames write both for one number.
+- A time may have any number of decimals, or an exponent.
 - Words such as `None` or `NaN` are rejected, because they could be strings or missing values.
 - Anything else is a string.
 """
@@ -32,7 +33,7 @@ from ..history import History
 from .edn import parse_values
 from .errors import ReadError
 from .events import USUAL
-from .field_roles import role_of
+from .field_roles import TIMES, role_of
 from .intervals import are_spans, read_spans
 from .json_records import read_records
 
@@ -51,6 +52,8 @@ MISSING_WORDS = frozenset({"<nil>", "<na>", "n/a", "na", "nan", "none", "null", 
 
 LONGEST_NUMBER = 1000
 NUMBER = re.compile(r"-?(?:0|[1-9]\d*)(?:\.\d+)?", re.ASCII)
+DECIMAL = re.compile(r"-?\d{0,30}\.\d{1,30}|\d(?:\.\d{1,30})?[eE]-\d{1,2}", re.ASCII)
+"""A large time with an exponent is not accepted, because a spreadsheet has then dropped digits."""
 
 
 class CsvHeader(NamedTuple):
@@ -180,6 +183,8 @@ def _parse_cell(name: str, cell: str) -> object:
         raise ValueError(f'{what}: leave the cell empty, or write the text with quotes in it, """{cell}"""')
     if cell.lower() in ("true", "false"):
         return cell.lower() == "true"
+    if role_of(name)[0] in TIMES and DECIMAL.fullmatch(cell):
+        return float(cell)
     if NUMBER.fullmatch(cell) and len(cell) < LONGEST_NUMBER:
         number = float(cell) if "." in cell else int(cell)
         return number if str(number) == cell else cell

@@ -202,6 +202,8 @@ def add_operation_map(form: Mapping[Value, Value], recording: Recording) -> None
     """
     own = form.get(PROCESS)
     process, kind, function = form.get("process") if own is None else own, form.get("type"), form.get("f")
+    if process == NEMESIS and own is None and isinstance(function, tuple):  # Jepsen's roles write [:storage :kill]
+        function = " ".join(map(str, function))
     if type(process) is int:
         process = str(process)
     elif process is None and isinstance(kind, str) and isinstance(function, str | None):

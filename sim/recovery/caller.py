@@ -134,7 +134,8 @@ class Caller:
         while world.now < until and not world.stopped:
             if self.work >= limit:
                 return False
-            world.run_to(min(until, world.now + _SLICE), last=True)
+            next_event = world.heap[0][0] if world.heap else until  # an idle world has no cost to check
+            world.run_to(min(until, max(world.now + _SLICE, next_event)), last=True)
         return not world.stopped
 
     def restart_clients(self) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import os
 import signal
 import sqlite3
 import time
@@ -174,6 +175,36 @@ def test_workers_that_cannot_load_the_scenario_are_named(killpoint: Killpoint, c
     assert ended.code == 3
     assert "cannot take part: " in ended.err
     assert "the licence is missing" in ended.err
+
+
+PINNED = """
+import os
+from killpoint import Scenario
+
+async def main(host):
+    pass
+
+class Pinned(Scenario):
+    hosts = {{"db": main}}
+    hash_seed = 7
+
+class OnlyHere(Scenario):
+    hosts = {{"db": main}} if os.getpid() == {pid} else {{"db": 1}}
+"""
+
+
+def test_a_cluster_runs_a_scenario_with_its_hash_seed(cluster, folder: Path) -> None:
+    (folder / "pinned.py").write_text(PINNED.format(pid=0))
+    command = [executable, "-m", "killpoint", "explore", "pinned.py:Pinned", "--examples=2", "--dask", cluster[0], "--results=there.db"]
+    with Popen(command, stdout=PIPE, stderr=PIPE, text=True) as process:
+        out, err = process.communicate()
+    assert process.returncode == 0, out + err
+
+
+def test_a_search_that_cannot_use_its_cluster_says_so(killpoint: Killpoint, cluster, folder: Path) -> None:
+    (folder / "pinned.py").write_text(PINNED.format(pid=os.getpid()))
+    ended = killpoint("explore", "pinned.py:OnlyHere", "--examples", 2, "--dask", cluster[0])
+    assert "The search continues in one process, because a worker failed" in ended.err
 
 
 def test_an_unreachable_scheduler_is_reported_quickly(killpoint: Killpoint) -> None:

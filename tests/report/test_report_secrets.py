@@ -12,11 +12,14 @@ from urllib.parse import quote
 import pytest
 
 import killpoint
+from killpoint.explore.findings.finding import format_saved_notice
 from killpoint.properties._secrets import masking
 from killpoint.properties._secrets.masking import mask, mask_bytes, mask_document, note_arguments, note_settings
 from killpoint.properties.history import render
 from killpoint.pytest_plugin import masked_reports
 from killpoint.report.formatting import clean, short
+from killpoint.report.run_secrets import note_run_secrets
+from killpoint.sim.session import run
 
 SECRET = "zq7-invented-x9w4"
 LABEL = re.compile(r"\*\*\*[0-9a-f]{4}")
@@ -218,3 +221,55 @@ def test_no_output_of_a_failure_has_a_secret_unless_asked(tmp_path):
         assert not re.findall(".{0,80}zq7.{0,20}", output)
     assert SECRET in run(*replay, "--show-secrets")
     assert SECRET in run("-m", "pytest", "-k", "plain", "--killpoint-show-secrets")
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        'File "/home/ann/shopapp/shopapp/views.py", line 3',
+        "at test_shopapp.py:11 main",
+        "pytest tests/test_a.py::test_shopapp --killpoint-replay=shopapp/a.json",
+        "Shrink:   killpoint explore shopapp.scenario:Shop --out shopapp",
+        "saved in .killpoint/test_shopapp-a525a0ec.unshrunk.json while",
+    ],
+)
+def test_a_password_that_is_the_name_of_the_project_leaves_commands_and_locations_whole(text):
+    note_settings({"POSTGRES_PASSWORD": "shopapp"})
+    assert mask(text) == text
+    assert "shopapp" not in mask("login with shopapp failed for https://web/shopapp/run.py")
+
+
+def test_a_random_or_named_secret_is_masked_in_a_command_or_a_path():
+    note_settings({"MY_SECRET": "q7Zp2Lx9Vt4Rk8", "POSTGRES_PASSWORD": "shopapp"})
+    assert "q7Zp" not in mask("GET /hooks/q7Zp2Lx9Vt4Rk8/run.py")
+    assert "shopapp" not in mask("killpoint explore a.py:A --dask tcp://ann:shopapp@scheduler:8786")
+
+
+@pytest.mark.parametrize("prefix", ["", "2026-01-01 INFO key: "])
+@pytest.mark.parametrize("headers", [[], ["Proc-Type: 4,ENCRYPTED", ""]])
+def test_each_line_of_a_printed_key_is_masked(prefix, headers):
+    body = base64.encodebytes(bytes(range(150))).decode().split()
+    lines = ["-----BEGIN RSA" + " PRIVATE KEY-----", *headers, *body, "-----END RSA PRIVATE KEY-----", "ready/to/serve/requests"]
+
+    async def print_key(_host):
+        for line in lines:
+            print(prefix + line)
+
+    scenario = type("Printing", (killpoint.Scenario,), {"hosts": {"a": print_key, "b": print_key}})
+    record = run(killpoint.Schedule("printing", 0, ()), scenario)
+    note_run_secrets(record)
+    shown = "\n".join(mask(line.text) for line in record.logs)
+    assert not [line for line in body if line[:12] in shown]
+    assert lines[-1] in shown
+
+
+def test_the_first_notice_of_a_failure_is_masked(monkeypatch, tmp_path):
+    monkeypatch.setenv("MY_SECRET", SECRET)
+
+    async def log_in(_host):
+        raise PermissionError(f"{SECRET} was refused")
+
+    record = run(killpoint.Schedule("login", 0, ()), type("Login", (killpoint.Scenario,), {"hosts": {"a": log_in}}))
+    notice = format_saved_notice(tmp_path / "a.json", record)
+    assert "was refused" in notice
+    assert SECRET not in notice

@@ -60,3 +60,30 @@ def test_an_unknown_transaction_may_do_more_than_it_invoked(tmp_path: Path) -> N
     queue = edn([*((0, "enqueue", one, one) for one in "123"), (0, "dequeue", "nil", "[1]")])
     path.write_text(queue + "{:process 1 :type :invoke :f :dequeue}\n{:process 1 :type :info :f :dequeue}\n")
     assert check(path, "total-queue").status is Status.UNKNOWN
+
+
+@pytest.mark.parametrize("times", [("0.100", "0.120", "0.131", "0.140"), ("5e-05", "1.0e-4", ".25", "1.50")])
+@pytest.mark.parametrize(("read", "status"), [(3, Status.VALID), (4, Status.INVALID)])
+def test_the_times_of_a_table_may_have_any_decimals(times: tuple[str, ...], read: int, status: Status, tmp_path: Path) -> None:
+    path = tmp_path / "h.csv"
+    rows = ["0,invoke,write,3", "0,ok,write,3", "1,invoke,read,", f"1,ok,read,{read}"]
+    path.write_text("process,type,f,value,time\n" + "".join(f"{row},{time}\n" for row, time in zip(rows, times, strict=True)))
+    assert check(path, "register").status is status
+
+
+def test_only_the_nemesis_may_name_its_function_with_a_vector(tmp_path: Path) -> None:
+    path = tmp_path / "h.edn"
+    write = edn([(0, "write", "1", "1")])
+    path.write_text(write + "\n{:type :info, :process :nemesis, :f [:storage :kill], :value :one}")
+    assert check(path, "register").status is Status.VALID
+    path.write_text(write + "\n{:type :invoke, :process 1, :f [:storage :write], :value 2}")
+    with pytest.raises(ReadError, match="name of a function"):
+        check(path, "register")
+
+
+@pytest.mark.parametrize(("level", "status"), [("strong-serializable", Status.INVALID), ("PL-SS", Status.INVALID), ("PL-3", Status.VALID)])
+def test_a_level_may_have_the_name_that_elle_or_adya_gives_it(level: str, status: Status, tmp_path: Path) -> None:
+    path = tmp_path / "h.edn"
+    rows = [(0, "[[:append :x 1]]", "[[:append :x 1]]"), (1, "[[:r :x nil]]", "[[:r :x []]]"), (2, "[[:r :x nil]]", "[[:r :x [1]]]")]
+    path.write_text(edn([(process, "txn", call, result) for process, call, result in rows]))
+    assert check(path, "list-append", isolation=level).status is status

@@ -13,6 +13,7 @@ from killpoint.report.campaigns.stats import Tally
 from killpoint.sim.recovery import caller
 from killpoint.sim.schedule import Boundary, Call, Inject
 from killpoint.sim.session import run
+from killpoint.sim.world import World
 
 KILL = Inject(1.0, faults.Kill(target="db", duration=0.1))
 PUT = Call(0.0, "c1", "put", {"key": "k1", "value": 1})
@@ -400,3 +401,19 @@ def test_a_final_operation_that_hosts_refuse_for_ever_is_a_warning():
         await ask(client, "audit")
 
     assert summarize(play(after_restart("refused", verbs=["audit"]), audit=audit)) == ("valid", ["stuck-operation"])
+
+
+def test_an_idle_world_catches_up_after_a_long_outage_in_few_steps(monkeypatch):
+    async def idle(host):
+        await host.receive()
+
+    def count_and_run(world, *arguments, **options):
+        steps.append(world.now)
+        assert len(steps) < 100
+        run_to(world, *arguments, **options)
+
+    steps, run_to = [], World.run_to
+    monkeypatch.setattr(World, "run_to", count_and_run)
+    pause = Inject(1.0, faults.Pause(target="db", duration=9e8))
+    run(Schedule("idle", 1, (pause,), calm_at=9e8, catch_up=True), type("Idle", (Scenario,), {"hosts": {"db": idle}, "tolerates": 1}))
+    assert steps[-1] > 9e8
