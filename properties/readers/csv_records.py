@@ -52,8 +52,9 @@ MISSING_WORDS = frozenset({"<nil>", "<na>", "n/a", "na", "nan", "none", "null", 
 
 LONGEST_NUMBER = 1000
 NUMBER = re.compile(r"-?(?:0|[1-9]\d*)(?:\.\d+)?", re.ASCII)
-DECIMAL = re.compile(r"-?\d{0,30}\.\d{1,30}|\d(?:\.\d{1,30})?[eE]-\d{1,2}", re.ASCII)
-"""A large time with an exponent is not accepted, because a spreadsheet has then dropped digits."""
+DECIMAL = re.compile(r"-?\d{0,30}\.\d{1,30}", re.ASCII)
+SCIENTIFIC = re.compile(r"\d(?:\.(?P<decimals>\d{1,30}))?[eE](?P<exponent>[-+]?\d{1,2})", re.ASCII)
+WITH_COMMA = re.compile(r"[\d.]+,[\d,.]+", re.ASCII)
 
 
 class CsvHeader(NamedTuple):
@@ -167,6 +168,20 @@ def read_table(
     return read_records(table, table.first, path, gaps=gaps, ignored=ignored, halt=halt)
 
 
+def _parse_decimal_time(name: str, cell: str) -> float | None:
+    """Return a time that has decimals or an exponent, or else None.
+
+    Raises:
+        ValueError: The time has a comma, or has lost digits.
+    """
+    if WITH_COMMA.fullmatch(cell):
+        raise ValueError(f"{name} is {cell}, whose comma could mark decimals or thousands: save times with a decimal point and no grouping")
+    scientific = SCIENTIFIC.fullmatch(cell)
+    if scientific and int(scientific["exponent"]) > len(scientific["decimals"] or ""):
+        raise ValueError(f"{name} is {cell}, so a spreadsheet may have dropped digits: save the column as plain numbers")
+    return float(cell) if scientific or DECIMAL.fullmatch(cell) else None
+
+
 @lru_cache(1 << 14)
 def _parse_cell(name: str, cell: str) -> object:
     """Parse a cell of the named column.
@@ -183,8 +198,8 @@ def _parse_cell(name: str, cell: str) -> object:
         raise ValueError(f'{what}: leave the cell empty, or write the text with quotes in it, """{cell}"""')
     if cell.lower() in ("true", "false"):
         return cell.lower() == "true"
-    if role_of(name)[0] in TIMES and DECIMAL.fullmatch(cell):
-        return float(cell)
+    if role_of(name)[0] in TIMES and (time := _parse_decimal_time(name, cell)) is not None:
+        return time
     if NUMBER.fullmatch(cell) and len(cell) < LONGEST_NUMBER:
         number = float(cell) if "." in cell else int(cell)
         return number if str(number) == cell else cell

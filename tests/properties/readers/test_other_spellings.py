@@ -62,7 +62,7 @@ def test_an_unknown_transaction_may_do_more_than_it_invoked(tmp_path: Path) -> N
     assert check(path, "total-queue").status is Status.UNKNOWN
 
 
-@pytest.mark.parametrize("times", [("0.100", "0.120", "0.131", "0.140"), ("5e-05", "1.0e-4", ".25", "1.50")])
+@pytest.mark.parametrize("times", [("0.100", "0.120", "0.131", "0.140"), ("5e-05", "1.0e-4", ".25", "1.250E+01")])
 @pytest.mark.parametrize(("read", "status"), [(3, Status.VALID), (4, Status.INVALID)])
 def test_the_times_of_a_table_may_have_any_decimals(times: tuple[str, ...], read: int, status: Status, tmp_path: Path) -> None:
     path = tmp_path / "h.csv"
@@ -71,9 +71,17 @@ def test_the_times_of_a_table_may_have_any_decimals(times: tuple[str, ...], read
     assert check(path, "register").status is status
 
 
+@pytest.mark.parametrize(("time", "cause"), [("0,100", "comma"), ("1.70E+09", "dropped digits")])
+def test_an_ambiguous_time_is_refused_with_its_cause(time: str, cause: str, tmp_path: Path) -> None:
+    path = tmp_path / "h.csv"
+    path.write_text(f"process;type;f;value;time\n0;invoke;write;3;{time}\n")
+    with pytest.raises(ReadError, match=cause):
+        check(path, "register")
+
+
 def test_only_the_nemesis_may_name_its_function_with_a_vector(tmp_path: Path) -> None:
     path = tmp_path / "h.edn"
-    write = edn([(0, "write", "1", "1")])
+    write = edn([(0, "write", "1", "1"), (0, "read", "nil", "1")])
     path.write_text(write + "\n{:type :info, :process :nemesis, :f [:storage :kill], :value :one}")
     assert check(path, "register").status is Status.VALID
     path.write_text(write + "\n{:type :invoke, :process 1, :f [:storage :write], :value 2}")
