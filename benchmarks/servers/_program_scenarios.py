@@ -2,17 +2,13 @@
 
 # ruff: noqa: RUF012  # scenarios as users write them
 
-import json
 import socket
 import sys
-import time
-from base64 import b64decode
-from contextlib import suppress
 from pathlib import Path
 
 import amqp
 
-from killpoint import Client, Failed, Scenario, Unknown, app, faults, operation, set_up, unique
+from killpoint import Client, Scenario, Unknown, app, faults, operation, unique
 from killpoint.properties import Durable, Progress
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "examples"))
@@ -59,11 +55,7 @@ RABBITMQ_ENV = {
     "RABBITMQ_LOG_BASE": "/srv/host/log",
     "RABBITMQ_LOGS": "-",
 }
-NATS_HOSTS = ("n1", "n2", "n3")
-NATS_ROUTES = ",".join(f"nats://{name}:6222" for name in NATS_HOSTS)
-NATS_COMMAND = f"exec nats-server -n $HOSTNAME -js -sd data --cluster_name all --cluster nats://0.0.0.0:6222 --routes {NATS_ROUTES}"
 
-nats = app("sh", args=["-c", NATS_COMMAND], env={"GOMAXPROCS": "1"}, process=True, preload=False, roles={"leader": "Self is new JetStream"})
 memcached = app("memcached", args=["-u", "nobody"], process=True)
 nginx = app(
     "nginx", args=["-e", "stderr", "-c", "/srv/host/nginx.conf"], files={"nginx.conf": NGINX_CONFIG, "/var/lib/nginx/": ""}, process=True
@@ -190,53 +182,3 @@ class ZooKeeper(Killed):
         with zookeeper_lock.connect() as zk:
             zk.sync("/")
             return tuple(sorted(int(name) for name in zk.get_children("/") if name.isdigit()))
-
-
-def ask_nats(host: str, subject: str, body: str = "") -> dict:
-    """Send one request to JetStream, and return its answer."""
-    try:
-        connection = socket.create_connection((host, 4222), timeout=1.0)
-    except OSError as error:
-        raise Failed(type(error).__name__) from error
-    inbox = f"inbox.{socket.gethostname()}.{time.time_ns()}"
-    with connection, connection.makefile("rb") as lines:
-        try:
-            connection.sendall(f'CONNECT {{"verbose":false}}\r\nSUB {inbox} 1\r\nPUB {subject} {inbox} {len(body)}\r\n{body}\r\n'.encode())
-            is_answered = any(line.startswith(b"MSG") for line in lines)
-            answer = json.loads(lines.readline()) if is_answered else {"error": "closed"}
-        except (OSError, ValueError) as error:
-            raise Unknown(type(error).__name__) from error
-    if "error" in answer:
-        raise Unknown(str(answer["error"]))
-    return answer
-
-
-class Nats(Scenario):
-    """A stream with three replicas keeps each acknowledged message."""
-
-    hosts = dict.fromkeys(NATS_HOSTS, nats)
-    faults = faults.kills() | faults.partitions()
-    properties = [Durable("add", "read")]
-    calm = 15.0
-
-    @set_up(timeout=20)
-    def create_stream(self, _client: Client) -> None:
-        """Ask until the servers have elected a leader."""
-        while True:
-            with suppress(Failed, Unknown):
-                ask_nats("n1", "$JS.API.STREAM.CREATE.items", json.dumps({"name": "items", "num_replicas": 3}))
-                return
-            time.sleep(0.5)
-
-    @operation(item=unique)
-    def add(self, client: Client, item: int) -> None:
-        """Publish an item."""
-        ask_nats(client.random.choice(NATS_HOSTS), "items", str(item))
-
-    @operation(final=True, timeout=30)
-    def read(self, client: Client) -> tuple[int, ...]:
-        """List the items."""
-        host = client.random.choice(NATS_HOSTS)
-        last = ask_nats(host, "$JS.API.STREAM.INFO.items")["state"]["last_seq"]
-        answers = [ask_nats(host, "$JS.API.STREAM.MSG.GET.items", json.dumps({"seq": number})) for number in range(1, last + 1)]
-        return tuple(int(b64decode(answer["message"]["data"])) for answer in answers)

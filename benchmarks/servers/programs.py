@@ -29,7 +29,7 @@ PROGRAMS = {
     "rabbitmq": [f"{SCENARIOS}:RabbitMQ"],
     "zookeeper": [f"{SCENARIOS}:ZooKeeper"],
     "etcd": [f"{REGISTER}:NormalReads"],
-    "nats": [f"{SCENARIOS}:Nats", "--faults=kill"],
+    "nats": [f"{ROOT}/examples/bugs/nats_stream.py:Stream", "--faults=kill"],
 }
 
 
