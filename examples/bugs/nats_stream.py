@@ -15,9 +15,11 @@ from killpoint.properties import Durable
 
 HOSTS = ("n1", "n2", "n3")
 ROUTES = ",".join(f"nats://{name}:6222" for name in HOSTS)
-COMMAND = f"exec nats-server -n $HOSTNAME -js -sd data --cluster_name all --cluster nats://0.0.0.0:6222 --routes {ROUTES}"
+# Go's random choices depend on its environment, so an empty one lets a schedule replay on another machine.
+SERVER = "env -i GOMAXPROCS=1 /usr/sbin/nats-server"
+COMMAND = f"exec {SERVER} -n $HOSTNAME -js -sd data --cluster_name all --cluster nats://0.0.0.0:6222 --routes {ROUTES}"
 
-nats = app("sh", args=["-c", COMMAND], env={"GOMAXPROCS": "1"}, process=True, preload=False, roles={"leader": "Self is new JetStream"})
+nats = app("sh", args=["-c", COMMAND], process=True, preload=False, roles={"leader": "Self is new JetStream"})
 
 
 def ask(host: str, subject: str, body: str = "") -> dict:

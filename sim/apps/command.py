@@ -37,6 +37,8 @@ _DAEMON_PATH = "/usr/local/sbin:/usr/sbin:/sbin"
 """Distributions install servers here, and leave these folders out of an ordinary user's `PATH`."""
 _INHERITED = ("KILLPOINT_", "PYTHONBREAKPOINT")
 """The prefixes of the real variables that every app gets."""
+_OF_THE_SEARCH = {f"KILLPOINT_{name}" for name in ("VERBOSE", "SHRINKING", "JUDGING", "WATCHDOG", "SHOW_SECRETS")}
+"""The variables that may differ between a search and its replay.  A Go program's random choices depend on its whole environment."""
 _INHERITED_BY_PROCESSES = ("PYTHONPYCACHEPREFIX", "PYTHONHOME")
 _LEFTOVERS = (".killpoint", ".pytest_cache", ".hypothesis", "__pycache__", ".mypy_cache", ".ruff_cache")
 """Entries of the project that come and go, so that a host must not see them."""
@@ -162,7 +164,8 @@ class Command:
         env |= {"OPENBLAS_NUM_THREADS": "1", "OMP_NUM_THREADS": "1"}  # their pools start at import, and wait in busy loops
         env |= {"GRPC_DNS_RESOLVER": "native"}  # the default resolver would ask a name server
         env |= {name: os.environ[name] for name in _INHERITED_BY_PROCESSES if name in os.environ}
-        return self.merge_environment(env) | {"PYTHONDONTWRITEBYTECODE": "1", "PYTHONPATH": ":".join([str(GUEST), *self.module_path])}
+        env = {name: value for name, value in self.merge_environment(env).items() if name in self.env or name not in _OF_THE_SEARCH}
+        return env | {"PYTHONDONTWRITEBYTECODE": "1", "PYTHONPATH": ":".join([str(GUEST), *self.module_path])}
 
     def create_project(self) -> ProjectFiles:
         """Return the real files that one start of an in-process app sees."""

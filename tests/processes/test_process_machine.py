@@ -251,3 +251,11 @@ def test_each_way_to_list_proc_shows_logical_ids(script):
         print(os.readlink("/proc/self") == wanted[0], open(f"{child}/stat").read().split()[0] == wanted[1])
     """
     assert printed(play({"a": script(source)})) == ["[True, True, True]", "True True"]
+
+
+def test_the_settings_of_a_search_do_not_reach_a_host(script, monkeypatch):
+    for name in ("KILLPOINT_SHRINKING", "KILLPOINT_VERBOSE", "KILLPOINT_COLOUR"):
+        monkeypatch.setenv(name, "1")
+    names = {line.partition("=")[0] for line in printed(play({"a": script("env", "start.sh", preload=False)}))}
+    assert "KILLPOINT_COLOUR" in names
+    assert not names & {"KILLPOINT_SHRINKING", "KILLPOINT_VERBOSE"}
