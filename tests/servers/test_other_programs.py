@@ -81,6 +81,15 @@ def test_the_correction_passes(program, scenario, tmp_path):
     assert done.returncode == 0, done.stdout
 
 
+def test_the_saved_schedule_loses_a_message_in_nats():
+    require("nats")
+    if "v2.9.10" not in subprocess.run(["/usr/sbin/nats-server", "--version"], capture_output=True, text=True, check=True).stdout:
+        pytest.skip("the schedule is for NATS 2.9.10")
+    done = run_python(ROOT, "-m", "killpoint", "replay", "examples/schedules/nats-lost-message.json")
+    assert done.returncode == 1, done.stdout
+    assert "Durable(add) fails" in done.stdout
+
+
 @pytest.mark.parametrize("program", COMMANDS)
 def test_the_server_survives_crashes_and_its_runs_repeat(program):
     require(program)
