@@ -137,7 +137,7 @@ def merge_events(history: History, trace: Iterable[TraceEventLike]) -> Iterator[
             yield traced
 
 
-HIDDEN = frozenset({"boundary", "traceback", "output", "incarnation", "segment", "sent"})
+HIDDEN = frozenset({"boundary", "traceback", "output", "printed_errors", "incarnation", "segment", "sent"})
 
 
 def describe_event(event: TraceEventLike) -> str:

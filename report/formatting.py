@@ -22,6 +22,7 @@ __all__ = [
     "NAMELESS",
     "call_text",
     "clean",
+    "clean_rows",
     "connection_fault_text",
     "describe_process_call",
     "duration",
@@ -91,7 +92,8 @@ def clean(text: str, limit: int = 400) -> str:
     """Return `text` as one printable line.  Name notebook cells, mask secrets, cut the middle beyond `limit`, and escape the rest."""
     text = mask_ends(name_cells(text), limit)
     if len(text) > limit:
-        text = text[: limit - 20] + " ... " + text[-15:]
+        tail = max(limit // 3, 15)  # the end of an error often names its subject
+        text = text[: limit - tail - 5] + " ... " + text[-tail:]
     return escape_unprintable(text)
 
 
@@ -99,6 +101,14 @@ def short(text: str, limit: int) -> str:
     """Return `text` as one line of at most `limit` characters, with an ellipsis if it was cut."""
     text = clean(text, max(4 * limit, 80))
     return text if len(text) <= limit else text[: limit - 1].rstrip() + "\u2026"
+
+
+def clean_rows(text: str, most: int) -> list[str]:
+    """Return at most `most` printable rows of a text.  The last one is always kept, because an error often ends with its cause."""
+    rows = text.rstrip("\n").split("\n")
+    if len(rows) > most:
+        rows[most - 1 :] = [f"... {rows[-1]}"]
+    return [clean(row, 300) for row in rows]
 
 
 def call_text(function: str, argument: Value) -> str:

@@ -40,6 +40,7 @@ from ..sim.schedule import (
 )
 from .formatting import (
     clean,
+    clean_rows,
     describe_process_call,
     duration,
     event_text,
@@ -184,9 +185,9 @@ def output_lines(record: Record) -> list[str]:
     rows = []
     for log in shown:
         level = "" if log.level == "print" else f"{log.level}: "
-        first, *more = log.text.split("\n")[:_OUTPUT_ROWS]
-        rows.append((seconds(log.time), clean(log.host, 40), clean(level + first, 300)))
-        rows += [("", "", clean(line, 300)) for line in more]
+        first, *more = clean_rows(level + log.text, _OUTPUT_ROWS)
+        rows.append((seconds(log.time), clean(log.host, 40), first))
+        rows += [("", "", line) for line in more]
     heading = "Output of the hosts:"
     if len(shown) < len(record.logs):
         heading = f"Output of the hosts (the last {len(shown)} of {len(record.logs):,} lines; `killpoint replay --all` shows all):"

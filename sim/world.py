@@ -62,7 +62,7 @@ from .net.network import ARRIVAL, Network
 from .noise import NoiseSource
 from .recording.digest import BLOCK, Tag
 from .recording.event_log import EventLog
-from .recording.last_output import list_last_output
+from .recording.last_output import list_last_output, list_printed_errors
 from .recording.outcomes import UnsyncedLoss
 from .recording.payload import encode
 from .runtime.engine import Engine, LivelockError
@@ -685,10 +685,16 @@ class World:
     def crash(self, machine: Machine, error: str, message: str, where: str, lines: Sequence[str], *, advice: str = "") -> None:
         """Record an unexpected failure of a host's code.  `NoCrash` reports it as a violation."""
         detail: dict[str, Value] = {"error": error, "message": message, "where": where, "traceback": tuple(lines)}
-        # An exit status gives no cause, which the program has usually printed.
-        is_status = error in ("SystemExit", "Exit", "CalledProcessError")
-        if is_status and (output := list_last_output(machine.name, self.event_log.history, self.event_log.logs)):
-            detail["output"] = output
+        history, logs = self.event_log.history, self.event_log.logs
+        if error in ("SystemExit", "Exit", "CalledProcessError"):
+            # An exit status gives no cause, which the program has usually printed.
+            if output := list_last_output(machine.name, history, logs):
+                detail["output"] = output
+        elif machine.processes is not None and lines:
+            # A supervisor raises its own exception after a child has printed the cause.
+            exception = f"{error}: {message}".removesuffix(": ").partition("\n")[0]
+            if errors := list_printed_errors(machine.name, history, logs, exception):
+                detail["printed_errors"] = errors
         if advice:
             detail["advice"] = advice
         self.event_log.emit("crash", machine.name, None, detail)

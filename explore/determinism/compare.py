@@ -17,6 +17,7 @@ Cost: two runs per schedule, in parallel, and at most 17 for the quick round.
 
 from __future__ import annotations
 
+import re
 import sys
 import tempfile
 from collections import Counter
@@ -295,11 +296,15 @@ def check_determinism(
 _UNKNOWN = "a cause that was not found before the interruption"
 _SCHEDULES = "the schedules themselves: the scenario's operations generate different calls in each process"
 _WORLD = "the outside world: it differs even under identical conditions; look for a clock, unseeded randomness or an address"
+_PROCESSES = "the outside world: the first difference comes from the processes of {}"
 _HASHES = "the hash seed: look for iteration over a set of strings, or a call of hash()"
 _INTERPRETER = "the interpreter: the other version of Python or of a library behaves differently"
 _MEMORY = "memory: look for id(), the order of addresses, or the timing of garbage collection"
 _EARLIER = "the runs before it in the same process: something outlives a run"
 _GARBAGE = "the runs before it in the same process, or what their garbage does when it is collected: something outlives a run"
+
+_ADDRESS = re.compile(r"\b(\d{14,15}|(0x)?[57f][0-9a-f]{11})\b")
+"""An address of a 64-bit process, in decimal or hexadecimal digits."""
 
 _SORT_STRINGS = "Sort the set, or set `hash_seed = 0` in the scenario if the set is in a library."
 _MOVE_STATE = "Create that state inside the host's program, or run the program through killpoint.app."
@@ -345,6 +350,9 @@ def _diagnose(parameters: _CheckParameters, last: _Round, on_step: Callable[[str
         on_step(f"looking for the cause, test {step} of at most {len(circumstances)}")
         answer = parameters.last_answer(how, stop)
         if answer.digest != alone.digest:
+            # A run that differs only now and then would be blamed on whichever factor was being tested.
+            if cause not in (_WORLD, _MEMORY) and parameters.last_answer(how, stop).digest != answer.digest:
+                return _compare_traces(_WORLD, alone, answer, innocent)
             return _compare_traces(cause, alone, answer, innocent)
         innocent.update(find_differences(alone.values, answer.values))
     if left.schedule != right.schedule:
@@ -364,6 +372,11 @@ def _compare_traces(cause: str, left: ScheduleResult, right: ScheduleResult, inn
     stacks = [() if event is None else result.stacks.get(event.place, ()) for result, event in zip((left, right), events, strict=True)]
     details = [event.detail if event else "" for event in events]
     imported, is_likely = describe_differences(left.values, right.values, details, stacks[0], innocent)
+    origin = next((event.host for event in events if event is not None), "")
+    # The shuffled heap is not that of a process host, and advice about Python's objects may not apply to it.
+    if origin in left.process_hosts and cause in (_WORLD, _MEMORY) and not is_likely:
+        cause = _PROCESSES.format(origin)
+    leaked = max(right.leaked, left.leaked, key=len)
     return Divergence(
         left.number,
         (left.digest, right.digest),
@@ -371,25 +384,30 @@ def _compare_traces(cause: str, left: ScheduleResult, right: ScheduleResult, inn
         left.events[max(place - CONTEXT, 0) : place],
         events[0],
         events[1],
-        max(right.leaked, left.leaked, key=len),
+        leaked,
         stacks[0],
         stacks[1],
-        _suggest_remedies(cause, left, place, blames_import=is_likely),
+        _suggest_remedies(cause, details, left.generators, blames_import=is_likely, has_leaked=bool(leaked)),
         imported,
     )
 
 
-def _suggest_remedies(cause: str, result: ScheduleResult, place: int, *, blames_import: bool) -> tuple[str, ...]:
-    """Return advice for a cause.  `place` is the position of the first differing event among the events of `result`."""
+def _suggest_remedies(
+    cause: str, details: Sequence[str], generators: Sequence[str], *, blames_import: bool, has_leaked: bool
+) -> tuple[str, ...]:
+    """Return the advice that the cause or the `details` of the two differing events support."""
     if cause == _HASHES:
         return (_SORT_STRINGS,)
-    if cause in (_EARLIER, _GARBAGE):
+    if cause in (_EARLIER, _GARBAGE) and has_leaked:
         return (_MOVE_STATE,)
     if cause not in (_WORLD, _MEMORY):
         return ()
-    if any(" at 0x" in event.detail for event in result.events[place : place + 1]):
-        return (_DEFINE_REPR,)
-    remedies = [f"{name}: {_SEED_GENERATOR}" for name in result.generators]
-    if blames_import and cause == _WORLD:
+    one, other = (_ADDRESS.findall(detail) for detail in details)
+    if one and other and one != other:
+        return (_DEFINE_REPR,) if " at 0x" in details[0] else (_REPLACE_ID,)
+    if cause == _MEMORY:
+        return _REPLACE_ID, _ORDER_OBJECTS
+    remedies = [f"{name}: {_SEED_GENERATOR}" for name in generators]
+    if blames_import:
         remedies.append(_MOVE_VALUE)
-    return (*remedies, _REPLACE_ID, _ORDER_OBJECTS)
+    return tuple(remedies)

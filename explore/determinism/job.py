@@ -21,6 +21,7 @@ import msgspec
 from ...sim import codec
 from ...sim.base.frames import is_program
 from ...sim.control.patching import rebind_imported_names
+from ...sim.processes import find_process_hosts
 from ...sim.record import Record
 from ...sim.recording.trace import TraceEvent
 from ...sim.scenario import Scenario
@@ -78,7 +79,7 @@ class ScheduleResult(msgspec.Struct, frozen=True, omit_defaults=True):
     `schedule` is a checksum of the schedule.  `struck` lists the injected fault kinds, and `crossed` the injection points that were
     reached.  Only a traced schedule has `events`, `leaked` (see `leaks.py`), `values` (see `import_values.py`) and `stacks`, which has the
     user's frames at each place of the trace, outermost first.  `stack` is the one of the requested event.  It also has `generators`, the
-    shared random generators that the runs have drawn from.
+    shared random generators that the runs have drawn from, and the names of its `process_hosts`.
     """
 
     number: int
@@ -92,6 +93,7 @@ class ScheduleResult(msgspec.Struct, frozen=True, omit_defaults=True):
     generators: tuple[str, ...] = ()
     stacks: dict[int, tuple[str, ...]] = {}
     values: ImportValues | None = None
+    process_hosts: tuple[str, ...] = ()
 
 
 def run_schedules(request: Request, parent: Connection) -> None:
@@ -123,6 +125,7 @@ def run_schedules(request: Request, parent: Connection) -> None:
             stack = () if request.stack_at is None else stacks.get(request.stack_at, ())
             answer = msgspec.structs.replace(answer, events=tuple(_events(record)), stacks=stacks, stack=stack, values=leaks.values)
             answer = msgspec.structs.replace(answer, leaked=tuple(leaks.find_changes()), generators=leaks.list_used_generators())
+            answer = msgspec.structs.replace(answer, process_hosts=tuple(name for name, _ in find_process_hosts(scenario)))
         parent.send(answer)
         if request.unlike or done % COLLECT_EVERY == COLLECT_EVERY - 1:
             gc.collect()

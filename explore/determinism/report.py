@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from os.path import commonprefix
+
 from ...properties._secrets.masking import mask
 from .compare import DeterminismReport, Divergence
 from .job import Event
@@ -9,6 +11,8 @@ from .job import Event
 __all__ = ["describe_first_difference", "describe_replays", "divergence_lines"]
 
 _FIRST_SUSPECTS = 3
+_DETAIL = 160
+"""The most characters of an event's details."""
 
 
 def divergence_lines(scenario: str, report: DeterminismReport, *, interrupted: bool = False) -> list[str]:
@@ -40,7 +44,7 @@ def describe_first_difference(found: Divergence) -> list[str]:
     """Return the lines that announce a difference while its cause is sought."""
     lines = ["Two runs differ.  Looking for the cause; Ctrl-C reports what is known."]
     if found.left is not None or found.right is not None:
-        lines += [f"    one   {_describe_event(found.left)}", f"    other {_describe_event(found.right)}"]
+        lines += [f"    one   {_describe_event(found.left, found.right)}", f"    other {_describe_event(found.right, found.left)}"]
     lines += [f"    at {line}" for line in found.left_stack[-1:]]
     lines += [f"    differs after its import: {text}" for text in found.imported[:_FIRST_SUSPECTS]]
     return lines
@@ -64,8 +68,9 @@ def _describe_divergence(subject: str, found: Divergence) -> list[str]:
     else:
         lines.append("    First event that differs:")
         lines += [f"          {_describe_event(event)}" for event in found.before]
-        for side, event, stack in (("one  ", found.left, found.left_stack), ("other", found.right, found.right_stack)):
-            lines += [f"    {side} {_describe_event(event)}", *(f"              {line}" for line in stack)]
+        sides = ("one  ", found.left, found.right, found.left_stack), ("other", found.right, found.left, found.right_stack)
+        for side, event, other, stack in sides:
+            lines += [f"    {side} {_describe_event(event, other)}", *(f"              {line}" for line in stack)]
     if found.imported:
         lines.append("    Variables that differ after their import:")
         lines += [f"        {text}" for text in found.imported]
@@ -78,7 +83,15 @@ def _describe_divergence(subject: str, found: Divergence) -> list[str]:
     return lines
 
 
-def _describe_event(event: Event | None) -> str:
+def _describe_event(event: Event | None, other: Event | None = None) -> str:
+    """Describe an event.  Long details are cut around their first difference from those of `other`."""
     if event is None:
         return "(the run had ended)"
-    return f"{event.index:>6}  {event.time:.6f} s  {event.host:<4} {event.kind:<9} {mask(event.detail)[:160]}"
+    detail = mask(event.detail)
+    same = 0 if other is None else len(commonprefix([detail, mask(other.detail)]))  # noqa: RUF071  # these are not paths
+    quarter = _DETAIL // 4
+    if same > 3 * quarter:
+        detail = f"{detail[:quarter]} ... {detail[same - quarter :]}"
+    if len(detail) > _DETAIL:
+        detail = f"{detail[:_DETAIL]} ..."
+    return f"{event.index:>6}  {event.time:.6f} s  {event.host:<4} {event.kind:<9} {detail}"

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from contextlib import suppress
-from functools import partial
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -12,7 +11,7 @@ from msgspec.structs import replace
 from ...properties.history import Incident, Operation
 from ...sim.base.frames import is_installed
 from ...sim.base.user_errors import AuthorError
-from ...sim.execution import describe_call
+from ...sim.execution import describe_unanswered, is_answered
 from ...sim.machine import ProcessHostEngine
 from ...sim.record import Record
 from ...sim.recording.trace import TraceEvent
@@ -62,24 +61,33 @@ class _StackObserver(Observer):
         self.sites: defaultdict[int | None, dict[str, tuple[str, ...]]] = defaultdict(dict)
         self.call_stack: list[str] = []
         self._hung = hung
+        self._client = ""
         self._engines: dict[ProcessHostEngine, str] = {}
 
     def event(self, world: World, event: TraceEvent) -> None:
         hung = self._hung
-        if hung is not None and event.index == hung.invoked and hung.completed_at is not None:
-            look_before(world, hung.completed_at, partial(self._keep_call_stack, str(event.host), hung.function))
+        if hung is not None and event.index == hung.invoked:
+            self._client = str(event.host)
+            if hung.completed_at is not None:
+                look_before(world, hung.completed_at, self._keep_call_stack)
+        elif hung is not None and event.kind == "complete" and event.cause == hung.invoked:
+            if is_answered(world.machines[self._client], hung.invoked_at):
+                self.call_stack = []
         elif event.kind == "strike":
             self._engines |= {machine.processes: name for name, machine in world.machines.items() if machine.processes is not None}
         elif event.kind in _KILLS:
             self._keep_sites(world, event)
 
-    def end(self, _world: World) -> None:
+    def end(self, world: World) -> None:
+        if self._hung is not None and self._hung.completed_at is None:
+            self._keep_call_stack(world)
         for engine, host in self._engines.items():
             for strike, lines in engine.kill_sites.items():
                 self.sites[strike][host] = lines
 
-    def _keep_call_stack(self, client: str, function: str, world: World) -> None:
-        self.call_stack = describe_call(world.machines[client], function)
+    def _keep_call_stack(self, world: World) -> None:
+        if self._hung is not None and self._client:
+            self.call_stack = describe_unanswered(world.machines[self._client], self._hung)
 
     def _keep_sites(self, world: World, event: TraceEvent) -> None:
         machine = world.machines[str(event.host)]

@@ -36,7 +36,7 @@ def list_crash_cause(record: Record) -> list[str]:
     lines = [f"{detail.get('error')}: {detail.get('message', '')}".removesuffix(": ")]
     if where := detail.get("where"):
         lines.append(f"at {where}")
-    output = detail.get("output")
+    output = detail.get("output") or detail.get("printed_errors")
     if isinstance(output, tuple):
         lines += [str(row) for row in output if str(row) not in lines[0]]
     return [f"    {clean(line, 400)}" for line in lines]

@@ -1,10 +1,10 @@
-"""Show the stack of a call that made no progress.  Its timeout unwinds that stack, so a second run looks just before the timeout."""
+"""Show the stacks that a call without progress waited for.  Its timeout unwinds them, so a second run looks just before the timeout."""
 
 from __future__ import annotations
 
 from msgspec.structs import replace
 
-from ...properties.history import INFO, Operation
+from ...properties.history import Operation
 from ...properties.verdict import Verdict
 from ...sim.record import Record
 
@@ -12,28 +12,21 @@ __all__ = ["add_call_stack", "find_hung_call"]
 
 
 def find_hung_call(record: Record) -> Operation | None:
-    """Return the call that failed `Progress` after it had waited in vain, or None."""
-    for verdict in record.verdicts:
-        evidence = verdict.evidence
-        if evidence is None or "no-progress:" not in evidence.kind:
-            continue
-        for call in record.history.operations:
-            if call.id in evidence.operations and call.outcome is INFO and call.completed_at not in (None, call.invoked_at):
-                return call
-    return None
+    """Return the first call that a verdict blames for making no progress, unless it ended at once."""
+    calls = (call for verdict in record.verdicts for call in record.history.operations if _blames(verdict, call))
+    return next((call for call in calls if call.completed_at != call.invoked_at), None)
 
 
 def add_call_stack(verdict: Verdict, call: Operation, stack: list[str]) -> Verdict:
-    """Put `stack` directly below the call in the evidence of `Progress`.  Return other verdicts unchanged."""
+    """Put `stack` directly below the call in the evidence of a verdict that blames it.  Return other verdicts unchanged."""
     evidence = verdict.evidence
-    if evidence is None or "no-progress:" not in evidence.kind or call.id not in evidence.operations:
+    if evidence is None or not _blames(verdict, call):
         return verdict
-    # A thread outlives its timeout, so the stacks from the end of the run may show it again.
-    later = []
-    is_repeated = False
-    for line in evidence.lines[1:]:
-        if not line.startswith(" "):
-            is_repeated = line in stack
-        if not is_repeated:
-            later.append(line)
-    return replace(verdict, evidence=replace(evidence, lines=(*evidence.lines[:1], *stack, *later)))
+    return replace(verdict, evidence=replace(evidence, lines=(*evidence.lines[:1], *stack, *evidence.lines[1:])))
+
+
+def _blames(verdict: Verdict, call: Operation) -> bool:
+    evidence = verdict.evidence
+    if evidence is None or call.id not in evidence.operations[:1]:
+        return False
+    return "no-progress:" in evidence.kind or evidence.kind.endswith("in-flight")

@@ -1,7 +1,7 @@
 """Check whether a failure is caused by state that separate processes would not share.
 
-The schedule runs again with that state separated.  First the apps reload the stateful packages that the schedule does not name.  Then each
-start of each host gets its own content of the shared objects that runs have changed.  The state is the cause if the failure disappears.
+The schedule runs again with that state separated.  First the apps also reload the stateful packages, and the package that raised in a crash.
+Then each start of each host gets its own content of the shared objects that runs have changed.  The state is the cause if the run passes.
 
 Cost: no run if nothing is shared, and otherwise at most `MOST_SINGLES` + 4.
 """
@@ -9,8 +9,10 @@ Cost: no run if nothing is shared, and otherwise at most `MOST_SINGLES` + 4.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any
 
+from ...properties.verdict import Status
 from ...report.failures.shared_state import SharedStateCause
 from ...sim.execution import shared_state_of
 from ...sim.machine import Machine
@@ -18,10 +20,9 @@ from ...sim.record import Record
 from ...sim.rerun import Observer, rerun
 from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
-from ...sim.schedule import Schedule
 from ...sim.state import Change, Holder
 from ...sim.world import World
-from ..inspection.reloading import find_reloaded
+from ..inspection.reloading import suspect_packages
 
 __all__ = ["explain_shared_state"]
 
@@ -31,47 +32,45 @@ MOST_SINGLES = 4
 
 def explain_shared_state(record: Record, scenario: type[Scenario], stop: Callable[[], bool] = lambda: False) -> SharedStateCause | None:
     """Return the shared state without which a failing run passes, or None.  `stop` is called before each run."""
-    schedule = record.schedule
-    shared = shared_state_of(scenario.mutant(schedule.mutant).fitted(schedule.settings))
+    shared = shared_state_of(scenario.mutant(record.schedule.mutant).fitted(record.schedule.settings))
     if record.failure is None or shared is None or stop():
         return None
+    passes = partial(_passes, record, scenario)
     with ignoring_breakpoints():
         changes = shared.find_changes()
         names = tuple(dict.fromkeys(change.path for change in changes))
-        missing = tuple(package for package in find_reloaded(scenario, schedule.mutant) if package not in schedule.reload)
-        if missing and _passes(schedule.replace(reload=(*schedule.reload, *missing)), scenario, ()):
+        missing = suspect_packages(record, scenario)
+        needs_reload = bool(missing) and passes((), missing)
+        if not needs_reload and not (changes and passes(changes)):
+            return None
+        if stop() or passes(()):  # if the failure does not repeat, its absence proves nothing
+            return None
+        if needs_reload:
             return SharedStateCause(tuple(name for name in names if name.partition(".")[0] in missing), missing)
-        if not changes or stop() or not _passes(schedule, scenario, changes):
-            return None
-        if _passes(schedule, scenario, ()):  # the failure does not repeat, so its absence proves nothing
-            return None
         for name in names[:MOST_SINGLES]:
-            if len(names) > 1 and not stop() and _passes(schedule, scenario, [change for change in changes if change.path == name]):
+            if len(names) > 1 and not stop() and passes([change for change in changes if change.path == name]):
                 return SharedStateCause((name,))
     return SharedStateCause(names)
 
 
-def _passes(schedule: Schedule, scenario: type[Scenario], changes: Sequence[Change]) -> bool:
+def _passes(record: Record, scenario: type[Scenario], changes: Sequence[Change], reload: tuple[str, ...] = ()) -> bool:
     separation = _Separation(changes)
     try:
-        return rerun(schedule, scenario, separation).failure is None
+        again = rerun(record.schedule.replace(reload=(*record.schedule.reload, *reload)), scenario, separation)
     finally:
         separation.restore()
-
-
-def _select_holders(changes: Sequence[Change]) -> list[Holder]:
-    """Return a holder for each changed container or attribute."""
-    holders: dict[tuple[int, str], Holder] = {}
-    for change in changes:
-        holders.setdefault((id(change.holder), change.path), change.isolate())
-    return list(holders.values())
+    undecided = {verdict.name for verdict in record.verdicts if verdict.status is Status.UNKNOWN}
+    return again.failure is None and all(verdict.status is Status.VALID or verdict.name in undecided for verdict in again.verdicts)
 
 
 class _Separation(Observer):
     """Gives each incarnation its own value of some entries, which starts as it was before the first run.  Clients share one value."""
 
     def __init__(self, changes: Sequence[Change]) -> None:
-        self._holders = _select_holders(changes)
+        holders: dict[tuple[int, str], Holder] = {}
+        for change in changes:
+            holders.setdefault((id(change.holder), change.path), change.isolate())
+        self._holders = list(holders.values())
         self._initial = [holder.saved for holder in self._holders]
         self._original = self._read()
         self._contents: dict[object, list[list[tuple[Any, Any]]]] = {}

@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from itertools import count
 from random import Random
 from weakref import WeakKeyDictionary
 
+from ...properties.history import Incident
+from ...sim.base.frames import is_installed, strip_site_packages
 from ...sim.execution import find_apps, find_stateful_packages, first_scenario_problem
+from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Call
 from ...sim.session import Session
+from ...sim.state import is_library
 from .arguments import draw_value
 
-__all__ = ["find_reloaded"]
+__all__ = ["find_reloaded", "suspect_packages"]
 
 _INTERVAL = 0.5
 """The virtual seconds before each call of the probe."""
@@ -40,3 +45,18 @@ def _list_calls(scenario: type[Scenario]) -> Iterator[Call]:
     for number, spec in enumerate(specs * 2, 1):
         arguments = {name: draw_value(random, values, numbers) for name, values in spec.arguments.items()}
         yield Call(number * _INTERVAL, clients[number % len(clients)], spec.name, arguments)
+
+
+def suspect_packages(record: Record, scenario: type[Scenario]) -> tuple[str, ...]:
+    """Return the packages that a failing run does not reload, although their state may have caused the failure.
+
+    Besides the stateful packages, that is one that crashed an in-process app, as with "option 'port' is already defined".
+    """
+    mutant = record.schedule.mutant
+    packages = list(find_reloaded(scenario, mutant))
+    crashes = [event for event in record.history if isinstance(event, Incident) and event.kind == "crash"]
+    where = str(crashes[-1].detail.get("where")) if crashes else ""
+    if is_installed(where) and crashes[-1].host in find_apps(scenario.mutant(mutant), Session):
+        packages.append(re.split("[/.]", strip_site_packages(where))[0])
+    reloadable = (package for package in dict.fromkeys(packages) if package.isidentifier() and is_library(package))
+    return tuple(package for package in reloadable if package not in record.schedule.reload)

@@ -22,22 +22,30 @@ class FaultContext:
         self._down: dict[str, tuple[Incident, Incident | None]] = {}
         """For each host, the incident that began its last outage, and the one that ended it, if any."""
         self._last_observation: dict[str, Observe] = {}
-        self._has_host_events = False
-        """Whether the history records host starts, so that the absence of outages is meaningful."""
+        self._first_start: float | None = None
+        """The time of the first start of a host.  If the history has none, the absence of outages means nothing."""
+        self._set_ups: set[str] = set()
+        """The hosts that start after the system's hosts and before time 0.  They are meant to end."""
 
     def feed(self, event: Event) -> None:
         """Process the next event."""
         if isinstance(event, Observe):
             self._last_observation[event.host] = event
-        elif isinstance(event, Incident) and event.host is not None:
+        elif isinstance(event, Incident) and event.host is not None and event.host not in self._set_ups:
             if event.kind in _ENDS:
                 self._down[event.host] = event, None
             elif event.kind in ("start", "restart"):
-                self._has_host_events = True
+                self._note_start(event.host, event)
                 if event.host in self._down:
                     self._down[event.host] = self._down[event.host][0], event
             elif event.kind == "remove":
                 self._down.pop(event.host, None)
+
+    def _note_start(self, host: str, event: Incident) -> None:
+        if self._first_start is None:
+            self._first_start = event.time
+        elif event.kind == "start" and self._first_start < event.time < 0:
+            self._set_ups.add(host)
 
     def describe_outages(self, since: int) -> dict[str, str]:
         """Map each host that was down after the event index `since` to a description of its last outage."""
@@ -53,7 +61,9 @@ class FaultContext:
 
         If no host was down and the history records host starts, the first line states that.
         """
-        lines = [*self.describe_outages(since).values()] or ["no host was down meanwhile"] * self._has_host_events
+        lines = [*self.describe_outages(since).values()]
+        if not lines and self._first_start is not None:
+            lines.append("no host was down meanwhile")
         for host, event in self._last_observation.items():
             if event.index > since:
                 told = ", ".join(f"{name} {_format_value(value)}" for name, value in event.values.items())
@@ -64,7 +74,7 @@ class FaultContext:
 
 def _describe_outage_cause(event: Incident) -> str:
     error = event.detail.get("error")
-    return f"{_ENDS[event.kind]}{f' with {error}' if event.kind == 'crash' and error else ''}"
+    return f"{_ENDS[event.kind]}{f' with {error}' if error else ''}"
 
 
 def _format_value(value: Value) -> str:

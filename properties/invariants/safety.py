@@ -21,7 +21,7 @@ from ..judged import Judged, Need
 from ..verdict import Evidence, Monitor, Property, Status, Verdict, flatten_items
 from .selectors import NEVER_CALM, SHOWN, Pairing, Selector, need_selection, results_of, selector_name
 
-__all__ = ["Converges", "NoCrash", "NoDuplicates", "add_no_crash"]
+__all__ = ["Converges", "NoCrash", "NoDuplicates", "add_no_crash", "describe_output"]
 
 
 @dataclass(frozen=True)
@@ -69,6 +69,15 @@ def _texts(value: Value) -> tuple[Value, ...]:
     return value if isinstance(value, tuple) else ()
 
 
+def describe_output(crash: Incident) -> list[str]:
+    """Return the indented lines with the output that a crash event has kept."""
+    lines = []
+    for key, heading in ("output", "its last output"), ("printed_errors", "earlier errors in its output"):
+        if rows := _texts(crash.detail.get(key)):
+            lines += [f"    {heading}:", *(f"        {row}" for row in rows)]
+    return lines
+
+
 class _CrashMonitor:
     kinds = (Incident,)
 
@@ -101,8 +110,7 @@ class _CrashMonitor:
         lines += [f"    called at {file}:{line} in {name}" for file, line, name in reversed(frames[:-1][-CALLERS:])]
         if len(frames) - 1 > CALLERS:
             lines.append(f"    (the innermost {CALLERS + 1} of {len(frames)} frames)")
-        if output := _texts(event.detail.get("output")):
-            lines += ["    its last output:", *(f"        {line}" for line in output)]
+        lines += describe_output(event)
         if advice := event.detail.get("advice"):
             lines.append(str(advice))
         hosts = (event.host,) if event.host else ()

@@ -15,7 +15,7 @@ from ..history import Operation, Outcome, render
 from ..models.counter import Counter
 from ..models.queues import Container, FifoQueue, PriorityQueue, Stack
 from ..models.unordered_queue import UnorderedQueue
-from ..specification import Impossible, Refusal, Specification, call_of
+from ..specification import Impossible, Refusal, Specification, SpecificationError, call_of, unknown_of
 from .search import PartialLinearization
 from .specialized.register import INVOKED_LATER, NEVER_WRITTEN
 from .specialized.result import returned
@@ -66,7 +66,7 @@ def explain(
     why = _explain_refusal(specification, deepest, given)
     rows.append((stuck, f"cannot be placed: {why}"))
     rows += [(operation, _explain_candidate(specification, deepest, operation)) for operation in others[:SHOWN]]
-    result_filter = _ResultFilter(specification, [operation for operation, _note in rows])
+    result_filter = _ResultFilter(specification, [operation for operation, _note in rows], deepest)
     ids = {operation.id for operation, _note in rows}
     ended = {operation.id: operation for operation in whole if operation.id in ids}
     lines = _format_table([(ended.get(operation.id, operation), remark) for operation, remark in rows], result_filter, places)
@@ -93,19 +93,31 @@ def explain_candidates(specification: Specification, deepest: PartialLinearizati
 
 
 class _ResultFilter:
-    """A filter that shows only the results of reads, and of functions that return a value.
+    """A filter that shows only the results of reads, of functions that return a value, and of a function whose result is refused.
 
     For those operations even None is informative, as in a read of an unwritten register.  For a write it is not.
     """
 
-    def __init__(self, specification: Specification, operations: Sequence[Operation]) -> None:
+    def __init__(self, specification: Specification, operations: Sequence[Operation], deepest: PartialLinearization) -> None:
         self._specification = specification
         self._functions_with_results = {operation.function for operation in operations if operation.ok and _has_result(operation)}
+        if _is_result_refused(specification, deepest):
+            self._functions_with_results.add(deepest.stuck.function)
 
     def should_show(self, operation: Operation) -> bool:
         """Return True if this operation's result should be shown."""
         finds = operation.function in self._functions_with_results or self._specification.pure(call_of(operation))
         return operation.ok and (finds or _has_result(operation))
+
+
+def _is_result_refused(specification: Specification, deepest: PartialLinearization) -> bool:
+    """Return True if the specification refuses the stuck operation, but would accept it without its result."""
+    if not deepest.stuck.ok or not isinstance(specification.step(deepest.state, call_of(deepest.stuck)), Refusal):
+        return False
+    try:
+        return not isinstance(specification.step(deepest.state, unknown_of(deepest.stuck)), Refusal)
+    except SpecificationError:  # a model need not handle an outcome that its history lacks
+        return False
 
 
 def _has_result(operation: Operation) -> bool:

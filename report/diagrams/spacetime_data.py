@@ -232,7 +232,7 @@ def _visible_details(event: TraceEvent, caused: bool, strike: Strike | None) -> 
 
 def _lines(key: str, value: Value) -> str:
     """Format a value on one line, except that a traceback and output keep their lines."""
-    if key in ("traceback", "output"):
+    if key in ("traceback", "output", "printed_errors"):
         text = "\n".join(map(str, value)) if isinstance(value, tuple) else str(value)
         return "\n".join(clean(line.rstrip(), 200) for line in text.split("\n")[-60:])
     return value_text(value)

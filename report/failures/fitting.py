@@ -1,14 +1,20 @@
-"""Fit lines into the width and height of a short report."""
+"""Fit lines into the width and height of a short report.
+
+A line is identified by its two ends, such as an exception's type and the end of its message.  So a long line is wrapped, a path loses its
+outer folders, and a very long line loses its middle.  If that is not enough, whole lines are left out.
+"""
 
 from __future__ import annotations
 
 import re
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Sequence
+from itertools import accumulate, chain
 
 from ...properties._secrets.masking import mask
-from ..formatting import format_count, short
+from ..formatting import format_count
 
-__all__ = ["WIDTH", "fit_lines", "note_omission", "wrap_line", "wrap_lines"]
+__all__ = ["WIDTH", "abridge_line", "fit_lines", "note_omission", "wrap_line", "wrap_lines"]
 
 WIDTH = 100
 """The columns of a short report.  Only a command or a path is longer, so that it can be copied."""
@@ -16,10 +22,18 @@ WIDTH = 100
 _BREAKS = re.compile(r"(?<=[.;]) +|(?<=\w:) +| +(?=<- )"), re.compile(r"(?<=,) +| +(?=\()"), re.compile(" +")
 """The places at which a line may continue on the next one, the best first."""
 _PADDING = re.compile(r"(?<=\S) {3,}")
+_OUTER_FOLDERS = re.compile(r"(?<![^\s(\[])/(?:[^\s/]+/)+(?=[^\s/]+/[^\s/:]+:\d)")
+"""The absolute path of a frame, without its last folder and its file."""
+
+_ROWS = 4
+"""The rows that one line may take, however little room there is."""
 
 
 def wrap_line(line: str, most: int | None = None, *, indent: int | None = None) -> list[str]:
-    """Break a line, at a clause if possible.  Cut it after `most` lines.  Further lines start at column `indent`."""
+    """Break a line, at a clause if possible.  Further rows start at column `indent`.
+
+    With `most`, the row of that number takes all the rest, and a word that is too long for an earlier row is split.
+    """
     line = mask(line)  # a break could separate a secret from its name
     if len(line) <= WIDTH:
         return [line]
@@ -30,11 +44,27 @@ def wrap_line(line: str, most: int | None = None, *, indent: int | None = None) 
     lines: list[str] = []
     while len(line) > WIDTH and len(lines) + 1 != most:
         space = _find_break(line, indent)
-        if space is None:
+        if space is not None and (most is None or space.start() <= WIDTH):
+            end, start = space.span()
+        elif most is not None:
+            end = start = WIDTH
+        else:
             break
-        lines.append(line[: space.start()])
-        line = " " * indent + line[space.end() :]
-    return [*lines, line if most is None else short(line, WIDTH)]
+        lines.append(line[:end])
+        line = " " * indent + line[start:]
+    return [*lines, line]
+
+
+def abridge_line(line: str, most: int = _ROWS, *, indent: int | None = None) -> list[str]:
+    """Wrap a line into at most `most` rows.  Shorten the paths of frames first, and then cut the middle of the last row."""
+    line = mask(line)
+    if len(line) > WIDTH:
+        line = _OUTER_FOLDERS.sub("\u2026/", line)
+    *rows, last = wrap_line(line, most, indent=indent)
+    if len(last) > WIDTH:
+        head = WIDTH // 2 if not rows else len(last) - len(last.lstrip()) + WIDTH // 8
+        last = f"{last[:head].rstrip()} \u2026 {last[head + 3 - WIDTH :].lstrip()}"
+    return [*rows, last]
 
 
 def _find_break(line: str, indent: int) -> re.Match[str] | None:
@@ -48,23 +78,34 @@ def _find_break(line: str, indent: int) -> re.Match[str] | None:
     return fitting[-1] if fitting else next(iter(spaces), None)
 
 
-def wrap_lines(lines: Iterable[str], most: int | None = None, *, indent: int | None = None) -> list[str]:
+def wrap_lines(lines: Iterable[str]) -> list[str]:
     """Apply `wrap_line` to each line."""
-    return [part for line in lines for part in wrap_line(line, most, indent=indent)]
+    return [part for line in lines for part in wrap_line(line)]
 
 
-def fit_lines(lines: Sequence[str], room: int, *, indent: int | None = None) -> list[str]:
-    """Return at most `room` lines, but at least one.  Long lines are cut first, and then the middle is left out."""
-    for most in room, 2, 1:
-        wrapped = wrap_lines(lines, max(most, 1), indent=indent)
-        if len(wrapped) <= max(room, 1):
-            return wrapped
-    if room <= 1:
-        hint = f" (-v shows {format_count(len(lines) - 1, 'more line')})"
-        return [short(lines[0], WIDTH - len(hint)) + hint]
-    head = room // 2
-    tail = len(lines) - (room - head - 1)
-    return [*wrapped[:head], note_omission(tail - head, "more line"), *wrapped[tail:]]
+def fit_lines(lines: Sequence[str], room: int, *, indent: int | None = None, fewest: int = _ROWS) -> list[str]:
+    """Return at most `room` rows, unless the first line alone needs more.  Each line that is shown may take `fewest` rows."""
+    for most in range(max(room, fewest), fewest - 1, -1):
+        wrapped = [abridge_line(line, most, indent=indent) for line in lines]
+        if len(lines) <= 1 or sum(map(len, wrapped)) <= room:
+            return list(chain.from_iterable(wrapped))
+    if len(wrapped[0]) >= room:
+        return abridge_line(f"{lines[0]} (-v shows {format_count(len(lines) - 1, 'more line')})", fewest, indent=indent)
+    head, tail = _choose_gap(lines, [len(rows) for rows in wrapped], room - 1)
+    return [*chain.from_iterable(wrapped[:head]), note_omission(tail - head, "more line"), *chain.from_iterable(wrapped[tail:])]
+
+
+def _choose_gap(lines: Sequence[str], sizes: Sequence[int], room: int) -> tuple[int, int]:
+    """Return the start and the end of the lines to leave out, so that the `sizes` of the others fit `room`."""
+    depths = [len(line) - len(line.lstrip()) for line in lines]
+    starts = list(accumulate(sizes, initial=0))
+    tail_room = min(max((room + 1) // 2, sizes[-1]), room - sizes[0])
+    for tail in range(bisect_left(starts, starts[-1] - tail_room), len(lines)):
+        head = bisect_right(starts, room - (starts[-1] - starts[tail])) - 1
+        # A line without its heading would seem to belong to another, such as a frame to the wrong thread.
+        if depths[tail] <= min(depths[head:tail]):
+            return head, tail
+    return bisect_right(starts, room) - 1, len(lines)
 
 
 def note_omission(count: int, noun: str) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ...sim.record import Handling, Record
-from ..formatting import clean, seconds
+from ..formatting import clean, clean_rows, seconds
 from ..handled import difference_lines, file_lines, tail_lines
 from ..unreached import unreached_lines
 from ..verdicts import indent_lines
@@ -26,6 +26,6 @@ def logged_error_lines(record: Record) -> list[str]:
         return []
     for log in reversed(record.logs):
         if log.level in ("error", "critical"):
-            rows = [clean(line, 300) for line in log.text.split("\n")[:_ROWS]]
+            rows = clean_rows(log.text, _ROWS)
             return [f"Last error in the log, from {clean(log.host, 40)} at {seconds(log.time)}:", *indent_lines(rows)]
     return []

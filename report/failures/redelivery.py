@@ -37,7 +37,7 @@ class Redelivery(msgspec.Struct, frozen=True):
 
 
 def redelivery_lines(report: Redelivery | None) -> list[str]:
-    """Return the places of the items, and advice."""
+    """Return the places of the items, and the results of longer waits."""
     if report is None:
         return []
     lines = ["When the run ended, a server still held missing items:"]
@@ -48,7 +48,7 @@ def redelivery_lines(report: Redelivery | None) -> list[str]:
         lines.append(f"    and {len(report.held) - _SHOWN:,} more")
     if report.passes_with is not None:
         return [*lines, f"They are only late: this schedule passes with `calm = {report.passes_with:g}` in the scenario."]
+    lines.append(f"The schedule still fails after a wait of {report.fails_with:,g} virtual seconds.  Longer waits were not checked.")
     if report.lock:
-        return [*lines, f"They may be waiting for {clean(report.lock, 100)}, which has no timeout."]
-    advice = "If they are redelivered later, shorten that timeout, or set the scenario's `calm` above it."
-    return [*lines, f"The schedule still fails after a wait of {report.fails_with:,g} virtual seconds.  {advice}"]
+        lines.append(f"Nothing releases {clean(report.lock, 100)}, which has no timeout.")
+    return lines

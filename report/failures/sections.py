@@ -8,21 +8,26 @@ from itertools import groupby
 import msgspec
 
 from ...properties.history import Incident
+from ...properties.invariants.safety import describe_output
 from ...properties.verdict import Status, Verdict
-from ...sim.record import Record
+from ...sim.record import LogLine, Record
+from ...sim.recording import is_error_row
 from ..formatting import clean, format_count, seconds
 from ..text import ScheduleRow, explain_process_names, list_run_rows
 from ..verdicts import columns, indent_lines, verdict_lines
-from .fitting import WIDTH, fit_lines, note_omission, wrap_line, wrap_lines
+from .fitting import WIDTH, abridge_line, fit_lines, note_omission, wrap_lines
 from .races import Interleaving, Interruption, RaceLine, RaceReport, race_report_lines
 from .tracebacks import find_own_frame, fold_tracebacks, read_crash_frames
 
 __all__ = ["fit_output", "fit_races", "fit_schedule", "fit_violation"]
 
-_REASON_LINES = 3
+_OTHER_FAILURES = 3
+"""The lines for the other properties that failed."""
 _FEWEST_LINES = 5
 """A lost update needs two reads, two writes and the interruption."""
-_SERIOUS = "warning", "error", "critical"
+_ERRORS = "error", "critical"
+_OUTPUT_ROWS = 3
+"""The most rows for one line of output."""
 _LOGS = 500
 """How many of the last log lines are examined.  A printed traceback has one for each row."""
 
@@ -39,7 +44,7 @@ def fit_violation(record: Record, room: int) -> list[str]:
         evidence = explained
     others = dict.fromkeys(verdict_lines(verdict)[0] for verdict in record.verdicts if verdict.status is Status.INVALID)
     others.pop(reason, None)
-    return [*wrap_line(reason, _REASON_LINES), *fit_lines(evidence, room), *fit_lines(list(others), _REASON_LINES)]
+    return [*abridge_line(reason), *fit_lines(evidence, room), *fit_lines(list(others), _OTHER_FAILURES, fewest=2)]
 
 
 def _describe_exception(failure: Verdict, record: Record) -> list[str]:
@@ -47,12 +52,13 @@ def _describe_exception(failure: Verdict, record: Record) -> list[str]:
     if failure.evidence is None or not failure.evidence.kind.startswith("crash:"):
         return []
     crash = next((event for event in record.history if isinstance(event, Incident) and event.index in failure.evidence.events), None)
-    if crash is None or "output" in crash.detail or not (frames := read_crash_frames(crash.detail)):
+    if crash is None or not (frames := read_crash_frames(crash.detail)):
         return []
     own = find_own_frame(frames)
     lines = [*failure.evidence.lines[:1], f"    at {own}"]
     if own is not frames[0]:
         lines.append(f"    raised in {frames[0].source}")
+    lines += describe_output(crash)
     if advice := crash.detail.get("advice"):
         lines.append(str(advice))
     return indent_lines(clean(line, 2000) for line in lines)
@@ -73,7 +79,7 @@ def fit_schedule(record: Record, room: int) -> list[str]:
         ending = [note_omission(len(rows) - sum(map(len, groups)), "more line"), *ending]
     lines = indent_lines(columns([(group[0].cells[0], _describe_group(group)) for group in groups]))
     times = max((len(group[0].cells[0]) for group in groups), default=0)
-    return fit_lines(lines, room, indent=times + 8) + ending
+    return fit_lines(lines, room, indent=times + 8, fewest=1) + ending
 
 
 def _group_calls(rows: Sequence[ScheduleRow]) -> list[list[ScheduleRow]]:
@@ -101,7 +107,7 @@ def fit_races(report: RaceReport | None, room: int) -> list[str]:
         lines = race_report_lines(msgspec.structs.replace(report, interleavings=reduced))
         if len(wrap_lines(lines)) <= room:
             break
-    return fit_lines(lines, room)
+    return fit_lines(lines, room, fewest=2)
 
 
 def _keep_lines(interleaving: Interleaving, most: int) -> Interleaving:
@@ -128,20 +134,32 @@ def _keep_lines(interleaving: Interleaving, most: int) -> Interleaving:
 
 
 def fit_output(record: Record, room: int) -> list[str]:
-    """Return the last distinct lines that the hosts printed or logged.  Warnings and errors are kept first."""
+    """Return the last distinct lines that the hosts printed or logged.
+
+    Errors are kept first, then warnings, and among equals the lines of the hosts that the evidence names.
+    """
     every = list(fold_tracebacks(record.logs[-_LOGS:]))
-    if not every:
-        return []
-    if room < 2:
-        return [f"Output of the hosts: {format_count(len(record.logs), 'line')} (-v shows more)"]
-    latest = {(log.host, log.text): place for place, log in enumerate(every)}
-    kept = sorted(latest.values(), key=lambda place: (every[place].level in _SERIOUS, place))[1 - room :]
-    rows = []
-    for place in sorted(kept):
+    evidence = None if record.failure is None else record.failure.evidence
+    named = () if evidence is None else evidence.hosts
+
+    def rank(place: int) -> tuple[bool, bool, bool, int]:
         log = every[place]
+        return log.level in _ERRORS or is_error_row(log.text), log.level == "warning", log.host in named, place
+
+    latest = {(log.host, log.text): place for place, log in enumerate(every)}
+    ranked = sorted(latest.values(), key=rank, reverse=True)
+    for count in range(min(len(ranked), room - 1), 0, -1):
+        lines = _format_output([every[place] for place in sorted(ranked[:count])], room - 1)
+        if len(lines) < room:
+            return ["Output of the hosts:" if count >= len(record.logs) else "Output of the hosts (-v shows more):", *lines]
+    return [f"Output of the hosts: {format_count(len(record.logs), 'line')} (-v shows more)"] if every else []
+
+
+def _format_output(logs: Sequence[LogLine], room: int) -> list[str]:
+    rows = []
+    for log in logs:
         level = "" if log.level == "print" else f"{log.level}: "
         rows.append((seconds(log.time), clean(log.host, 40), clean(level + log.text)))
-    heading = "Output of the hosts:" if len(kept) >= len(record.logs) else "Output of the hosts (-v shows more):"
     lines = indent_lines(columns(rows))
     text_column = len(lines[0]) - len(rows[0][-1].rstrip())
-    return [heading, *fit_lines(lines, room - 1, indent=text_column + 2)]
+    return [row for line in lines for row in abridge_line(line, min(room, _OUTPUT_ROWS), indent=text_column + 2)]

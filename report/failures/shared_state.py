@@ -48,5 +48,5 @@ def shared_cause_lines(cause: SharedStateCause | None) -> list[str]:
     lines = [f"Shared state causes this failure: the run passes if each start of a host has its own {state}."]
     if cause.packages:
         packages = ", ".join(f'"{clean(package, 60)}"' for package in cause.packages)
-        return [*lines, f"This schedule does not reload it.  Explore again, or pass reload=[{packages}] to killpoint.app."]
+        return [*lines, f"This schedule does not reload it.  Pass reload=[{packages}] to killpoint.app."]
     return [*lines, f"Separate processes do not share it.  {_ADVICE}"]

@@ -6,7 +6,7 @@ import re
 from typing import NamedTuple
 
 from ...properties._secrets.masking import mask
-from .text import format_bytes
+from .text import abbreviate, format_bytes
 
 __all__ = ["RespValue", "format_reply", "format_word", "parse_value", "split_inline"]
 
@@ -112,7 +112,7 @@ def format_reply(value: RespValue, depth: int = 0) -> str:
     if value.type in "$=":
         return f"'{format_bytes(value.data[4:] if value.type == '=' else value.data)}'"
     if value.type not in "*~>%":
-        return mask(value.data.decode(errors="replace"))[:200]
+        return abbreviate(mask(value.data.decode(errors="replace")), 200)
     shown = [format_reply(item, depth + 1) for item in value.items[:_SHOWN_ITEMS] if depth < _SHOWN_DEPTH]
     more = [f"\u2026 {len(value.items) - len(shown):,} more"] if len(value.items) > len(shown) else []
     if value.type == "%":

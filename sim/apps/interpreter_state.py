@@ -9,7 +9,6 @@ from __future__ import annotations
 import multiprocessing.util
 import os
 import sys
-import traceback
 import typing
 from collections.abc import Container, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -18,7 +17,6 @@ from types import ModuleType
 from typing import TYPE_CHECKING
 from weakref import WeakValueDictionary
 
-from ..base.frames import ADVICE, is_installed, is_program
 from ..interpose import current as running
 from ..interpose.filesystem.project_files import ProjectFiles
 from ..threaded.context import here
@@ -88,8 +86,8 @@ class InterpreterState:
             _clear_typing_caches()
         probe = active_probe()
         probed = None if probe is None else probe.start(packages)
-        self._packages: Container[str] = packages | world.config.reload if probed is None else probed
-        self._modules = HostModules(self._packages, self._outside, project, hidden=probed is not None or bool(world.config.reload))
+        reloaded: Container[str] = packages | world.config.reload if probed is None else probed
+        self._modules = HostModules(reloaded, self._outside, project, hidden=probed is not None or bool(world.config.reload))
         self._is_outside = False
         variables = {os.fsencode(name): os.fsencode(value) for name, value in env.items()}
         self._identity: list[Swap] = [
@@ -121,19 +119,6 @@ class InterpreterState:
         _exchange(self._identity)
         _exchange(self._imports)
         self._modules.uninstall()
-
-    def suggest_reload(self, error: BaseException) -> None:
-        """Add advice to an uncaught error that a shared package raised while one of the app's modules was executing.
-
-        Such an error often means that the package remembers an earlier start, as in "option 'port' is already defined".
-        """
-        frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__) if is_program(frame.f_code.co_filename)]
-        if not frames or not is_installed(frames[-1].f_code.co_filename) or isinstance(error, OSError | ImportError):
-            return
-        package = frames[-1].f_globals.get("__name__", "").partition(".")[0]
-        if package not in self._packages and any(frame.f_code.co_name == "<module>" for frame in frames):
-            advice = f'if {package} remembers an earlier start of the program, pass reload=["{package}"] to killpoint.app'
-            vars(error)[ADVICE] = advice
 
     @contextmanager
     def _outside(self) -> Iterator[None]:

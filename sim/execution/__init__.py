@@ -29,7 +29,7 @@ from .schedule_validation import find_unknown_names, find_unknown_names_in
 from .settings import MARKER_SETTINGS, describe_place, list_misplaced
 from .shared_arguments import can_share, share_arguments
 from .shared_state import shared_state_of
-from .stuck import CycleWatch, describe_call, report_busy, report_stuck
+from .stuck import CycleWatch, describe_unanswered, is_answered, report_busy, report_stuck
 from .unique_values import count_unused, has_unique, map_unique, number_in_order, renew_unique
 from .validation import first_scenario_problem, list_properties_in, list_spelling_warnings
 
@@ -43,7 +43,8 @@ __all__ = [
     "argument_pool",
     "await_programs",
 ]
-__all__ += ["can_share", "classify_message", "count_unused", "describe_call", "describe_place", "fill", "fill_keys", "find_apps"]
+__all__ += ["can_share", "classify_message", "count_unused", "describe_place", "describe_unanswered"]
+__all__ += ["fill", "fill_keys", "find_apps", "is_answered"]
 __all__ += ["find_keys", "find_layout", "find_returned", "find_stateful_packages", "find_unknown_names"]
 __all__ += ["find_unknown_names_in", "first_scenario_problem", "guess_effects", "has_unique"]
 __all__ += ["is_pool", "is_read", "is_server", "list_chosen_keys", "list_leaves", "list_misplaced", "list_parts"]

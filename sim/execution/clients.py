@@ -20,7 +20,7 @@ from ..world import World
 from .cancelling import Canceller
 from .operations import execute_in_thread, execute_operation, revise_outcome
 from .shared_clients import serve_together
-from .stuck import describe_call
+from .stuck import describe_call, is_answered
 
 __all__ = ["Clients"]
 
@@ -257,15 +257,13 @@ class Clients:
         log.record(end)
 
     def _note_reply(self, client: _ClientState, invoke: Invoke, end: Complete) -> None:
-        heard_after = client.machine.heard_at - invoke.time
         if end.outcome is OK:
-            client.has_reply = heard_after > 0
+            client.has_reply = client.machine.heard_at > invoke.time
             if client.has_reply:
                 self.first_success = self.first_success or end
                 self.last_success = end
             return
-        # A call that got a greeting or a handshake, and then waited for most of its time, has had no reply.
-        client.has_reply = 2 * heard_after > end.time - invoke.time
+        client.has_reply = is_answered(client.machine, invoke.time)
         if client.has_reply and end.outcome is FAIL:
             self.refused.add(end.operation)
 

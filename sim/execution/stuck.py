@@ -12,13 +12,14 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
+from ...properties.history import INFO, Operation
 from ..runtime.wait_cycles import find_deadlocked, report_cycle
 from ..runtime.wait_text import WaitText
 
 if TYPE_CHECKING:
     from ..machine import Machine
 
-__all__ = ["CycleWatch", "describe_call", "describe_waits", "report_busy", "report_stuck"]
+__all__ = ["CycleWatch", "describe_call", "describe_unanswered", "describe_waits", "is_answered", "report_busy", "report_stuck"]
 
 PATIENCE = 60.0
 """The virtual seconds for which a cycle must last if a third party could end it, for example by cancelling a task."""
@@ -46,25 +47,45 @@ def describe_waits(machines: Iterable[Machine], *, fold_idle: bool = False) -> l
     return lines + [f"{', '.join(dict.fromkeys(hosts))}: {summary}" for summary, hosts in idle.items()]
 
 
+def is_answered(client: Machine, invoked_at: float) -> bool:
+    """Return True if the unsuccessful call that a client ends now has had a reply.
+
+    A call that got a greeting or a handshake, and then waited for most of its time, has had none.
+    """
+    return 2 * (client.heard_at - invoked_at) > client.world.now - invoked_at
+
+
 def describe_call(client: Machine, function: str) -> list[str]:
-    """Return the waits of a client with their stacks, beginning with its latest call of the operation `function`."""
+    """Return the stack of a client's call of the operation `function`, and those of the tasks and threads that it waits for."""
     if client.engine is None:
         return []
     text = WaitText(client.engine.list_waits())
-    newest_first = reversed(text.select_relevant())
-    waits = sorted(newest_first, key=lambda wait: all(frame.f_code.co_name != function for frame in wait.frames))
+    # A decorated or assigned operation runs under another name.
+    waits = text.select_call(function) or text.select_relevant()[::-1]
     return text.describe(waits, prefix=f"{client.name}: ")
+
+
+def describe_unanswered(client: Machine, call: Operation) -> list[str]:
+    """Return the waits of an open call in a traced run: its own, and those of the hosts that a chain of messages has reached since."""
+    machines = client.world.machines
+    reached = {client.name: client}
+    for event in client.world.event_log.trace or ():
+        if event.kind == "send" and event.index > call.invoked and event.host in reached:
+            target = machines.get(str(event.detail["to"]))
+            if target is not None and target.role != "client":
+                reached[target.name] = target
+    del reached[client.name]
+    # A refused call does not wait, but the stacks of its host show why that host does not listen.
+    own = describe_call(client, call.function) if call.outcome is INFO else []
+    return own + describe_waits(reached.values(), fold_idle=True)
 
 
 def report_stuck(machine: Machine, *others: Machine, advice: str = "") -> None:
     """Record that the program of a host can never return, because nothing is left that could wake its threads and tasks.
 
-    The report also shows the waits of the hosts in `others`, and ends with `advice`.
+    The report also shows the waits of the hosts in `others`.  It ends with `advice`, unless a cycle of waits is the cause.
     """
-    footer = describe_waits(others)
-    if advice:
-        footer.append(advice)
-    _report(machine, "Hang", [], footer)
+    _report(machine, "Hang", [], describe_waits(others), advice)
 
 
 def report_busy(machine: Machine, reason: str) -> None:
@@ -72,7 +93,7 @@ def report_busy(machine: Machine, reason: str) -> None:
     _report(machine, "Unfinished", [reason], [])
 
 
-def _report(machine: Machine, kind: str, heading: list[str], footer: list[str]) -> None:
+def _report(machine: Machine, kind: str, heading: list[str], footer: list[str], advice: str = "") -> None:
     assert machine.engine is not None
     waits = machine.engine.list_waits()
     if machine.processes is not None:
@@ -84,6 +105,8 @@ def _report(machine: Machine, kind: str, heading: list[str], footer: list[str]) 
         kind = "Deadlock"
         order = {wait.waiter: place for place, wait in enumerate(deadlocked)}
         relevant.sort(key=lambda wait: order.get(wait.waiter, len(order)))
+    elif advice:
+        footer = [*footer, advice]
     machine.world.crash(machine, kind, "\n".join([*heading, *text.describe(relevant or waits), *footer]), "", ())
 
 

@@ -22,7 +22,6 @@ from ..budget import impaired
 from ..execution.duration import check_returns, find_finished, is_standalone
 from ..execution.injection import has_active_faults
 from ..execution.keys import list_read_back
-from ..execution.stuck import describe_waits
 from ..kernel.tcp import SILENCE
 from ..recording.monitoring import excuse_progress
 from ..recovery.caller import Caller
@@ -59,7 +58,6 @@ class RecoveryPhase:
         unfinished: The verdict of a run that ended before its programs returned.
         unread: The keys that the latest read-back could not read.
         read_back_ids: The history ids of the calls of all read-backs.
-        waits: The stacks of all hosts, if a call did not succeed after faults had ended.
     """
 
     def __init__(self, caller: Caller, scenario: Scenario, hooks: ScenarioHooks[Any], injector: Injector) -> None:
@@ -81,7 +79,6 @@ class RecoveryPhase:
         self.unfinished: Verdict | None = None
         self.unread = Unread()
         self.read_back_ids: list[int] = []
-        self.waits: list[str] = []
 
     def run(self, header: Schedule) -> None:
         """End the faults, let the system recover, and read its final state.  The caller holds `world.drive`."""
@@ -103,8 +100,6 @@ class RecoveryPhase:
         self.call_finals()
         world.supervisor.check_loops()
         world.unretrieved.check(world.machines)
-        if self._clients.last_unanswered >= self.began or self._clients.has_open_call():
-            self.waits = describe_waits(world.machines.values(), fold_idle=True)
 
     def mark_start(self) -> None:
         """Record in the history that the phase begins now."""

@@ -23,7 +23,6 @@ from ..recording.monitoring import (
     start_monitor,
     verdict_after_stop,
 )
-from ..recovery.symptoms import add_waits
 from ..world import World
 from .recovery import RecoveryPhase
 
@@ -81,7 +80,7 @@ def collect_verdicts(
     if properties:
         verdicts = world.errors.check_refusals(verdicts)
     may_be_late = bool(final) and final == violations
-    return Verdicts([add_waits(verdict, recovery.waits) for verdict in verdicts], count_judged(monitors, log.history), may_be_late)
+    return Verdicts(verdicts, count_judged(monitors, log.history), may_be_late)
 
 
 def _doubt_haste(verdict: Verdict) -> Verdict:

@@ -4,15 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from msgspec.structs import replace
-
 from ...properties.history import Event, Incident
-from ...properties.verdict import Verdict
 from ..record import Handling
 from ..recording.last_output import list_last_output
 from ..world import World
 
-__all__ = ["Symptoms", "add_waits"]
+__all__ = ["Symptoms"]
 
 _MOST_ERRORS = 3
 """The handled exceptions that a report shows.  One cause often has a few."""
@@ -42,11 +39,3 @@ class Symptoms:
                 output = list_last_output(name, (), world.event_log.logs)
                 lines.append("; its last output: ".join([f"{name} is not running", *output[-1:]]))
         return list(dict.fromkeys(lines))
-
-
-def add_waits(verdict: Verdict, waits: Sequence[str]) -> Verdict:
-    """Add the stacks of the hosts to the evidence of a call that made no progress.  Return other verdicts unchanged."""
-    evidence = verdict.evidence
-    if evidence is None or not ("no-progress:" in evidence.kind or evidence.kind.endswith("in-flight")):
-        return verdict
-    return replace(verdict, evidence=replace(evidence, lines=(*evidence.lines, *waits)))

@@ -196,9 +196,6 @@ class AppState(Protocol):
     def leave(self) -> None:
         """Swap the state out."""
 
-    def suggest_reload(self, error: BaseException) -> None:
-        """Add advice to an uncaught error."""
-
 
 class Driver(Protocol):
     """The switch of the interpreter into a world.  See `control/activation.py`."""

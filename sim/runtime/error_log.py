@@ -42,7 +42,7 @@ class ErrorLog:
         counts: How often each (handling, exception, source line) occurred.
         tails: The writes that left the old end of a file.
         tolerated: The types, or names of types, that may reach an event loop's exception handler or a log.
-        tolerated_refusals: The refused calls that cast no doubt on a failure.
+        tolerated_refusals: The refused calls that are neither counted nor cast doubt on a failure.
         has_died_of_refusal: Whether a refusal has ended a program, so that the crash explains itself.
         reporting: The exception whose crash is being recorded, for a debugger.
     """
@@ -72,11 +72,13 @@ class ErrorLog:
         return (*counted, *self.tails.summarize())
 
     def count_refusal(self, handling: Handling, call: str, where: str, error: Exception) -> None:
-        """Count a call that the simulator is about to answer with `error`."""
-        self.counts[handling, call, where] += 1
+        """Count a call that the simulator is about to answer with `error`, unless the scenario tolerates its refusal."""
         vars(error)[REFUSAL_MARK] = True
+        if call in self.tolerated_refusals:
+            return
+        self.counts[handling, call, where] += 1
         is_possible = isinstance(error, OSError) and error.errno in _OPTIONAL
-        if self._refused is None and not is_possible and call not in self.tolerated_refusals:
+        if self._refused is None and not is_possible:
             self._refused = call, where
 
     def doubt(self, verdict: Verdict) -> Verdict:
@@ -94,7 +96,7 @@ class ErrorLog:
         if any(verdict.status is Status.INVALID for verdict in verdicts):
             return [self.doubt(verdict) for verdict in verdicts]
         for handling, call, where in self.counts:
-            if handling is Handling.ESCAPED and call not in self.tolerated_refusals:
+            if handling is Handling.ESCAPED:
                 reason = f"the program caught the EscapeError of {call} at {where}, so it ran without that call"
                 return [*verdicts, Verdict("NoEscape", Status.UNKNOWN, reason)]
         return verdicts

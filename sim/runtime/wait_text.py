@@ -29,15 +29,28 @@ class WaitText:
 
     def select_relevant(self) -> list[Wait]:
         """Return the waiters that run the program's code and those that they wait for, with the user's own code first."""
-        shown = [wait for wait in self._waits.values() if wait.is_users or _list_program_frames(wait)]
-        seen = {wait.waiter for wait in shown}
-        for wait in shown:  # the list grows
-            for blocker in wait.blockers:
-                if blocker not in seen and blocker in self._waits:
-                    seen.add(blocker)
-                    shown.append(self._waits[blocker])
+        shown = self._add_awaited([wait for wait in self._waits.values() if wait.is_users or _list_program_frames(wait)])
         # A framework can have many idle tasks.
         return sorted(shown, key=_is_in_packages)
+
+    def select_call(self, function: str) -> list[Wait]:
+        """Return the waiters inside `function`, the newest first, and those that they wait for or that could wake them."""
+        newest_first = reversed(self._waits.values())
+        calls = [wait for wait in newest_first if any(frame.f_code.co_name == function for frame in _list_program_frames(wait))]
+        return self._add_awaited(calls, wakers=True)
+
+    def _add_awaited(self, waits: Sequence[Wait], *, wakers: bool = False) -> list[Wait]:
+        shown = list(waits)
+        seen = {wait.waiter for wait in shown}
+        for wait in shown:  # the list grows
+            awaited = list(wait.blockers)
+            if wakers and not awaited:
+                awaited = list(self._find_wakers(wait))
+            for waiter in awaited:
+                if waiter not in seen and waiter in self._waits:
+                    seen.add(waiter)
+                    shown.append(self._waits[waiter])
+        return shown
 
     def describe(self, waits: Sequence[Wait], prefix: str = "") -> list[str]:
         """Return the lines for some of the waits.  Waiters with the same stack and resource are shown once."""

@@ -80,8 +80,8 @@ class Scenario:
         check_hangs: Whether a run fails if the system stops working for good, with or without faults.  The default is True.
         tolerated_errors: The exception types, or their names, that may end an asyncio task or callback without failing the run.  The
             default has connection errors, timeouts and cancellations.  Add `AssertionError` to let hosts log failed assertions.
-        tolerated_refusals: The calls, such as `subprocess.Popen`, that the program works without.  A failure after any other call that
-            Killpoint has refused is `unknown`.
+        tolerated_refusals: The calls, such as `subprocess.Popen`, that the program works without.  Any other call that Killpoint
+            refuses gives a warning, and makes a later failure `unknown`.
         waive: The codes of the doubts to accept.  See docs/reference/verdicts.md.
 
     Attributes: Threads and determinism

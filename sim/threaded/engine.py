@@ -112,8 +112,6 @@ class ThreadEngine:
     def exit(self, error: BaseException | None) -> None:
         """End the process because of an uncaught exception, unless `error` is None."""
         if error is not None and not self.finished and not self.poisoned:
-            if self.app_state is not None:
-                self.app_state.suggest_reload(error)
             self._error = error
             self.has_failed_thread = self.current is not self.main
             self.finish()

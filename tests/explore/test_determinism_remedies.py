@@ -2,7 +2,8 @@
 
 import pytest
 
-from killpoint.explore.determinism.compare import check_determinism
+from killpoint.explore.determinism.compare import _MEMORY, _WORLD, DeterminismReport, _compare_traces, check_determinism
+from killpoint.explore.determinism.job import Event, ScheduleResult
 from killpoint.explore.determinism.report import divergence_lines
 
 SCENARIO = """import random
@@ -39,3 +40,23 @@ def test_a_remedy_fits_the_source(tmp_path, answer, remedy):
     lines = divergence_lines("planted", report)
     assert remedy in lines[lines.index("    What to check:") + 1]
     assert any("remedies.py:8 in serve" in line for line in lines)
+
+
+def report_difference(cause, process_hosts=()):
+    details = [f"{'same ' * 90}nonce={nonce}{' rest' * 90}" for nonce in ("17", "42")]
+    runs = [ScheduleResult(0, detail, 0, (Event(1, 0.0, "send", "db", detail),), process_hosts=process_hosts) for detail in details]
+    return "\n".join(divergence_lines("planted", DeterminismReport(1, (0,), _compare_traces(cause, *runs))))
+
+
+def test_long_events_are_cut_around_their_difference():
+    text = report_difference(_WORLD)
+    assert "nonce=17" in text
+    assert "nonce=42" in text
+
+
+def test_advice_about_addresses_needs_evidence_and_a_host_in_this_process():
+    assert "__hash__" in report_difference(_MEMORY)
+    assert "What to check" not in report_difference(_WORLD)
+    native = report_difference(_MEMORY, ("db",))
+    assert "comes from the processes of db" in native
+    assert "id()" not in native

@@ -1,4 +1,4 @@
-"""A failure of `Progress` begins with the stack of the call that hung."""
+"""A failure of `Progress` begins with the stacks that the call waited for, and has no others."""
 
 import asyncio
 import threading
@@ -6,7 +6,7 @@ import threading
 import pytest
 import trio
 
-from killpoint import Scenario, Schedule, operation
+from killpoint import Scenario, Schedule, Unknown, operation, set_up
 from killpoint.explore.explain.annotate import annotate_run
 from killpoint.properties import Progress
 from killpoint.sim.session import run
@@ -42,10 +42,73 @@ class Threads(Trio):
         slot.acquire()
 
 
+def list_evidence(scenario):
+    return annotate_run(run(Schedule("hang", 0, ()), scenario), scenario).failure.evidence.lines
+
+
 @pytest.mark.parametrize("scenario", [Trio, Asyncio, Threads])
-def test_the_hung_call_comes_first_and_once_and_idle_hosts_share_a_line(scenario):
-    record = annotate_run(run(Schedule("hang", 0, ()), scenario), scenario)
-    _call, wait, frame, _outages, idle = record.failure.evidence.lines
+def test_a_call_that_contacts_no_host_has_only_its_own_stack(scenario):
+    _call, wait, frame, _outages = list_evidence(scenario)
     assert "Semaphore `slot` to be released" in wait
     assert frame.endswith("slot.acquire()")
-    assert idle.startswith("a, b: waits for a message at ")
+
+
+async def forward(host):
+    while True:
+        message = await host.receive()
+        if message.body == "missing":
+            await trio.sleep(0.004)
+            message.reply(404)
+        else:
+            await host.request("db", message.body, timeout=100)
+
+
+async def block(_host):
+    await trio.Event().wait()
+
+
+def make_chain(body):
+    class Chain(Scenario):
+        hosts = {"web": forward, "db": block, "bystander": block}  # noqa: RUF012
+        properties = (Progress(),)
+
+        @set_up
+        def create(self, _client):
+            pass
+
+        @operation(final=True)
+        async def read(self, client):
+            raise Unknown(f"status {await client.request('web', body, timeout=1)}")
+
+    return Chain
+
+
+def test_an_unanswered_call_shows_the_hosts_that_it_has_reached():
+    waits = [line.partition(":")[0] for line in list_evidence(make_chain("key")) if " waits for " in line]
+    assert waits == ["c1", "web", "db"]
+
+
+def test_an_answered_call_has_no_stack_and_a_finished_set_up_is_no_outage():
+    assert list_evidence(make_chain("missing"))[1:] == ("no host was down meanwhile",)
+
+
+def test_other_threads_of_the_client_are_left_out():
+    def unrelated():
+        threading.Event().wait()
+
+    def holder(lock):
+        with lock:
+            threading.Event().wait()
+
+    class Locked(Trio):
+        @operation(final=True)
+        def call(self, _client):
+            lock = threading.Lock()
+            threading.Thread(target=unrelated).start()
+            threading.Thread(target=holder, args=(lock,)).start()
+            threading.Event().wait(0.1)
+            lock.acquire()
+
+    text = "\n".join(list_evidence(Locked))
+    assert "holder: threading.Event().wait()" in text
+    assert "unrelated" not in text

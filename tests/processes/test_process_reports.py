@@ -5,11 +5,12 @@ import socket
 import pytest
 from process_runs import declare, play, printed
 
-from killpoint import Boundary, Call, Inject, Schedule, Unknown, faults, operation
+from killpoint import Boundary, Call, Failed, Inject, Schedule, Unknown, faults, operation
 from killpoint.explore.explain.annotate import annotate_run
 from killpoint.properties import Progress
 from killpoint.report.campaigns.stats import Tally
 from killpoint.report.failures.notes import logged_error_lines
+from killpoint.report.failures.sections import fit_violation
 from killpoint.sim.runtime.watchdog import watchdog
 from killpoint.sim.session import run
 
@@ -27,6 +28,19 @@ def test_an_exit_has_its_status_and_last_output(script, end, text):
     lines = "\n".join(play({"a": script(f"import os, sys\nprint('x' * 200_000)\nprint('why', end='')\n{end}")}).failure.evidence.lines)
     assert text in lines
     assert lines.endswith("why")
+
+
+@pytest.mark.parametrize("end", ["raise RuntimeError('no cluster')", "raise SystemExit(1)"])
+def test_a_supervisor_that_fails_shows_the_error_of_its_child(script, end):
+    source = f"""
+        import subprocess
+        subprocess.call("echo 'initdb: error: cannot be run as root' >&2; exit 1", shell=True)
+        for step in range(9):
+            print("ERROR: cannot clean up, step", step)
+        {end}
+    """
+    lines = fit_violation(play({"a": script(source)}), 14)
+    assert "initdb: error: cannot be run as root" in map(str.strip, lines)
 
 
 def test_an_error_that_a_child_logs_to_its_own_file_is_counted(script, tmp_path):
@@ -57,7 +71,7 @@ def test_a_hang_shows_the_stack_of_each_process(script, tmp_path):
 
     source = "import os, socket, threading\nlistener = socket.create_server(('', 1))\nos.wait() if os.fork() else threading.Event().wait()"
     scenario = declare({"a": script(source)}, 0.1, ask=ask, properties=[Progress()])
-    record = run(Schedule("hosts", 0, (Call(0.1, "c1", "ask"),)), scenario)
+    record = annotate_run(run(Schedule("hosts", 0, (Call(0.1, "c1", "ask"),)), scenario), scenario)
     assert sum(f"{tmp_path}/project/main.py:3 in <module>" in line for line in record.failure.evidence.lines) == 2
 
 
@@ -65,7 +79,10 @@ def test_a_hang_shows_the_stack_of_each_process(script, tmp_path):
 def test_a_hang_names_the_lock_and_the_line_at_which_its_holder_was_killed(script, running, site):
     @operation(final=True)
     def ask(_self, _client):
-        raise Unknown("no answer")
+        try:
+            socket.create_connection(("a", 1), timeout=1).close()
+        except ConnectionRefusedError:
+            raise Failed("refused") from None
 
     source = """
         import multiprocessing, os, time

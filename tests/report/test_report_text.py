@@ -265,7 +265,7 @@ def test_every_kind_of_event_has_words() -> None:
         ("plain", "plain"),
         ("two\nlines\x00", "two\\nlines\\x00"),
         ("lone \ud800 surrogate", "lone \\ud800 surrogate"),
-        ("x" * 1000, "x" * 380 + " ... " + "x" * 15),
+        ("x" * 1000, "x" * 262 + " ... " + "x" * 133),
         ("größe → ∞", "größe → ∞"),
     ],
 )

@@ -10,9 +10,10 @@ import trio
 from killpoint import Call, Inject, Scenario, Schedule, operation, unique
 from killpoint.cli import main
 from killpoint.explore.explain.failure import explain_failure
-from killpoint.properties import Converges, Linearizable, Register
+from killpoint.properties import Converges, Linearizable, Refusal, Register, Specification
 from killpoint.report.failures.fitting import WIDTH, fit_lines, wrap_line
 from killpoint.report.failures.story import SourceLine, Story, StoryRow, fit_story
+from killpoint.report.formatting import clean, clean_rows
 from killpoint.sim import codec
 from killpoint.sim.faults import Kill
 from killpoint.sim.session import run
@@ -141,3 +142,56 @@ def test_omitted_lines_are_counted(room):
     text = "\n".join(lines)
     assert len(lines) == room
     assert f"{10 - text.count('row')} more lines" in text
+
+
+@pytest.mark.parametrize("room", range(1, 12))
+def test_a_frame_keeps_its_file_line_and_function_and_stays_with_its_thread(room):
+    lines = []
+    for name in "abcdef":
+        lines += [f"thread {name} waits", *(f"    at {'/folder' * 20}/{name}.py:{line} in serve: lock.acquire()" for line in (7, 8))]
+    fitted = fit_lines(lines, room)
+    assert len(fitted) <= room
+    thread = None
+    for row in fitted:
+        if row.startswith("thread"):
+            thread = row.split()[1]
+        elif "-v shows" in row:
+            thread = None
+        else:
+            assert re.fullmatch(rf"    at \u2026/folder/{thread}.py:[78] in serve: lock.acquire\(\)", row)
+
+
+@pytest.mark.parametrize("room", [1, 3, 14])
+@pytest.mark.parametrize("middle", ["word " * 30, "word " * 900, "x" * 900])
+def test_an_error_keeps_both_ends(room, middle):
+    fitted = fit_lines([clean(f"OperationalError: {middle}: the table 'orders' does not exist")], room)
+    assert fitted[0].startswith("OperationalError:")
+    assert " ".join(" ".join(fitted).split()).endswith("the table 'orders' does not exist")
+
+
+def test_output_keeps_an_early_error_before_later_chatter():
+    async def chat(_host):
+        print("FATAL: the disk is read-only")
+        for number in range(30):
+            print("step", number)
+        raise ValueError
+
+    assert "FATAL: the disk is read-only" in "\n".join(explain_programs({"a": chat}).lines("Schedule"))
+
+
+def test_a_text_of_many_rows_keeps_its_last():
+    assert clean_rows("a\nb\nc\nd\nthe cause\n", 3) == ["a", "b", "... the cause"]
+
+
+@pytest.mark.parametrize(("is_about_result", "headline"), [(True, "a read returned None, and"), (False, "read() of c1 returned, and")])
+def test_a_result_of_none_is_named_if_a_users_model_refuses_it(is_about_result, headline):
+    class Never(Specification):
+        initial = 0
+
+        def step(self, state, call):
+            return state if is_about_result and not call.known else Refusal("never")
+
+    class Checked(Forgetful):
+        properties = (Linearizable(Never()),)
+
+    assert run(Schedule("none", 0, (Call(0.1, "c1", "read"),)), Checked).failure.reason.startswith(headline)

@@ -16,8 +16,10 @@ import sys
 import pytest
 from sim_apps import play
 
-from killpoint import Scenario, Session, app
+from killpoint import Scenario, Schedule, Session, app
+from killpoint.explore.explain.shared_state import explain_shared_state
 from killpoint.sim.scenario import ScenarioError
+from killpoint.sim.session import run
 
 COUNTER = """
     import importlib, time
@@ -278,11 +280,17 @@ def test_an_event_loop_that_a_shared_package_created_stops_the_host(write):
     assert play({"a": app(script)}) == {"a": ["done"]}
 
 
-def test_a_package_that_remembers_an_earlier_start_is_named_in_the_crash(write):
-    write("site-packages/registry.py", "names = []\ndef add(name):\n  if name in names: raise ValueError('twice')\n  names.append(name)")
-    script = write("script.py", "import registry\nregistry.add('shop')")
-    advice = 'if registry remembers an earlier start of the program, pass reload=["registry"] to killpoint.app'
-    assert play({"a": app(script), "b": app(script)}, reload=()) == {"a": [], "b": [f"ValueError: twice ({advice})"]}
+@pytest.mark.parametrize(("condition", "packages"), [("name in names", ("registry",)), ("name == 'shop'", None)])
+def test_a_package_that_crashes_an_app_is_blamed_only_if_reloading_it_helps(write, monkeypatch, condition, packages):
+    # The trial run misses state that only C code holds or that changes late.
+    monkeypatch.setattr("killpoint.explore.inspection.reloading.find_reloaded", lambda *_: ())
+    write("site-packages/registry.py", f"names = []\ndef add(name):\n  if {condition}: raise ValueError('bad')\n  names.append(name)")
+    program = app(write("script.py", "import registry\nregistry.add('shop')"))
+    scenario = type("Shops", (Scenario,), {"hosts": {"a": program, "b": program}})
+    record = run(Schedule("shops", 0), scenario)
+    assert record.failure.evidence.lines[0].endswith("ValueError: bad")
+    cause = explain_shared_state(record, scenario)
+    assert (cause and cause.packages) == packages
 
 
 # -- files --------------------------------------------------------------------------------------------

@@ -151,7 +151,7 @@ def test_a_schedule_stores_the_decision_and_one_without_it_is_blamed_on_the_pack
     assert run(RESTART.replace(reload=schedule.reload), scenario).failure is None
     cause = explain_shared_state(run(RESTART, scenario), scenario)
     assert cause == SharedStateCause(("vendor.started",), ("vendor",))
-    assert 'pass reload=["vendor"]' in shared_cause_lines(cause)[1]
+    assert 'Pass reload=["vendor"]' in shared_cause_lines(cause)[1]
 
 
 def test_the_import_hook_of_a_reloaded_package_does_not_pile_up(write, monkeypatch):

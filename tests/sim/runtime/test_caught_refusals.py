@@ -9,6 +9,8 @@ import sys
 import pytest
 
 from killpoint import Cluster, Scenario, Session
+from killpoint.report.campaigns.stats import Tally
+from killpoint.report.handled import find_error_doubts
 from killpoint.testing.errors import UndecidedError
 
 CALLS = {
@@ -36,6 +38,17 @@ def test_a_failure_after_a_caught_refusal_is_unknown_and_names_both(name):
     assert verdict.reason.startswith(f"{name} is not simulated")
     assert "NoCrash failed" in verdict.reason
     assert Session(failing_after(CALLS[name], tolerated_refusals=[name])).finish().status == "invalid"
+
+
+@pytest.mark.parametrize(("tolerated", "codes"), [((), ["refused-call"]), (("os.putenv",), ["refused-call"]), (("os.fork",), [])])
+def test_only_a_refusal_that_is_not_tolerated_gives_a_warning(tolerated, codes):
+    def main(_host):
+        with contextlib.suppress(RuntimeError, OSError):
+            os.fork()
+
+    tally = Tally()
+    tally.add(Session(type("Forks", (Scenario,), {"hosts": {"a": main}, "tolerated_refusals": tolerated})).finish())
+    assert [doubt.code for doubt in find_error_doubts(tally.errors)] == codes
 
 
 def test_an_error_that_a_real_kernel_may_give_casts_no_doubt():
