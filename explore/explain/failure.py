@@ -14,7 +14,7 @@ import msgspec
 
 from ...properties.graph_check import GraphCheck
 from ...report.failures.crash_report import CrashReport, crash_report_lines, suggestion_lines
-from ...report.failures.fitting import fit_lines, wrap_line
+from ...report.failures.fitting import abridge_line, fit_lines, wrap_line
 from ...report.failures.notes import note_lines
 from ...report.failures.races import RaceReport, race_report_lines
 from ...report.failures.redelivery import Redelivery, redelivery_lines
@@ -164,7 +164,7 @@ class FailureReport(msgspec.Struct, frozen=True):
         """Return the warnings, which are never left out.  A command stays on one line, so that it can be copied."""
         lines = []
         for warning in self.warnings:
-            lines += [warning] if warning.lstrip().startswith("killpoint ") else wrap_line(warning, 2)
+            lines += [warning] if warning.lstrip().startswith("killpoint ") else abridge_line(warning)
         return lines
 
     def _repeats_story(self) -> bool:
