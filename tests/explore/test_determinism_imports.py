@@ -82,7 +82,7 @@ def test_a_value_of_an_import_is_named_after_one_pair_of_runs(plant, value, answ
         assert found.imported[0].startswith("peer.Node.name (")
         assert found.imported[0].endswith("peer.py:4), whose value is in the event" if is_in_event else "peer.py:4)")
         assert found.left_stack[-1].endswith("planted.py:8 in serve" if program == "serve" else "server.py:7 in <module>")
-    assert any("An import outside a host gets the real clock" in line for line in divergence_lines("planted", report))
+    assert any("An import outside a host gets the real clock" in line for line in divergence_lines("planted", report)) == is_in_event
 
 
 def test_a_counter_of_an_import_is_named_without_another_process(plant):

@@ -10,6 +10,7 @@ import trio
 
 from killpoint import Cluster, PropertyFailedError, Scenario, ScenarioError, Schedule, Unknown, faults, operation, unique
 from killpoint.explore.campaign.loop import search
+from killpoint.explore.explain.annotate import annotate_run
 from killpoint.properties import Progress
 from killpoint.sim.schedule import Call, Inject
 from killpoint.sim.session import run
@@ -60,7 +61,8 @@ def test_a_failure_of_progress_shows_the_waiting_line(program):
     async def last(self, client):
         return await client.request("n1", "ask", timeout=0.5)
 
-    failure = run(Schedule("One", 0, calls("ask")), scenario_of(program, last=last, liveness=[Progress()])).failure
+    scenario = scenario_of(program, last=last, liveness=[Progress()])
+    failure = annotate_run(run(Schedule("One", 0, calls("ask")), scenario), scenario).failure
     assert failure.name == "Progress"
     assert any("Event().wait()" in line for line in failure.evidence.lines)
 
