@@ -373,7 +373,7 @@ def _compare_traces(cause: str, left: ScheduleResult, right: ScheduleResult, inn
     details = [event.detail if event else "" for event in events]
     imported, is_likely = describe_differences(left.values, right.values, details, stacks[0], innocent)
     origin = next((event.host for event in events if event is not None), "")
-    # The shuffled heap is not that of a process host, and advice about Python's objects may not apply to it.
+    # A process host has its own heap, which is not shuffled, and it need not run Python.
     if origin in left.process_hosts and cause in (_WORLD, _MEMORY) and not is_likely:
         cause = _PROCESSES.format(origin)
     leaked = max(right.leaked, left.leaked, key=len)

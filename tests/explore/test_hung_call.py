@@ -112,3 +112,19 @@ def test_other_threads_of_the_client_are_left_out():
     text = "\n".join(list_evidence(Locked))
     assert "holder: threading.Event().wait()" in text
     assert "unrelated" not in text
+
+
+@pytest.mark.parametrize("is_cycle", [False, True])
+def test_run_for_is_not_advised_for_a_deadlock(is_cycle):
+    async def main(_host):
+        lock, ready = asyncio.Lock(), asyncio.Event()
+        async with lock:
+            await asyncio.create_task(lock.acquire() if is_cycle else ready.wait())
+
+    class Stuck(Scenario):
+        hosts = {"a": main}  # noqa: RUF012
+        loop = "asyncio"
+
+    failure = run(Schedule("stuck", 0, until_return=True), Stuck).failure
+    assert failure.evidence.kind == ("crash:Deadlock" if is_cycle else "crash:Hang")
+    assert ("`run_for`" in str(failure)) != is_cycle
