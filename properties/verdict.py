@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Any, Protocol, runtime_checkable
+from typing import Any, Literal, Protocol, get_args, runtime_checkable
 
 import msgspec
 
@@ -51,6 +51,9 @@ STATUS_PHRASES = {Status.VALID: "holds", Status.INVALID: "fails", Status.UNKNOWN
 """The verb phrase that follows a property's name in the text of a verdict."""
 
 
+_Category = Literal["crash", "no-progress", "in-flight", "lost", "other"]
+
+
 class Evidence(msgspec.Struct, frozen=True):
     """The details of an `invalid` verdict.
 
@@ -63,6 +66,11 @@ class Evidence(msgspec.Struct, frozen=True):
         hosts: The hosts involved.
         items: The values that are lost, repeated or wrong, which the story follows through variables, messages and files.  Without
             them, it follows the arguments and results of `operations`.
+        category: Chooses the explanations in a report: `crash` for an exception, `no-progress` for a call that keeps failing,
+            `in-flight` for calls that never end, `lost` for missing `items`, or `other`.  A kind with one of these names is its own category.
+
+    Raises:
+        ValueError: The category is unknown.
     """
 
     kind: str
@@ -71,6 +79,14 @@ class Evidence(msgspec.Struct, frozen=True):
     events: tuple[int, ...] = ()
     hosts: tuple[str, ...] = ()
     items: tuple[int | str, ...] = ()
+    category: _Category = "other"
+
+    def __post_init__(self) -> None:
+        categories = get_args(_Category)
+        if self.category not in categories:
+            raise ValueError(f"the evidence {self.kind!r} has the category {self.category!r}: choose from {', '.join(categories)}")
+        if self.category == "other" and self.kind in categories:
+            msgspec.structs.force_setattr(self, "category", self.kind)
 
 
 def flatten_items(values: Iterable[object]) -> tuple[int | str, ...]:

@@ -90,7 +90,8 @@ def _spread(calls: Sequence[Call]) -> list[Call]:
 
 
 def _has_crashed(record: Record) -> bool:
-    return record.failure is not None and record.failure.signature[1].startswith("crash")
+    evidence = record.failure.evidence if record.failure else None
+    return evidence is not None and evidence.category == "crash"
 
 
 def _is_broken(record: Record) -> bool:

@@ -15,7 +15,7 @@ def find_hung_call(record: Record) -> Operation | None:
     """Return the call that failed `Progress` after it had waited in vain, or None."""
     for verdict in record.verdicts:
         evidence = verdict.evidence
-        if evidence is None or "no-progress:" not in evidence.kind:
+        if evidence is None or evidence.category != "no-progress":
             continue
         for call in record.history.operations:
             if call.id in evidence.operations and call.outcome is INFO and call.completed_at not in (None, call.invoked_at):
@@ -26,7 +26,7 @@ def find_hung_call(record: Record) -> Operation | None:
 def add_call_stack(verdict: Verdict, call: Operation, stack: list[str]) -> Verdict:
     """Put `stack` directly below the call in the evidence of `Progress`.  Return other verdicts unchanged."""
     evidence = verdict.evidence
-    if evidence is None or "no-progress:" not in evidence.kind or call.id not in evidence.operations:
+    if evidence is None or evidence.category != "no-progress" or call.id not in evidence.operations:
         return verdict
     # A thread outlives its timeout, so the stacks from the end of the run may show it again.
     later = []

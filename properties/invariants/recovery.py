@@ -292,9 +292,8 @@ class _ProgressMonitor:
         why = f" ({operation.error})" if operation.error else ""
         article = "an" if function[:1] in "aeiou" else "a"
         reason = f"{article} {function} that {operation.who} invoked after faults had ended did not succeed: {how}{why}"
-        evidence = Evidence(
-            f"no-progress:{function}", lines, (operation.id,), (event,), (*self._fault_context.describe_outages(operation.invoked),)
-        )
+        hosts = (*self._fault_context.describe_outages(operation.invoked),)
+        evidence = Evidence(f"no-progress:{function}", lines, (operation.id,), (event,), hosts, category="no-progress")
         return Verdict(self._property.name, Status.INVALID, reason, evidence)
 
     def finish(self) -> Verdict:

@@ -21,7 +21,7 @@ from ..judged import Judged, Need
 from ..verdict import Evidence, Monitor, Property, Status, Verdict, flatten_items
 from .selectors import NEVER_CALM, SHOWN, Pairing, Selector, need_selection, results_of, selector_name
 
-__all__ = ["Converges", "NoCrash", "NoDuplicates", "add_no_crash"]
+__all__ = ["Converges", "NoCrash", "NoDuplicates", "add_no_crash", "describe_crash"]
 
 
 @dataclass(frozen=True)
@@ -69,6 +69,12 @@ def _texts(value: Value) -> tuple[Value, ...]:
     return value if isinstance(value, tuple) else ()
 
 
+def describe_crash(crash: Incident) -> str:
+    """Return the host, the time and the exception of a crash."""
+    error, message = crash.detail.get("error", "exception"), crash.detail.get("message", "")
+    return f"{crash.host} at {crash.time:.3f} s: {error}{f': {message}' if message else ''}"
+
+
 class _CrashMonitor:
     kinds = (Incident,)
 
@@ -90,12 +96,13 @@ class _CrashMonitor:
             self._allowed[kind] += 1
             return None
         message = str(event.detail.get("message", ""))
+        hosts = (event.host,) if event.host else ()
         if kind in HANGS and not event.detail.get("traceback"):  # found by the simulator, and not an exception of that name
             waits = (f"{event.host} at {event.time:.3f} s:", *(f"    {line}" for line in message.split("\n")))
-            evidence = Evidence(f"crash:{kind}", waits, events=(event.index,), hosts=(event.host,) if event.host else ())
+            evidence = Evidence(f"crash:{kind}", waits, events=(event.index,), hosts=hosts, category="crash")
             return Verdict(self._property.name, Status.INVALID, f"the program of {event.host} {HANGS[kind]}", evidence)
         where = str(event.detail.get("where", ""))
-        lines = [f"{event.host} at {event.time:.3f} s: {error}{f': {message}' if message else ''}"]
+        lines = [describe_crash(event)]
         lines += [f"    at {where}"] if where else []
         frames = FRAME.findall("\n".join(map(str, _texts(event.detail.get("traceback")))))
         lines += [f"    called at {file}:{line} in {name}" for file, line, name in reversed(frames[:-1][-CALLERS:])]
@@ -105,8 +112,7 @@ class _CrashMonitor:
             lines += ["    its last output:", *(f"        {line}" for line in output)]
         if advice := event.detail.get("advice"):
             lines.append(str(advice))
-        hosts = (event.host,) if event.host else ()
-        evidence = Evidence(f"crash:{kind}", tuple(lines), events=(event.index,), hosts=hosts)
+        evidence = Evidence(f"crash:{kind}", tuple(lines), events=(event.index,), hosts=hosts, category="crash")
         return Verdict(self._property.name, Status.INVALID, f"the program of {event.host} crashed with {kind}", evidence)
 
     def finish(self) -> Verdict:

@@ -6,9 +6,11 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import ClassVar, Protocol, runtime_checkable
 
+from msgspec.structs import replace
+
 from ..history import Event, Operation
 from ..specification import SpecificationError
-from ..verdict import Evidence, Monitor, Periodic, Property, Status, Verdict
+from ..verdict import Monitor, Periodic, Property, Status, Verdict
 
 __all__ = ["Compose", "composed"]
 
@@ -40,9 +42,8 @@ def composed(verdicts: Sequence[Verdict]) -> Verdict:
         # The combined reason already gives the first invalid verdict's reason.
         lines.append(f"{verdict.name} is {verdict.status.value}:{'' if verdict is worst else f' {verdict.reason}'}")
         lines += [f"    {line}" for line in verdict.evidence.lines] if verdict.evidence is not None else []
-    first = worst.evidence
     # Shrinking must preserve the failure, so the kind includes the property's name.
-    evidence = Evidence(f"{worst.name}: {first.kind}", tuple(lines), first.operations, first.events, first.hosts, first.items)
+    evidence = replace(worst.evidence, kind=f"{worst.name}: {worst.evidence.kind}", lines=tuple(lines))
     failed = [verdict.name for verdict in verdicts if verdict.status is Status.INVALID]
     others = f" ({', '.join(failed[1:])} fail{'' if len(failed) > 2 else 's'} too)" if len(failed) > 1 else ""
     return Verdict(name, status, f"{worst.name}: {worst.reason}{others}", evidence)

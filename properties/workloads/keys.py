@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
+from msgspec.structs import replace
+
 from ..batch_monitor import BatchMonitor
 from ..consistency import SessionGuarantee
 from ..history import Operation, Value, render
@@ -12,7 +14,7 @@ from ..isolation import Isolation
 from ..linearizability.linearizations import Part
 from ..models.independent import operations_by_key
 from ..models.revealing import READING_TRANSACTIONS
-from ..verdict import Evidence, Monitor, Status, Verdict
+from ..verdict import Monitor, Status, Verdict
 from .findings import count_noun
 from .workload import Workload
 
@@ -93,5 +95,5 @@ class ByKey:
         told = verdict.evidence
         if told is not None:
             lines = (f"Of key {render(keys[0])}:", *told.lines)
-            told = Evidence(told.kind, lines, told.operations, told.events, told.hosts, told.items)
+            told = replace(told, lines=lines)
         return Verdict(self.name, verdict.status, reason, told)

@@ -8,6 +8,7 @@ from itertools import groupby
 import msgspec
 
 from ...properties.history import Incident
+from ...properties.invariants.safety import describe_crash
 from ...properties.verdict import Status, Verdict
 from ...sim.record import Record
 from ..formatting import clean, format_count, seconds
@@ -44,13 +45,13 @@ def fit_violation(record: Record, room: int) -> list[str]:
 
 def _describe_exception(failure: Verdict, record: Record) -> list[str]:
     """Return the exception of a crash with its own frame, or no lines for another failure."""
-    if failure.evidence is None or not failure.evidence.kind.startswith("crash:"):
+    if failure.evidence is None or failure.evidence.category != "crash":
         return []
     crash = next((event for event in record.history if isinstance(event, Incident) and event.index in failure.evidence.events), None)
     if crash is None or "output" in crash.detail or not (frames := read_crash_frames(crash.detail)):
         return []
     own = find_own_frame(frames)
-    lines = [*failure.evidence.lines[:1], f"    at {own}"]
+    lines = [describe_crash(crash), f"    at {own}"]
     if own is not frames[0]:
         lines.append(f"    raised in {frames[0].source}")
     if advice := crash.detail.get("advice"):

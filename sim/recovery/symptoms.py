@@ -47,6 +47,6 @@ class Symptoms:
 def add_waits(verdict: Verdict, waits: Sequence[str]) -> Verdict:
     """Add the stacks of the hosts to the evidence of a call that made no progress.  Return other verdicts unchanged."""
     evidence = verdict.evidence
-    if evidence is None or not ("no-progress:" in evidence.kind or evidence.kind.endswith("in-flight")):
+    if evidence is None or evidence.category not in ("no-progress", "in-flight"):
         return verdict
     return replace(verdict, evidence=replace(evidence, lines=(*evidence.lines, *waits)))

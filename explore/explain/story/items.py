@@ -121,7 +121,7 @@ def _infer_items(calls: Sequence[Operation], passed: Counter[int | str], message
 def list_lost_items(record: Record) -> list[int | str]:
     """Return the values that a failure reports as lost and that identify one call, as its argument or its result."""
     evidence = record.failure.evidence if record.failure else None
-    if evidence is None or evidence.kind.rpartition(" ")[2] != "lost":
+    if evidence is None or evidence.category != "lost":
         return []
     operations = record.history.operations
     passed = Counter(item for operation in operations for item in dict.fromkeys(_list_scalars(operation.argument)))

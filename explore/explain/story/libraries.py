@@ -30,7 +30,7 @@ def find_library_routine(context: Context, effects: Sequence[Effect]) -> set[int
     handling = {place for place, effect in installed.items() if _handles_item(context, place, effect)}
     handlers = {_identify_call(effects[place]) for place in handling}
     failure = context.record.failure
-    is_stall = failure is not None and failure.evidence is not None and failure.evidence.kind.startswith("no-progress")
+    is_stall = failure is not None and failure.evidence is not None and failure.evidence.category == "no-progress"
     routine = set()
     for place, effect in installed.items():
         package = _name_package(effect.stack[0].file)
