@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from .localhost import Localhost
     from .segment import Segment
     from .stack import NetworkStack
+    from .tcp import TcpConnection
 
 __all__ = ["KernelHost", "KernelWorld", "Links"]
 
@@ -28,6 +29,7 @@ class Links(Protocol):
     def is_cut(self, sender: str, to: str) -> bool: ...
     def carry(self, machine: Any, target: Any, segment: Segment) -> None: ...
     def take(self, message: Any, target: Any) -> None: ...
+    def trace_ending(self, end: TcpConnection, error: int) -> None: ...
 
 
 class KernelWorld(EngineWorld, Protocol):

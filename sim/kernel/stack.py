@@ -345,12 +345,12 @@ class NetworkStack:
             self.keep_alive(connection)
         elif other is not None and connection.reaches(other):
             if not other.stack.powered or other.reset:
-                connection.fail(ECONNRESET)
+                connection.give_up(ECONNRESET)
                 return
             connection.heard = self.world.now
             self.keep_alive(connection)
         elif unanswered >= most:
-            connection.fail(ETIMEDOUT)
+            connection.give_up(ETIMEDOUT)
         else:
             self.later(every, lambda: self._probe_keepalive(connection, watch, unanswered + 1))
 

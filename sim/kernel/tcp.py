@@ -246,6 +246,7 @@ class TcpConnection:
         self.closed = True
         if self.buffer:
             self.abort()
+            self.stack.network.trace_ending(self, 0)
         elif self.opened:
             self.shutdown()
             self._forget_if_over()
@@ -394,6 +395,11 @@ class TcpConnection:
         self.stack.forget(self)
         self._wake()
 
+    def give_up(self, error: int) -> None:
+        """End the connection because of a timer or a probe, which no segment shows."""
+        self.stack.network.trace_ending(self, error)
+        self.fail(error)
+
     def has(self, segment: Segment) -> bool:
         """Return True if this end has already received `segment`."""
         if segment.kind in (SYN_ACK, ACK):
@@ -434,7 +440,7 @@ class TcpConnection:
         most = SYN_RETRIES if handshake else ORPHAN_RETRIES if self.closed else RETRIES
         if segment.attempt > most or self.stack.world.now - self.heard > self.user_timeout:
             if segment.kind != ACK:  # this end already counts as connected
-                self.fail(ETIMEDOUT)
+                self.give_up(ETIMEDOUT)
         else:
             self._transmit(segment)
 
@@ -465,9 +471,9 @@ class TcpConnection:
             self._blocked = False
             self._wake()
         elif self.stack.world.now - self.heard > min(self.user_timeout, SILENCE):
-            self.fail(ETIMEDOUT)
+            self.give_up(ETIMEDOUT)
         elif (other.reset or not other.stack.powered) and self.reaches(other):
-            self.fail(ECONNRESET)
+            self.give_up(ECONNRESET)
         else:
             self._probe_later(min(waited * 2, LONGEST_RTO))
 

@@ -12,6 +12,7 @@ from __future__ import annotations
 from bisect import bisect
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
+from errno import errorcode
 from heapq import heappush
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 from weakref import proxy
@@ -24,7 +25,7 @@ from ..machine import Delivery, MachineWorld, UnknownHost
 from ..noise import LATENCY, LEAST_REORDERING, keyed_integer
 from ..recording.digest import Tag
 from ..recording.payload import SEGMENT, encode
-from ..recording.trace import TRACED_BYTES, ServerSegment, TracedSegment
+from ..recording.trace import TRACED_BYTES, ServerSegment, TracedEnding, TracedSegment
 from . import broadcasts
 from .corruption import corrupt_value
 from .link_effects import ActiveLinkEffects, LinkEffect
@@ -385,6 +386,18 @@ class Network:
             log.traced(index, "drop", message.to, message.index, {"sender": message.sender, **content, "why": why})
         if message.form == SEGMENT:
             message.body.stack.lost(message.body)
+
+    def trace_ending(self, end: TcpConnection, error: int) -> None:
+        """Add a `TracedEnding` to the last send of a connection's end.  An event of its own would change the indices and the digest."""
+        log = self._world.event_log
+        if log.trace is None:
+            return
+        route = end.stack.machine.name, end.local[1], end.remote[1]
+        for event in reversed(log.trace):
+            segment = event.detail.get("segment") if event.kind == "send" else None
+            if isinstance(segment, TracedSegment) and (event.host, segment.source, segment.target) == route:
+                log.amend(event.index, {"ending": TracedEnding(log.index, self._world.now, errorcode.get(error, ""), len(end.buffer))})
+                return
 
     def _describe_segment(self, message: Delivery) -> dict[str, Value]:
         """Return the details of a trace event that describe a segment.  The data of a database server is kept in full."""

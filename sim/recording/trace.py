@@ -15,7 +15,7 @@ import msgspec
 
 from ...properties.history import Value
 
-__all__ = ["TRACED_BYTES", "ServerSegment", "TraceEvent", "TracedSegment"]
+__all__ = ["TRACED_BYTES", "ServerSegment", "TraceEvent", "TracedEnding", "TracedSegment"]
 
 TRACED_BYTES = 512
 """The most bytes of a segment's data that a trace keeps."""
@@ -70,6 +70,21 @@ class ServerSegment(TracedSegment, frozen=True):
         return f"{self.protocol} {self.kind} {self.source} > {self.target}, {self.size} bytes from {self.sequence}"
 
 
+class TracedEnding(msgspec.Struct, frozen=True):
+    """The end of a TCP connection on one host, where its segments do not show the reason.
+
+    Attributes:
+        index: The last event before it.
+        error: The name of the errno with which the kernel gave up, or "" if the socket was closed.
+        unread: The bytes that had arrived and were not read.
+    """
+
+    index: int
+    time: float
+    error: str
+    unread: int
+
+
 class TraceEvent(msgspec.Struct, frozen=True):
     """One event.  `time` is in virtual seconds.
 
@@ -97,7 +112,8 @@ class TraceEvent(msgspec.Struct, frozen=True):
     calm          faults ended; from here on progress is demanded
     ============  ======================================================================================
 
-    For TCP and UDP, the `body` of a send, delivery or drop is a line of text, and `segment` is a `TracedSegment`.
+    For TCP and UDP, the `body` of a send, delivery or drop is a line of text, and `segment` is a `TracedSegment`.  The last send on
+    a connection may have an `ending`, which is a `TracedEnding`.
     """
 
     index: int

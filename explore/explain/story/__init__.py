@@ -4,7 +4,7 @@
 | --- | --- |
 | `items.py` | find the violation's keys and values, and where they occur |
 | `selection.py` | the `Candidate` rows, and the choice among them |
-| `events.py` | candidates from the trace: faults, calls, roles and messages |
+| `events.py` | candidates from the trace: faults, calls, roles, connections and messages |
 | `reactions.py`, `details.py` | candidates from the changes, decisions, writes and messages of the hosts' code |
 | `statements.py`, `requests.py`, `processes.py` | candidates from SQL and Redis, HTTP, and the scheduling points of process hosts |
 | `libraries.py` | leave out the routine of installed packages |

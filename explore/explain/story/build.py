@@ -8,6 +8,7 @@ from contextlib import suppress
 from msgspec.structs import replace
 
 from ....report.failures.story import Story
+from ....report.failures.story_connections import drop_wake_ups
 from ....report.formatting import format_count
 from ....report.run_secrets import note_run_secrets
 from ....sim.base.user_errors import AuthorError
@@ -17,7 +18,7 @@ from ....sim.runtime.debugging import ignoring_breakpoints
 from ....sim.scenario import Scenario
 from ..changes.recorder import ChangeRecorder, Recording, record_changes
 from .amnesia import find_amnesia
-from .events import propose_calls, propose_events, propose_faults, propose_messages
+from .events import propose_calls, propose_connections, propose_events, propose_faults, propose_messages
 from .items import find_items, follow_items
 from .locks import describe_stale_locks
 from .processes import propose_scheduling_points
@@ -33,6 +34,7 @@ SOURCES: tuple[Callable[[Context], Iterable[Candidate]], ...] = (
     propose_calls,
     propose_events,
     propose_messages,
+    propose_connections,
     propose_reactions,
     propose_statements,
     propose_requests,
@@ -79,7 +81,8 @@ def build_story(record: Record, scenario: type[Scenario], stop: Callable[[], boo
         return Story(notes=(_NO_TRACE,))
     note_run_secrets(record)
     end = _find_end(record, named)
-    context = Context(record, [event for event in record.trace if event.index <= end], named, find_items(record), recording)
+    trace = drop_wake_ups([event for event in record.trace if event.index <= end])
+    context = Context(record, trace, named, find_items(record), recording)
     facts = [] if recording is None else _run_trials(context, recording, scenario, stop, notes)
     facts += describe_stale_locks(context.trace)
     candidates = [candidate for source in SOURCES for candidate in source(context)]

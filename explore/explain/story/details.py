@@ -6,13 +6,13 @@ from collections import Counter, defaultdict
 from collections.abc import Hashable, Mapping, Sequence
 from typing import NamedTuple
 
+from ....report.failures.story_connections import describe_message
 from ....report.formatting import event_text, short, value_text
 from ....report.segments import is_bare, segment_of
 from ....sim.base.frames import is_installed
 from ....sim.recording.trace import ServerSegment, TraceEvent
 from ..changes.recorder import Change, Decision, Effect, Output, Recording
 from ..changes.snapshots import MISSING, Node, describe_change, format_snapshot, is_opaque, list_leaves
-from .events import describe_message
 from .libraries import find_library_routine
 from .locks import find_lock_files
 from .selection import ESSENTIAL, FAULT, ITEM, RARE, Context
@@ -56,12 +56,13 @@ def weigh_effects(context: Context, recording: Recording) -> list[Detail]:
     types = {context.trace[flight.start].index: flight.type for flight in context.flights}
     roles: dict[tuple[str, int], object] = {}
     requests = {(request.sent.host, index) for request in context.requests for index in request.events}  # they have their own rows
+    requests |= {(row.host, row.index) for rows in context.connections for _, row, _ in rows if row.host in context.clients}
     details = []
     for effect in recording.effects:
         if effect.index >= last.index and last.kind in ("complete", "crash"):
             break
         kind = _classify(effect, roles) if effect.stack else ""
-        if kind == "message" and (effect.host, effect.index) in requests:
+        if kind == "message" and (effect.index not in types or (effect.host, effect.index) in requests):
             kind = ""
         subject = types.get(effect.index) if kind == "message" else getattr(effect, "name", None)
         topic = effect.key if isinstance(effect, Decision) else (kind, effect.stack[:3], subject)

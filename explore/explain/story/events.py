@@ -9,39 +9,32 @@ from msgspec.structs import replace
 
 from ....properties.history import render
 from ....report.failures.story import StoryRow
+from ....report.failures.story_connections import describe_message
 from ....report.formatting import (
     CONNECTION_FAULTS,
     call_text,
     connection_fault_text,
     event_text,
-    format_count,
     kept_text,
     seconds,
     short,
     value_text,
 )
-from ....report.segments import is_bare, label_segment, segment_of
+from ....report.segments import is_bare, segment_of
 from ....report.text import action_text, sites_text
+from ....sim.injecting.targeting import ANY
 from ....sim.recording.trace import ServerSegment, TraceEvent
+from ....sim.schedule import Inject
+from .items import count_words
 from .selection import ESSENTIAL, FAULT, ITEM, RARE, Candidate, Context
 
-__all__ = ["describe_message", "propose_calls", "propose_events", "propose_faults", "propose_messages"]
+__all__ = ["propose_calls", "propose_connections", "propose_events", "propose_faults", "propose_messages"]
 
 _ENDS = {"kill": "restart", "power-loss": "restart", "pause": "resume"}
 _FEW_CONNECTIONS = 2
 """The most broken connections of one fault that get a row each."""
 _FEW_MESSAGES = 4
 """The most messages of a type for which a loss gets its own row.  The summary of the sender's reaction may not mention it."""
-
-
-def describe_message(event: TraceEvent) -> str:
-    """Return the content of a send, a delivery or a drop."""
-    segment = segment_of(event.detail)
-    if isinstance(segment, ServerSegment) and segment.data:
-        return "request" if segment.to_server else "reply"
-    if segment is not None and segment.data and label_segment(segment).text.startswith(segment.data[:4].hex(" ")):
-        return format_count(segment.size, "byte")  # a hex dump would fill the row
-    return short(value_text(event.detail.get("body")) if segment is None else label_segment(segment).text, 80)
 
 
 def _make_row(event: TraceEvent, kind: str, text: str, *others: int) -> StoryRow:
@@ -57,7 +50,10 @@ def propose_faults(context: Context) -> Iterator[Candidate]:
     for strike in context.record.strikes:
         if not strike.struck or strike.index > context.trace[-1].index:
             continue
-        what, when = action_text(context.record.schedule.actions[strike.action], at_length=True)
+        action = context.record.schedule.actions[strike.action]
+        if isinstance(action, Inject) and getattr(action.fault, "target", "") == ANY and strike.hosts:
+            action = replace(action, fault=replace(action.fault, target=strike.hosts[0]))
+        what, when = action_text(action, at_length=True)
         effects = caused.get(strike.index, [])
         broken = [effect for effect in effects if effect.kind in CONNECTION_FAULTS]
         if 0 < len(broken) <= _FEW_CONNECTIONS:  # the connection says more than its choice, and may break long after the injection
@@ -94,6 +90,7 @@ def propose_calls(context: Context) -> Iterator[Candidate]:
     """Yield a row for each call, at its start.  The call that ends the story is shown at its end."""
     events = {event.index: event for event in context.trace if event.kind == "invoke"}
     ends = {event.cause: event for event in context.trace if event.kind == "complete"}
+    related = {call.invoked for call in context.calls}
     for operation in context.record.history.operations:
         start, end = events.get(operation.invoked), ends.get(operation.invoked)
         if start is None:
@@ -115,7 +112,7 @@ def propose_calls(context: Context) -> Iterator[Candidate]:
             row = _make_row(start, "call", f"calls {call}, which {outcome} at {seconds(end.time)}", end.index)
         if context.trace[-1].index in row.events:
             yield Candidate(row, {"violation": ESSENTIAL})
-        elif not context.named.isdisjoint(row.events) or context.items.has_value(operation.argument):
+        elif operation.invoked in related:
             yield Candidate(row, {"named call": FAULT})
         else:
             yield Candidate(row, {"call": ITEM})
@@ -142,6 +139,19 @@ def propose_events(context: Context) -> Iterator[Candidate]:
         elif event.kind == "disk" and "step" not in event.detail:
             weight = ITEM if "failed" in event.detail else RARE / 4
             yield Candidate(_make_row(event, "file", event_text(event)), {("file", event.detail["operation"]): weight})
+
+
+def propose_connections(context: Context) -> Iterator[Candidate]:
+    """Yield the rows of troubled connections.  They weigh most if they lose a value, or if the client of a related call has them."""
+    for rows in context.connections:
+        moments = [row.index for topic, row, _ in rows if topic not in ("opened", "reopened")]
+        during = [call for call in context.calls if any(call.invoked <= index <= (call.completed or index) for index in moments)]
+        is_own = any(context.callers[call.invoked] == rows[0].row.host for call in during)
+        has_value = any(count_words(value, data.decode(errors="replace")) for _, _, data in rows for value in context.items.values)
+        weight = 4 * ITEM if is_own or has_value else RARE if during else RARE / 4
+        for topic, row, _ in rows:
+            share = 0.1 if topic == "opened" else 1.0
+            yield Candidate(replace(row, stack=context.find_stack(row.index) if row.events else ()), {(topic, weight): weight * share})
 
 
 def propose_messages(context: Context) -> Iterator[Candidate]:

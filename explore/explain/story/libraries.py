@@ -3,7 +3,8 @@
 A library's internals are shown only in the functions that handle the violation's values.  A package that is the system under test is
 not a library.  It is recognized by what it does: it speaks a protocol that is not decoded, writes files itself, or crashes.  A stall has no
 values, so it shows the counters and flags of the objects that a server's own code calls, such as a lock or a pool.  A package
-that speaks only to process hosts is a client library.
+that speaks only to process hosts is a client library.  The buffers and states of a client library's connections are left out, because
+connections have their own rows.
 """
 
 from __future__ import annotations
@@ -25,7 +26,10 @@ def find_library_routine(context: Context, effects: Sequence[Effect]) -> set[int
     requests = {index for request in context.requests for index in request.events}
     crashed = _find_crashed_package(context, effects)
     process_hosts = {event.host for event in context.trace if event.kind == "send" and "process" in event.detail}
-    tested = {package for effect in effects for package in _list_authors(effect, requests, process_hosts)}
+    kept = {event.index for event in context.trace}  # without wake-ups
+    outputs = [effect for effect in effects if isinstance(effect, Output) and effect.index in kept and effect.index not in requests]
+    tested = {package for output in outputs for package in _list_authors(output, process_hosts)}
+    transports = _find_transports(outputs, effects)
     installed = {place: effect for place, effect in enumerate(effects) if effect.stack and is_installed(effect.stack[0].file)}
     handling = {place for place, effect in installed.items() if _handles_item(context, place, effect)}
     handlers = {_identify_call(effects[place]) for place in handling}
@@ -38,7 +42,7 @@ def find_library_routine(context: Context, effects: Sequence[Effect]) -> set[int
             is_shown = effect.index not in requests  # a request has its own row
         elif package == crashed:
             is_shown = True
-        elif package in tested:
+        elif package in tested and effect.stack[0].file not in transports:
             is_shown = not effect.time == context.trace[0].time < context.trace[-1].time  # the first start is the same in every run
         elif is_stall and effect.host not in context.clients and _is_called_state(effect, package):
             is_shown = effect.index >= context.first_action
@@ -71,19 +75,30 @@ def _handles_item(context: Context, place: int, effect: Effect) -> bool:
     return bool(moved) and isinstance(effect, Change) and not effect.initial and handles_value(effect, moved)
 
 
-def _list_authors(effect: Effect, requests: set[int], process_hosts: set[str | None]) -> list[str]:
+def _find_transports(outputs: Sequence[Output], effects: Sequence[Effect]) -> set[str]:
+    """Return the files of client libraries that write to sockets for other files of their package."""
+    users = {(effect.host, _name_package(effect.stack[0].file)) for effect in effects if effect.stack}
+    found = set()
+    for output in outputs:
+        if output.event.kind != "send" or not output.stack:
+            continue
+        file = output.stack[0].file
+        package = _name_package(file)
+        is_client = (output.event.detail["to"], package) not in users
+        if is_client and any(line.file != file and _name_package(line.file) == package for line in output.stack):
+            found.add(file)
+    return found
+
+
+def _list_authors(effect: Output, process_hosts: set[str | None]) -> list[str]:
     """Return the packages that write to a file or send a message of their own protocol in an effect."""
-    if not isinstance(effect, Output) or effect.index in requests:
-        return []
     packages = [_name_package(line.file) for line in effect.stack]
     if effect.event.kind != "send":
         return packages[:1] if effect.data else []
     segment = segment_of(effect.event.detail)
     if segment is not None and (is_bare(segment) or isinstance(segment, ServerSegment)):
         return []
-    receiver = effect.event.detail["to"]
-    is_wake_up = receiver == effect.host and segment is not None and segment.size == 1  # interrupts the `select` of another thread
-    if is_wake_up or receiver in process_hosts:
+    if effect.event.detail["to"] in process_hosts:
         return []
     return [*filter(None, packages)][:1]
 

@@ -38,15 +38,12 @@ def propose_scheduling_points(context: Context) -> Iterator[Candidate]:
     counts = Counter(map(_find_shape, all_series))
     interrupted = _find_interrupted(context, all_series)
     locks = {event.index for event in find_lock_files(context.trace)}
-    calls = [
-        call for call in context.record.history.operations if call.completed in context.named or context.items.has_value(call.argument)
-    ]
     for series in all_series:
         first = series[0]
         effect = max(map(_rate_effect, series))
         weight = effect / counts[_find_shape(series)] ** 0.5
         topics: dict[Hashable, float] = {("process", effect): RARE * weight * (1.0 if first.index > context.first_action else 0.3)}
-        for call in calls:
+        for call in context.calls:
             if call.invoked <= first.index <= (call.completed or first.index):
                 topics["point of a call", call.id] = ITEM * weight
         if any(context.items.find_in(str(point.detail["path"])) for point in series):

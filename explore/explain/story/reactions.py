@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from msgspec.structs import replace
 
 from ....report.failures.story import StoryRow
+from ....report.failures.story_connections import describe_message
 from ....report.formatting import value_text
 from ....report.messages import Arrow
 from ....report.segments import is_bare, segment_of
@@ -17,7 +18,6 @@ from ....sim.recording.trace import TraceEvent
 from ..changes.recorder import Change, Decision, Effect, Output
 from ..changes.snapshots import Node
 from .details import Detail, describe_effect, weigh_effects
-from .events import describe_message
 from .selection import ESSENTIAL, FAULT, ITEM, Candidate, Context
 
 __all__ = ["propose_reactions"]
@@ -28,7 +28,7 @@ _INSTANT = 1e-6
 _DISK_WAIT = 0.02
 """The longest wait for the disk within one reaction, in virtual seconds."""
 _BACKGROUND = 0.3
-"""The factor for reactions of clients, and for reactions before the first fault or call."""
+"""The factor for reactions of clients whose connections work, and for reactions before the first fault or call."""
 _BYSTANDER = 0.7
 """The factor for the other hosts, if the evidence has events of some servers."""
 _TRIGGERS = {"start": "at its start", "restart": "at its restart", "resume": "on resuming"}
@@ -53,6 +53,7 @@ def propose_reactions(context: Context) -> Iterator[Candidate]:
     answer = _find_answer(trace)
     suspects = {event.host for event in trace if event.index in context.named} - context.clients - {None}
     has_servers = any(effect.host not in context.clients for effect in context.recording.effects)
+    callers = context.clients - {rows[0].row.host for rows in context.connections} if has_servers else frozenset()
     for reaction in _group_reactions(context, weigh_effects(context, context.recording)):
         reaction.details = _join_overwrites(reaction.details)
         shown = _choose_details(reaction.details)
@@ -60,7 +61,7 @@ def propose_reactions(context: Context) -> Iterator[Candidate]:
             continue
         row = _make_row(reaction, shown, flights)
         factor = 0.8 + 0.2 * row.index / trace[-1].index
-        if row.index < context.first_action or (has_servers and row.host in context.clients):
+        if row.index < context.first_action or row.host in callers:
             factor *= _BACKGROUND
         if suspects and row.host not in suspects:
             factor *= _BYSTANDER

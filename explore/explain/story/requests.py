@@ -14,15 +14,12 @@ __all__ = ["propose_requests"]
 
 def propose_requests(context: Context) -> Iterator[Candidate]:
     """Yield a row for each request with its response.  Those that were sent more than once weigh most."""
-    calls = {call.invoked: call for call in context.record.history.operations}
+    calls = {call.invoked for call in context.calls}
     counts = Counter(request.text for request in context.requests)
     values = list_shown_values(context)
     for request in context.requests:
         sent = request.sent
-        call = None if request.call is None else calls.get(request.call)
-        is_related = bool(context.items.find_in(f"{request.text} {request.result}"))
-        if call is not None:
-            is_related |= call.completed in context.named or context.items.has_value(call.argument)
+        is_related = request.call in calls or bool(context.items.find_in(f"{request.text} {request.result}"))
         topics: dict[Hashable, float] = {("request", is_related): RARE if is_related else RARE / 2 / counts[request.text] ** 0.5}
         if request.attempt > 1 or request.is_resent:
             # Hosts that poll a dead peer also repeat their requests.

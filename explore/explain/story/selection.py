@@ -12,7 +12,9 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from ....properties.history import Operation
 from ....report.failures.story import SourceLine, StoryRow
+from ....report.failures.story_connections import ConnectionRow, describe_connections
 from ....report.messages import Arrow, arrows
 from ....report.wire import HttpRequest, read_http_requests
 from ....sim.base.frames import is_installed
@@ -30,7 +32,7 @@ _FLOOR = 0.4
 """The weight below which a row is left out even if there is room."""
 _NEXT_TOPIC = 0.5
 """The factor by which each further topic of a row counts less."""
-_QUOTAS = {"fault": 2, "call": 1, "event": 4, "item": 4, "message": 2}
+_QUOTAS = {"fault": 2, "call": 1, "event": 4, "item": 4, "message": 2, "connection": 5}
 """How many rows of a kind rank before the rare reactions, among which the bug usually is.  The schedule and the evidence have the others."""
 _MANY_HOSTS = 3
 """The fewest hosts that share a row.  Two hosts that do the same are often the bug, as two leaders are."""
@@ -61,9 +63,25 @@ class Context:
         return arrows(self.trace)
 
     @cached_property
+    def callers(self) -> dict[int, str | None]:
+        """The host of each call, by the event that invoked it."""
+        return {event.index: event.host for event in self.trace if event.kind == "invoke"}
+
+    @cached_property
     def clients(self) -> frozenset[str | None]:
         """The hosts that make calls."""
-        return frozenset(event.host for event in self.trace if event.kind == "invoke")
+        return frozenset(self.callers.values())
+
+    @cached_property
+    def calls(self) -> list[Operation]:
+        """The calls that the evidence names, or that pass one of the violation's values."""
+        calls = [call for call in self.record.history.operations if call.invoked in self.callers]
+        return [call for call in calls if self.named & {call.invoked, call.completed} or self.items.has_value(call.argument)]
+
+    @cached_property
+    def connections(self) -> list[list[ConnectionRow]]:
+        """The rows of each troubled connection."""
+        return list(describe_connections(self.trace))
 
     @cached_property
     def requests(self) -> list[HttpRequest]:
