@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import zlib
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from math import inf
@@ -18,6 +19,7 @@ _REQUEST = re.compile(rb"([A-Z]{3,7} (?:/|\*|http://)\S*)(?: HTTP/1\.|\Z)")
 _RESPONSE = re.compile(rb"HTTP/1\.[01] (\d{3}[^\r\n]*)")
 _INTERIM = re.compile(rb"\AHTTP/1\.1 100 .*?\r\n\r\n", re.DOTALL)
 _CHUNKED = re.compile(rb"(?im)^transfer-encoding:.*\bchunked")
+_ENCODED = re.compile(rb"(?im)^content-encoding:[ \t]*(?!identity)([\w-]+)")
 _CHUNK_SIZE = re.compile(rb"([0-9A-Fa-f]{1,8})[^\r\n]*\r\n")
 _WIDTH = 80
 _SUMMARY_WIDTH = 30
@@ -43,8 +45,24 @@ class _Message:
         if match is None:
             return ""
         head, _, content = self.data.partition(b"\r\n\r\n")
-        body = (_join_chunks(content) if _CHUNKED.search(head) else content).decode(errors="replace")
+        body = _read_body(head, _join_chunks(content) if _CHUNKED.search(head) else content)
         return mask(unquote(mask(" ".join([match[1].decode(errors="replace"), *body.split()]))))
+
+
+def _read_body(head: bytes, body: bytes) -> str:
+    """Return the start of a body as text, or a placeholder if it cannot be decompressed or is binary."""
+    checksum = f"{zlib.crc32(body):08x}"  # keeps two bodies from looking like the attempts of one request
+    if body and (encoding := _ENCODED.search(head)):
+        try:
+            body = zlib.decompressobj(zlib.MAX_WBITS | 32).decompress(body, 4 * TRACED_BYTES)  # 32 detects a gzip or zlib header
+        except zlib.error:
+            body = b""
+        if not body:
+            return f"<{encoding[1].decode()} data {checksum}>"
+    text = body.decode(errors="replace").rstrip("\ufffd")  # the last character may be cut off
+    if "\ufffd" in text or "\0" in text:
+        return f"<binary data {checksum}>"
+    return text
 
 
 def _join_chunks(body: bytes) -> bytes:
