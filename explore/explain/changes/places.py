@@ -9,11 +9,10 @@ from types import CellType, CodeType, FrameType, GetSetDescriptorType, MemberDes
 from typing import Any, NamedTuple
 
 from ....sim.cpython.operands import EMPTY, read_slot, write_back_locals
+from ..inspection import get_bases, get_module, get_namespace, get_type_name
 from .statements import Path
 
 __all__ = ["Layouts", "Place", "Scope"]
-
-_MRO, _NAMESPACE, _NAME, _MODULE = (vars(type)[name].__get__ for name in ("__mro__", "__dict__", "__name__", "__module__"))
 
 
 class _Layout(NamedTuple):
@@ -29,10 +28,10 @@ class _Layout(NamedTuple):
 
 def _name_class(kind: type) -> tuple[str, str]:
     try:
-        module = _MODULE(kind)
+        module = get_module(kind)
     except AttributeError:
         module = None
-    return module if type(module) is str else "builtins", _NAME(kind)
+    return module if type(module) is str else "builtins", get_type_name(kind)
 
 
 class Layouts:
@@ -44,14 +43,14 @@ class Layouts:
     def find(self, kind: type) -> _Layout:
         """Return the layout of a class."""
         if id(kind) not in self._known:
-            members = {name: member for base in reversed(_MRO(kind)) for name, member in _NAMESPACE(base).items()}
+            members = {name: member for base in reversed(get_bases(kind)) for name, member in get_namespace(base).items()}
             dictionary = members.pop("__dict__", None)
             if not issubclass(type(dictionary), GetSetDescriptorType | MemberDescriptorType):
                 dictionary = None
             slots = {name: member for name, member in members.items() if type(member) is MemberDescriptorType}
             fields = members["_fields"] if type(members.get("_fields")) is tuple else ()
-            ancestry = tuple(map(_name_class, _MRO(kind)))
-            self._known[id(kind)] = _Layout(kind, _NAME(kind), members.get("__module__"), dictionary, slots, fields, ancestry)
+            ancestry = tuple(map(_name_class, get_bases(kind)))
+            self._known[id(kind)] = _Layout(kind, get_type_name(kind), members.get("__module__"), dictionary, slots, fields, ancestry)
         return self._known[id(kind)]
 
     def read(self, owner: object, name: str) -> object:

@@ -8,17 +8,14 @@ from collections.abc import Iterator
 from functools import cached_property, lru_cache
 from typing import Any
 
+from ..inspection import MUTATORS
+
 __all__ = ["Path", "Statement", "index_statements"]
 
 Path = tuple[str, ...]
 """A name and its attributes, such as `("self", "log")`."""
 
-_MUTATING_METHODS = frozenset(
-    {"add", "append", "appendleft", "clear", "difference_update", "discard", "extend", "extendleft", "insert", "intersection_update"}
-    | {"pop", "popitem", "popleft", "remove", "reverse", "rotate", "setdefault", "sort", "subtract", "update"}
-    | {"frombytes", "fromlist", "get_nowait", "move_to_end", "put", "put_nowait"}
-    | {"symmetric_difference_update", "truncate", "write"}
-)
+_MUTATING_METHODS = MUTATORS | {"frombytes", "fromlist", "get_nowait", "put", "put_nowait", "subtract", "truncate", "write"}
 _MUTATING_FUNCTIONS = frozenset(
     {"heappop", "heappush", "heapify", "heappushpop", "heapreplace", "shuffle", "insort", "insort_left", "insort_right"}
 )

@@ -20,11 +20,12 @@ from ....sim.recording.trace import TraceEvent
 from ....sim.rerun import Observer
 from ....sim.runtime.debugging import call_as_debugger
 from ....sim.schedule import CollectionNoise, DelayNoise, Override, Place, PreemptNoise
+from ..inspection import get_type_name
 from .actors import Actors
 from .files import is_observed
 from .jobs import JobTracker
 from .timeline import LOCK, Access, Actor, Decision, Disturbance, LineVisit, Timeline
-from .variables import VariableFinder, get_type_name
+from .variables import VariableFinder
 
 if TYPE_CHECKING:
     from ....sim.world import World

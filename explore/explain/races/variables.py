@@ -32,9 +32,10 @@ from ....sim.cpython.opcodes import FIRST_OF_CALL, ITERATOR_SLOTS, TRUTH_TESTS
 from ....sim.cpython.operands import EMPTY, read_slot
 from ....sim.interpose.inspection import is_lock
 from ...objects.identities import Identities
+from ..inspection import MUTATORS, get_bases, get_namespace, get_type_name
 from .timeline import LOCK, WHOLE, Variable
 
-__all__ = ["ObjectKey", "Use", "VariableFinder", "get_type_name"]
+__all__ = ["ObjectKey", "Use", "VariableFinder"]
 
 _CONTAINERS = (dict, list, set, deque, bytearray)
 _PLAIN_KEYS = (str, int, bytes, float, bool, type(None))
@@ -42,19 +43,11 @@ _IMMUTABLE = (*_PLAIN_KEYS, tuple, frozenset)
 _VIEWS: tuple[Iterable[object], ...] = ({}, {}.values(), {}.items(), [], set(), deque(), OrderedDict())
 _ITERATORS = tuple(type(iter(each)) for each in _VIEWS)
 _C_METHODS = (WrapperDescriptorType, MethodDescriptorType)
-_MUTATORS = frozenset(
-    {"add", "append", "appendleft", "clear", "difference_update", "discard", "extend", "extendleft", "insert", "intersection_update"}
-    | {"move_to_end", "pop", "popitem", "popleft", "remove", "reverse", "rotate", "setdefault", "sort", "symmetric_difference_update"}
-    | {"update", "__setitem__", "__delitem__"}
-)
 _KEYED = frozenset({"get", "pop", "setdefault", "add", "discard", "remove", "__getitem__", "__setitem__", "__delitem__", "__contains__"})
 """The methods of dictionaries and sets whose first argument is a key."""
 _READERS = (len, list, tuple, set, sorted, sum, min, max, any, all, bool)
 """Built-in functions that read the whole container that is their first argument."""
 
-_get_bases = vars(type)["__mro__"].__get__
-_get_namespace = vars(type)["__dict__"].__get__
-get_type_name = vars(type)["__name__"].__get__
 _get_module_namespace = vars(ModuleType)["__dict__"].__get__
 
 
@@ -182,8 +175,8 @@ class VariableFinder:
             return []
         container, name = arguments[0], function.__name__
         if name in _KEYED and len(arguments) > 1 and issubclass(type(container), dict | set):
-            return self._use_item(container, arguments[1], writes=name in _MUTATORS)
-        return [self._use(container, WHOLE, writes=name in _MUTATORS)]
+            return self._use_item(container, arguments[1], writes=name in MUTATORS)
+        return [self._use(container, WHOLE, writes=name in MUTATORS)]
 
     def _read_whole(self, container: object) -> list[Use]:
         if _is_built_in(container, "__len__") and _is_built_in(container, "__iter__"):
@@ -227,8 +220,8 @@ def _is_one_of(kind: type, kinds: tuple[type, ...]) -> bool:
 
 def _look_up(kind: Any, name: str) -> tuple[type | None, object]:
     """Return the class that defines an attribute for `kind`, and the attribute.  Return two None if there is none."""
-    for base in _get_bases(kind):
-        namespace = _get_namespace(base)
+    for base in get_bases(kind):
+        namespace = get_namespace(base)
         if name in namespace:
             return base, namespace[name]
     return None, None
