@@ -9,7 +9,7 @@ from ..properties.history import Value
 from ..sim.recording.trace import TRACED_BYTES, ServerSegment, TracedSegment, TraceEvent
 from .payloads import Payload, read_payload
 
-__all__ = ["SegmentLabel", "is_bare", "label_segment", "read_messages", "segment_of"]
+__all__ = ["SegmentLabel", "carries_data", "is_bare", "label_segment", "read_messages", "segment_of"]
 
 _WITH_DATA = ("data", "datagram")
 
@@ -30,6 +30,12 @@ def segment_of(detail: Mapping[str, Value]) -> TracedSegment | None:
 def is_bare(segment: TracedSegment) -> bool:
     """Return True for a segment that opens, closes or refuses a connection, and carries no data."""
     return segment.kind not in _WITH_DATA
+
+
+def carries_data(event: TraceEvent) -> bool:
+    """Return True unless a send, a delivery or a drop is that of a bare segment."""
+    segment = segment_of(event.detail)
+    return segment is None or not is_bare(segment)
 
 
 def label_segment(segment: TracedSegment) -> SegmentLabel:

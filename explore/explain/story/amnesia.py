@@ -1,15 +1,21 @@
-"""Find a variable that a restart forgot, and with whose old value the run passes."""
+"""Find a variable that a restart forgot, and with whose old value the run passes.
+
+Almost any change of timing makes a fragile failure vanish.  So a pass counts only if the variable held one of the violation's items, or
+if the first thing that it changes is the content of an answer.  A hint that sends a request elsewhere, such as the last known leader, is no cause.
+"""
 
 from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import suppress
+from math import inf
 from types import CodeType
 from typing import NamedTuple
 
 from ....properties.verdict import Status
 from ....report.formatting import seconds
+from ....report.segments import carries_data
 from ....sim.record import Record
 from ....sim.recording.trace import TraceEvent
 from ....sim.scenario import Scenario
@@ -17,6 +23,7 @@ from ....sim.world import World
 from ..changes.places import Place
 from ..changes.recorder import Change, ChangeRecorder, Recording
 from ..changes.snapshots import MISSING, format_snapshot, is_opaque, list_leaves
+from .selection import Context
 
 __all__ = ["Forgotten", "find_amnesia"]
 
@@ -78,8 +85,11 @@ def _identify(change: Change) -> tuple[object, ...]:
     return change.index, change.host, change.variable, change.stack[0], change.new
 
 
-def find_amnesia(recording: Recording, scenario: type[Scenario], trials: int, stop: Callable[[], bool]) -> tuple[Forgotten | None, int]:
+def find_amnesia(context: Context, scenario: type[Scenario], trials: int, stop: Callable[[], bool]) -> tuple[Forgotten | None, int]:
     """Return the first variable that makes the run pass, or None and the number that were not tried.  Cost: at most `trials` runs."""
+    recording = context.recording
+    assert recording is not None
+    carriers = [recording.effects[place] for place, moves in context.items.moves.items() if moves]
     # Variables that no recovery loads come first, and among them the most recently written.
     suspects = sorted(_list_forgotten(recording), key=lambda each: (not each.reset.initial, -each.written.index))
     for tried, forgotten in enumerate(suspects):
@@ -87,7 +97,9 @@ def find_amnesia(recording: Recording, scenario: type[Scenario], trials: int, st
             return None, len(suspects) - tried
         restorer = _Restorer(forgotten)
         trial = restorer.run(recording.record.schedule, scenario, check_hangs=True)
-        if trial is not None and restorer.restored and _passes(trial.record, recording.record):
+        if trial is None or not restorer.restored or not _passes(trial.record, recording.record):
+            continue
+        if forgotten.written in carriers or _changes_answer(context, trial.record):
             return forgotten, 0
     return None, 0
 
@@ -129,6 +141,20 @@ def _passes(trial: Record, failed: Record) -> bool:
     decisive = failure.evidence.operations[-1:] if failure.evidence else ()
     functions = {each.function for each in failed.history.operations if each.id in decisive}
     return _count_answers(trial, functions) >= _count_answers(failed, functions)
+
+
+def _changes_answer(context: Context, trial: Record) -> bool:
+    """Return True if the first message that differs does so only in its content.  If it goes to a client, it must end a related call."""
+    sends, others = ([event for event in trace or () if event.kind == "send"] for trace in (context.record.trace, trial.trace))
+    for send, other in zip(sends, others, strict=False):
+        to = send.detail["to"]
+        if (send.time, send.host, to) != (other.time, other.host, other.detail["to"]):
+            return False
+        if send.detail != other.detail:
+            requests = (each.index for each in sends if each.host == to and each.index > send.index and carries_data(each))
+            again = next(requests, inf)
+            return to not in context.clients or any(call.invoked < send.index < (call.completed or 0) < again for call in context.calls)
+    return True
 
 
 def _count_answers(record: Record, functions: set[str]) -> int:

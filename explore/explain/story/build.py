@@ -126,7 +126,7 @@ def _run_trials(context: Context, recording: Recording, scenario: type[Scenario]
     can_repeat = runs > 0 and recording.stopped_at is None and not stop()
     if not follow_items(context.items, recording, scenario, ChangeRecorder(since, _WORK, decisions=False) if can_repeat else None):
         notes.append(_NOT_FOLLOWED)
-    forgotten, untried = find_amnesia(recording, scenario, max(runs - 1, 0), stop)
+    forgotten, untried = find_amnesia(context, scenario, max(runs - 1, 0), stop)
     if untried:
         notes.append(f"Not tried: whether the run passes with one of {format_count(untried, 'variable')} that a restart forgot.")
     if forgotten is None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
+from math import inf
 
 from msgspec.structs import replace
 
@@ -142,13 +143,18 @@ def propose_events(context: Context) -> Iterator[Candidate]:
 
 
 def propose_connections(context: Context) -> Iterator[Candidate]:
-    """Yield the rows of troubled connections.  They weigh most if they lose a value, or if the client of a related call has them."""
+    """Yield the rows of troubled connections.  They weigh most if they concern the failing call or an item of the evidence."""
+    evidence = context.record.failure.evidence if context.record.failure else None
+    values = context.items.values if evidence and evidence.items else ()
+    last = max(context.calls, key=lambda call: call.completed or inf, default=None)
+    decisive = [call for call in context.calls if call is last or (values and context.items.has_value(call.argument))]
+    is_stuck = last is None or not last.ok  # the connection may have broken long before
     for rows in context.connections:
         moments = [row.index for topic, row, _ in rows if topic not in ("opened", "reopened")]
-        during = [call for call in context.calls if any(call.invoked <= index <= (call.completed or index) for index in moments)]
+        during = [call for call in decisive if is_stuck or any(call.invoked <= index <= (call.completed or inf) for index in moments)]
         is_own = any(context.callers[call.invoked] == rows[0].row.host for call in during)
-        has_value = any(count_words(value, data.decode(errors="replace")) for _, _, data in rows for value in context.items.values)
-        weight = 4 * ITEM if is_own or has_value else RARE if during else RARE / 4
+        has_value = any(count_words(value, data.decode(errors="replace")) for _, _, data in rows for value in values)
+        weight = 4 * ITEM if is_own or has_value else ITEM if during or is_stuck else RARE / 4
         for topic, row, _ in rows:
             share = 0.1 if topic == "opened" else 1.0
             yield Candidate(replace(row, stack=context.find_stack(row.index) if row.events else ()), {(topic, weight): weight * share})

@@ -13,7 +13,7 @@ from ....report.failures.story import StoryRow
 from ....report.failures.story_connections import describe_message
 from ....report.formatting import value_text
 from ....report.messages import Arrow
-from ....report.segments import is_bare, segment_of
+from ....report.segments import carries_data, segment_of
 from ....sim.recording.trace import TraceEvent
 from ..changes.recorder import Change, Decision, Effect, Output
 from ..changes.snapshots import Node
@@ -83,10 +83,7 @@ def _find_answer(trace: Sequence[TraceEvent]) -> int | None:
 
 
 def _is_trigger(event: TraceEvent) -> bool:
-    if event.kind != "deliver":
-        return event.kind in _TRIGGERS
-    segment = segment_of(event.detail)
-    return segment is None or not is_bare(segment)
+    return carries_data(event) if event.kind == "deliver" else event.kind in _TRIGGERS
 
 
 def _group_reactions(context: Context, details: list[Detail]) -> list[_Reaction]:
