@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
@@ -11,18 +10,17 @@ from msgspec.structs import replace
 
 from ...properties.history import Incident, Operation
 from ...sim.base.frames import is_installed
-from ...sim.base.user_errors import AuthorError
 from ...sim.execution import describe_call
 from ...sim.machine import ProcessHostEngine
 from ...sim.record import Record
 from ...sim.recording.trace import TraceEvent
-from ...sim.rerun import Observer, look_before, rerun
-from ...sim.runtime.debugging import ignoring_breakpoints
+from ...sim.rerun import Observer, look_before
 from ...sim.runtime.stacks import StackEntry, TaskStack, running_stack, task_stacks
 from ...sim.scenario import Scenario
 from ...sim.schedule import Call
 from ...sim.world import World
 from .hung_call import add_call_stack, find_hung_call
+from .recording import observe_run
 
 __all__ = ["annotate_run"]
 
@@ -45,14 +43,13 @@ def annotate_run(record: Record, scenario: type[Scenario]) -> Record:
     if not has_kills and hung is None and (record.trace is not None or not (has_choice or has_servers)):
         return record
     observer = _StackObserver(hung)
-    with suppress(AuthorError), ignoring_breakpoints():
-        again = rerun(schedule, scenario, observer, check_hangs=False)
-        if again.digest == record.digest:
-            strikes = tuple(replace(strike, sites=observer.sites[strike.index]) for strike in record.strikes)
-            if hung is not None:
-                record = replace(record, verdicts=tuple(add_call_stack(each, hung, observer.call_stack) for each in record.verdicts))
-            return replace(record, trace=record.trace or again.trace, asked=again.asked, strikes=strikes)
-    return record
+    again = observe_run(schedule, scenario, observer)
+    if again is None or again.digest != record.digest:
+        return record
+    strikes = tuple(replace(strike, sites=observer.sites[strike.index]) for strike in record.strikes)
+    if hung is not None:
+        record = replace(record, verdicts=tuple(add_call_stack(each, hung, observer.call_stack) for each in record.verdicts))
+    return replace(record, trace=record.trace or again.trace, asked=again.asked, strikes=strikes)
 
 
 class _StackObserver(Observer):

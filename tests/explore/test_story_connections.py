@@ -106,15 +106,15 @@ def short_reports(monkeypatch):
     monkeypatch.delenv("KILLPOINT_VERBOSE", raising=False)
 
 
-def report(scenario, *injected):
-    """Return the rows of the short report for two calls with faults between them, as one line."""
+def report(scenario, *injected, verbose=False):
+    """Return the rows of the report for two calls with faults between them, as one line."""
     actions = Call(0.1, "c1", "add", {"item": 41}), *(Inject(0.5, fault) for fault in injected), Call(1.0, "c1", "add", {"item": 42})
     record = run(Schedule("connections", seed=0, actions=actions, budget="unlimited"), scenario)
     assert record.failure
     explained = explain_failure(record, scenario)
     assert not explained.warnings
     assert explained.record.digest == record.digest
-    lines = explained.lines("Schedule")
+    lines = explained.lines("Schedule", verbose=verbose)
     return " ".join(" ".join(lines).partition("Story, from")[2].split())
 
 
@@ -243,7 +243,7 @@ def test_the_wake_ups_and_the_connection_objects_of_a_library_are_left_out(tmp_p
                 client.memory["parts"] = library["Link"](socket.create_connection(ADDRESS)), library["open_pair"]()
             library["emit"](*client.memory["parts"], item)
 
-    text = report(Library, Kill(target="store", duration=0.2))
+    text = report(Library, Kill(target="store", duration=0.2), verbose=True)
     assert "writes 42 to connection 1" in text
     assert "`item == link.limit` is false" in text
     assert "!" not in text

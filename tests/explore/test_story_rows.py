@@ -8,7 +8,7 @@ import threading
 import pytest
 import trio
 
-from killpoint import Call, Inject, Scenario, Schedule, faults, operation, unique
+from killpoint import Boundary, Call, Inject, Scenario, Schedule, faults, operation, unique
 from killpoint.explore.explain.changes import record_changes
 from killpoint.explore.explain.story import build_story
 from killpoint.properties import Durable
@@ -244,3 +244,50 @@ def test_a_crash_story_leaves_out_the_routine_of_libraries(tmp_path, writes, del
     story = build_story(run(Schedule("crashing", 0, ()), scenario), scenario)
     assert story.rows[-1].kind == "crash"
     assert any("size < 5" in row.text for row in story.rows) == is_shown
+
+
+def test_a_fault_on_any_host_names_the_host_that_it_struck():
+    record, scenario = fail(keep_in_local)
+    call, _ = record.schedule.actions
+    kill = Inject(0.2, faults.Kill(target="any", duration=0.1), Boundary("any", "deliver", 1))
+    record = run(record.schedule.replace(actions=(call, kill, Call(0.3, "c1", "add", {"value": 2}))), scenario)
+    (row,) = (row for row in build_story(record, scenario).rows if row.kind == "fault")
+    assert row.text.startswith("kill n1,")
+
+
+@pytest.mark.parametrize("asks_client", [False, True])
+def test_a_forgotten_hint_that_only_avoids_another_bug_is_not_a_fact(asks_client):
+    """The cache is never invalidated.  If the router remembered its leader, the read would happen to miss the cache."""
+
+    async def router(host):
+        leader = "cache"
+        while True:
+            message = await host.receive()
+            if message.body == "elect":
+                leader = "store"
+                message.reply(None)
+            else:
+                message.reply(leader if asks_client else await host.request(leader, None, timeout=1))
+
+    async def cache(host):
+        await serve(host, None, tuple)
+
+    class Routed(Scenario):
+        hosts = {"router": router, "store": keep_in_local, "cache": cache}  # noqa: RUF012
+        properties = (Durable("add", "read"),)
+
+        @operation(value=unique)
+        async def add(self, client, value):
+            await client.request("router", "elect", timeout=1)
+            await client.request("store", value, timeout=1)
+
+        @operation(final=True)
+        async def read(self, client):
+            answer = await client.request("router", None, timeout=1)
+            return await client.request(answer, None, timeout=1) if asks_client else answer
+
+    call = Call(0.1, "c1", "add", {"value": 1})
+    assert run(Schedule("routed", seed=0, actions=(call,)), Routed).failure is None
+    record = run(Schedule("routed", seed=0, actions=(call, Inject(0.2, faults.Kill(target="router", duration=0.1)))), Routed)
+    assert record.failure
+    assert not build_story(record, Routed).facts

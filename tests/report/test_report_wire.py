@@ -1,9 +1,11 @@
 """The traffic of PostgreSQL and Redis hosts is shown as statements.  These tests need no server."""
 
+import gzip
 import random
 import socket
 import struct
 import time
+import zlib
 from typing import ClassVar
 
 import pytest
@@ -389,6 +391,24 @@ def test_a_shortened_http_request_shows_the_value_of_the_violation():
     (request,) = read_http_requests(wire.events)
     assert "v16" not in request.describe()
     assert "name=v16" in request.describe(["v16"])
+
+
+@pytest.mark.parametrize(
+    ("encoding", "body", "shown"),
+    [
+        (b"gzip", gzip.compress(b"name=v16", mtime=0), "name=v16"),
+        (b"deflate", zlib.compress(b"name=v16"), "name=v16"),
+        (b"gzip", b"damaged", "<gzip data "),
+        (b"br", b"\x8b\x03\x80name", "<br data "),
+        (b"identity", b"\x89PNG\0", "<binary data "),
+    ],
+    ids=["gzip", "deflate", "damaged", "brotli", "binary"],
+)
+def test_an_http_body_is_never_shown_as_raw_bytes(encoding, body, shown):
+    wire, data = Wire("http"), b"POST /add HTTP/1.1\r\nContent-Encoding: %s\r\n\r\n%s" % (encoding, body)
+    wire.emit("send", "a", to="web", segment=TracedSegment("data", 1, 80, 0, len(data), data))
+    (request,) = read_http_requests(wire.events)
+    assert request.text.startswith(f"POST /add {shown}")
 
 
 def test_failed_connections_are_shown_and_counted():

@@ -102,7 +102,9 @@ def test_a_key_that_is_deleted_and_set_again_is_an_overwrite():
         await trio.sleep(0.1)
         raise ValueError
 
-    assert "data['key'] 'new' -> 'old'" in "\n".join(explain_programs({"a": store}).lines("Schedule"))
+    text = "\n".join(explain_programs({"a": store}).lines("Schedule"))
+    assert "data['key'] = 'old'" in text
+    assert "loses" not in text
 
 
 def test_an_exception_has_its_own_frame_instead_of_a_traceback():

@@ -9,7 +9,7 @@ from types import CellType, CodeType, FrameType, GetSetDescriptorType, MemberDes
 from typing import Any, NamedTuple
 
 from ....sim.cpython.operands import EMPTY, read_slot, write_back_locals
-from ..inspection import get_bases, get_module, get_namespace, get_type_name
+from ..recording import get_bases, get_module, get_namespace, get_type_name
 from .statements import Path
 
 __all__ = ["Layouts", "Place", "Scope"]

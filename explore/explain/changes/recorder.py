@@ -21,18 +21,17 @@ from ....properties.history import Incident
 from ....report.failures.story import SourceLine
 from ....report.formatting import seconds
 from ....sim.base.frames import is_installed
-from ....sim.base.user_errors import AuthorError
 from ....sim.cpython.bytecode import is_yield
 from ....sim.cpython.operands import EMPTY
 from ....sim.record import Record
 from ....sim.recording.trace import TRACED_BYTES, TraceEvent
-from ....sim.rerun import Observer, rerun
-from ....sim.runtime.debugging import ignoring_breakpoints
+from ....sim.rerun import Observer
 from ....sim.scenario import Scenario
 from ....sim.schedule import Schedule
 from ....sim.world import World
 from ..races.files import is_observed
 from ..races.instructions import trace_all_threads
+from ..recording import observe_run
 from .places import Layouts, Place, Scope
 from .snapshots import MISSING, Copier, Node
 from .standard_types import QUEUES
@@ -235,20 +234,14 @@ class ChangeRecorder(Observer):
 
     def run(self, schedule: Schedule, scenario: type[Scenario], *, check_hangs: bool = False) -> Recording | None:
         """Run a schedule with `rerun`.  Return None if the scenario's own code fails."""
-
         skipped = self._skipped
 
         def enter(frame: FrameType, _event: str, _argument: object) -> Any:
             # This runs for every call in the simulator.  Reading a frame's code would be slower, because that calls the audit hook.
             return None if frame.f_globals.get("__file__") in skipped else self._enter(frame)
 
-        def replay() -> Record:
-            with ignoring_breakpoints(), trace_all_threads(enter):
-                return rerun(schedule, scenario, self, check_hangs=check_hangs)
-
-        try:
-            record = sys.call_tracing(replay, ())  # Python sends no events at a debugger's prompt
-        except AuthorError:
+        record = observe_run(schedule, scenario, self, trace_all_threads(enter), check_hangs=check_hangs)
+        if record is None:
             return None
         if self._error is not None:
             raise self._error

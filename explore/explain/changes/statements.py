@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from functools import cached_property, lru_cache
 from typing import Any
 
-from ..inspection import MUTATORS
+from ..recording import MUTATORS
 
 __all__ = ["Path", "Statement", "index_statements"]
 

@@ -9,13 +9,11 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from ....report.failures.races import Interruption, RaceReport
 from ....report.formatting import seconds
 from ....sim.base.thread_observer import observe_threads
-from ....sim.base.user_errors import AuthorError
 from ....sim.faults import Cancellation, Preemption
 from ....sim.record import Record
-from ....sim.rerun import rerun
-from ....sim.runtime.debugging import ignoring_breakpoints
 from ....sim.scenario import Scenario
 from ....sim.schedule import CollectionNoise, DelayNoise, Inject, PreemptNoise, TaskNoise
+from ..recording import observe_run
 from .attribution import attribute_decisions, format_location
 from .excerpts import Focus, build_interleaving, examine, examine_end
 from .instructions import NoToolError, watch_instructions
@@ -122,16 +120,8 @@ def _is_single_program(record: Record, scenario: type[Scenario]) -> bool:
 def _record_again(record: Record, scenario: type[Scenario], hosts: Collection[str], *, variables: bool) -> RaceRecorder | None:
     """Replay a run with a recorder.  Return None if that was not the identical run."""
     recorder = RaceRecorder(hosts, _locate_cancelled_handlers(record), variables=variables)
-
-    def replay() -> Record:
-        with ignoring_breakpoints(), watch_instructions(recorder), observe_threads(recorder):
-            return rerun(record.schedule, scenario, recorder, check_hangs=False)
-
-    try:
-        repeated: Record = sys.call_tracing(replay, ())  # Python sends no events at a debugger's prompt
-    except AuthorError:
-        return None
-    return recorder if repeated.digest == record.digest else None
+    repeated = observe_run(record.schedule, scenario, recorder, watch_instructions(recorder), observe_threads(recorder))
+    return recorder if repeated is not None and repeated.digest == record.digest else None
 
 
 def _choose_foci(timelines: Iterable[Timeline], decisive: Collection[Disturbance]) -> list[Focus]:

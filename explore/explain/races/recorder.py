@@ -20,7 +20,7 @@ from ....sim.recording.trace import TraceEvent
 from ....sim.rerun import Observer
 from ....sim.runtime.debugging import call_as_debugger
 from ....sim.schedule import CollectionNoise, DelayNoise, Override, Place, PreemptNoise
-from ..inspection import get_type_name
+from ..recording import get_type_name
 from .actors import Actors
 from .files import is_observed
 from .jobs import JobTracker

@@ -6,13 +6,12 @@ from bisect import bisect_left
 from collections.abc import Callable, Iterable
 from functools import partial
 
-from ....sim.base.user_errors import AuthorError
 from ....sim.record import Record
-from ....sim.rerun import Observer, rerun
-from ....sim.runtime.debugging import ignoring_breakpoints
+from ....sim.rerun import Observer
 from ....sim.scenario import Scenario
 from ....sim.schedule import Place
 from ....sim.world import World
+from ..recording import observe_run
 from .timeline import Disturbance, Timeline
 
 __all__ = ["find_decisive_repeats"]
@@ -38,11 +37,8 @@ def find_decisive_repeats(
         assert record.failure is not None
         if stop():
             return False
-        try:
-            with ignoring_breakpoints():
-                failure = rerun(record.schedule, scenario, _HitLimit(host, place, hits)).failure
-        except AuthorError:
-            return False
+        trial = observe_run(record.schedule, scenario, _HitLimit(host, place, hits), check_hangs=True)
+        failure = trial.failure if trial else None
         return failure is not None and failure.signature == record.failure.signature
 
     occurrences: dict[tuple[str, Place], dict[int, Disturbance]] = {}

@@ -32,7 +32,7 @@ from ....sim.cpython.opcodes import FIRST_OF_CALL, ITERATOR_SLOTS, TRUTH_TESTS
 from ....sim.cpython.operands import EMPTY, read_slot
 from ....sim.interpose.inspection import is_lock
 from ...objects.identities import Identities
-from ..inspection import MUTATORS, get_bases, get_namespace, get_type_name
+from ..recording import MUTATORS, get_bases, get_namespace, get_type_name
 from .timeline import LOCK, WHOLE, Variable
 
 __all__ = ["ObjectKey", "Use", "VariableFinder"]

@@ -1,7 +1,7 @@
 """Find a variable that a restart forgot, and with whose old value the run passes.
 
 Almost any change of timing makes a fragile failure vanish.  So a pass counts only if the variable held one of the violation's items, or
-if the first thing that it changes is the content of an answer.  A hint that sends a request elsewhere, such as the last known leader, is no cause.
+if it first changes the content of an answer.  A hint that only sends a request elsewhere, such as the last known leader, does not count.
 """
 
 from __future__ import annotations
@@ -140,7 +140,8 @@ def _passes(trial: Record, failed: Record) -> bool:
         return False
     decisive = failure.evidence.operations[-1:] if failure.evidence else ()
     functions = {each.function for each in failed.history.operations if each.id in decisive}
-    return _count_answers(trial, functions) >= _count_answers(failed, functions)
+    before, after = (sum(each.ok for each in run.history.operations if each.function in functions) for run in (failed, trial))
+    return after >= before
 
 
 def _changes_answer(context: Context, trial: Record) -> bool:
@@ -155,7 +156,3 @@ def _changes_answer(context: Context, trial: Record) -> bool:
             again = next(requests, inf)
             return to not in context.clients or any(call.invoked < send.index < (call.completed or 0) < again for call in context.calls)
     return True
-
-
-def _count_answers(record: Record, functions: set[str]) -> int:
-    return sum(each.ok for each in record.history.operations if each.function in functions)

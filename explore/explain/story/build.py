@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from contextlib import suppress
 
 from msgspec.structs import replace
 
@@ -11,12 +10,11 @@ from ....report.failures.story import Story
 from ....report.failures.story_connections import drop_wake_ups
 from ....report.formatting import format_count
 from ....report.run_secrets import note_run_secrets
-from ....sim.base.user_errors import AuthorError
 from ....sim.record import Record
-from ....sim.rerun import Observer, rerun
-from ....sim.runtime.debugging import ignoring_breakpoints
+from ....sim.rerun import Observer
 from ....sim.scenario import Scenario
 from ..changes.recorder import ChangeRecorder, Recording, record_changes
+from ..recording import observe_run
 from .amnesia import find_amnesia
 from .events import propose_calls, propose_connections, propose_events, propose_faults, propose_messages
 from .items import find_items, follow_items
@@ -76,7 +74,9 @@ def build_story(record: Record, scenario: type[Scenario], stop: Callable[[], boo
     elif (recording := record_changes(record, scenario, limit=_WORK, reach=max(named, default=0), stop=stop)) is None:
         notes.append(_DIFFERED)
     if record.trace is None:
-        record = recording.record if recording else _add_trace(record, scenario)
+        again = recording.record if recording else observe_run(record.schedule, scenario, Observer())
+        if again is not None and again.digest == record.digest:
+            record = replace(record, trace=again.trace, asked=again.asked)
     if not record.trace:
         return Story(notes=(_NO_TRACE,))
     note_run_secrets(record)
@@ -105,14 +105,6 @@ def _find_end(record: Record, named: frozenset[int]) -> int:
     if last is not None and last.kind in ("complete", "crash"):
         return last.index
     return record.trace[-1].index
-
-
-def _add_trace(record: Record, scenario: type[Scenario]) -> Record:
-    with suppress(AuthorError), ignoring_breakpoints():
-        again = rerun(record.schedule, scenario, Observer(), check_hangs=False)
-        if again.digest == record.digest:
-            return replace(record, trace=again.trace, asked=again.asked)
-    return record
 
 
 def _run_trials(context: Context, recording: Recording, scenario: type[Scenario], stop: Callable[[], bool], notes: list[str]) -> list[str]:

@@ -1,4 +1,4 @@
-"""Weigh and describe single effects.  An effect weighs more if it is rare, destroys state, or moves one of the violation's items."""
+"""Weigh and describe single effects.  An effect weighs more if it is rare, or moves one of the violation's items."""
 
 from __future__ import annotations
 
@@ -19,26 +19,12 @@ from .selection import ESSENTIAL, FAULT, ITEM, RARE, Context
 
 __all__ = ["Detail", "describe_effect", "weigh_effects"]
 
-_WEIGHTS = {
-    "loss": 1.5,
-    "change": 1.0,
-    "time": 0.3,
-    "decision": 0.9,
-    "result": 0.5,
-    "message": 0.8,
-    "file": 0.8,
-    "metadata": 0.3,
-    "role": 1.0,
-    "report": 0.3,
-}
-"""The weight of an effect that happens once, relative to `RARE`."""
+_MINOR = 0.3
+"""The factor for timers, file metadata, observations other than roles, and conditions that only dispatch."""
 _READS = frozenset({"exists", "read", "list", "stat", "size", "open"})
-_MINOR_ROLES = "follower", "candidate", "backup", "replica", "standby"
 _LONGEST_OPERAND = 24
 _INSTALLED = 0.5
 """The factor for effects inside installed packages, which are more often transport than protocol."""
-_KEY = 0.2
-"""The weight of a key relative to a value."""
 
 
 class Detail(NamedTuple):
@@ -106,51 +92,32 @@ def _find_unsynced(trace: Sequence[TraceEvent]) -> set[int]:
 
 def _weigh(detail: Detail, count: int, moves: Mapping[int | str, int], moved: Counter[Hashable], context: Context) -> Detail:
     effect, kind, topic, _ = detail
-    weight = RARE * _WEIGHTS[kind] / count**0.5
-    if isinstance(effect, Decision):
-        weight *= _rate_decision(effect)
-    elif isinstance(effect, Output) and "failed" in effect.event.detail:
+    is_dispatch = isinstance(effect, Decision) and bool(effect.key[0].body) and not effect.key[0].compares
+    weight = RARE * (_MINOR if is_dispatch or kind in ("time", "metadata", "report") else 1.0) / count**0.5
+    if isinstance(effect, Output) and "failed" in effect.event.detail:
         weight += ITEM
-    elif isinstance(effect, Output) and kind == "role" and effect.event.detail["role"] not in _MINOR_ROLES:
-        weight += ITEM
-        topic = kind, effect.host
     bonus = 0.0
     for item, change in moves.items():
-        move = effect.host, detail.topic, item, change > 0
-        moved[move] += 1
-        share = 1.0 if item in context.items.values else _KEY
-        if isinstance(effect, Output):
-            share /= 2 * moved[move]  # a retry is no news
-        bonus = max(bonus, ITEM * share / moved[move] ** 0.5)
         if item in context.items.values:
             kind, topic = "item", (detail.topic, item, change > 0)
+            moved[effect.host, topic] += 1
+            bonus = max(
+                bonus, ITEM / moved[effect.host, topic] ** 0.5 / (2 if isinstance(effect, Output) else 1)
+            )  # it only carries the value
     weight += bonus
     if is_installed(effect.stack[0].file) and not isinstance(effect, Output):
         weight *= _INSTALLED
     return Detail(effect, kind, topic, weight)
 
 
-def _rate_decision(decision: Decision) -> float:
-    """Return a factor that favours comparisons, predicates and computed collections."""
-    statement, outcome = decision.key
-    if outcome is None:
-        is_collection = isinstance(decision.outcome, Node) and decision.outcome.kind in ("dict", "list", "set")
-        if decision.unchanged:
-            return 1.5
-        return 2.2 if is_collection else 1.0
-    if statement.returns:
-        return 1.6 if statement.operands and not decision.stack[0].function.endswith("__") else 0.35
-    return 1.0 if statement.compares else 0.35
-
-
 def _classify(effect: Effect, roles: dict[tuple[str, int], object]) -> str:
-    """Return a key of `_WEIGHTS`, or "" for an effect that is not worth showing."""
+    """Return the kind of an effect, or "" for an effect that is not worth showing."""
     if isinstance(effect, Change):
-        return _classify_change(effect)
+        if effect.initial or _is_plumbing(effect.old) or _is_plumbing(effect.new):
+            return ""
+        return "time" if isinstance(effect.new, float) else "change"
     if isinstance(effect, Decision):
-        if isinstance(effect.outcome, bool):
-            return "decision"
-        return "" if effect.outcome is None or _is_plumbing(effect.outcome) else "result"
+        return "" if effect.outcome is None or _is_plumbing(effect.outcome) else "decision"
     assert isinstance(effect, Output)
     detail = effect.event.detail
     if effect.event.kind == "send":
@@ -171,31 +138,6 @@ def _is_plumbing(snapshot: object) -> bool:
     """Return True for a buffer, and for a value that holds nothing but objects such as sockets and locks."""
     leaves = list(list_leaves(snapshot, keys=False))
     return isinstance(snapshot, bytes) or (bool(leaves) and all(map(is_opaque, leaves)))
-
-
-def _classify_change(change: Change) -> str:
-    old, new = change.old, change.new
-    if change.initial or _is_plumbing(old) or _is_plumbing(new):
-        return ""
-    if len(change.name) == 1 and type(new) is int and is_installed(change.stack[0].file):  # a loop counter of a library
-        return ""
-    if isinstance(new, float):
-        return "time"
-    if _decreases(old, new):
-        return "loss"
-    if isinstance(old, Node) and isinstance(new, Node):
-        is_overwritten = old.kind == "list" and new.items[: len(old.items)] != old.items
-        if is_overwritten or len(new.items) < len(old.items):
-            return "loss"
-    return "change"
-
-
-def _decreases(old: object, new: object) -> bool:
-    """Return True if an integer has fallen, also inside a dict or an object."""
-    if isinstance(old, Node) and isinstance(new, Node) and old.kind == new.kind and old.kind in ("dict", "object"):
-        before = dict(old.items)
-        return any(_decreases(before.get(key), value) for key, value in new.items)
-    return type(old) is int and type(new) is int and new < old
 
 
 def describe_effect(effect: Effect, receivers: str) -> str:

@@ -36,7 +36,7 @@ def propose_scheduling_points(context: Context) -> Iterator[Candidate]:
         delays = []
     all_series = list(_group(context, points, delays))
     counts = Counter(map(_find_shape, all_series))
-    interrupted = _find_interrupted(context, all_series)
+    interrupted = context.find_interrupted([(series[0].host, series[0].index) for series in all_series])
     locks = {event.index for event in find_lock_files(context.trace)}
     for series in all_series:
         first = series[0]
@@ -84,16 +84,6 @@ def _rate_effect(point: TraceEvent) -> float:
     if call in ("fork", "lock", "unlock"):
         return 0.6
     return 0.2 if "/" in path and call in ("read", "list") else 0.05
-
-
-def _find_interrupted(context: Context, all_series: Sequence[_Series]) -> set[int]:
-    """Return the first event of the last series that a host took before each of its faults."""
-    found = set()
-    for strike in context.record.strikes:
-        before = [series[0].index for series in all_series if series[0].host in strike.hosts and series[0].index < strike.index]
-        if strike.struck:
-            found.update(before[-1:])
-    return found
 
 
 def _weigh_overlap(series: _Series, delayed: TraceEvent, effect: float) -> dict[Hashable, float]:

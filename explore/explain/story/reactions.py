@@ -7,8 +7,6 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
-from msgspec.structs import replace
-
 from ....report.failures.story import StoryRow
 from ....report.failures.story_connections import describe_message
 from ....report.formatting import value_text
@@ -16,23 +14,20 @@ from ....report.messages import Arrow
 from ....report.segments import carries_data, segment_of
 from ....sim.recording.trace import TraceEvent
 from ..changes.recorder import Change, Decision, Effect, Output
-from ..changes.snapshots import Node
 from .details import Detail, describe_effect, weigh_effects
-from .selection import ESSENTIAL, FAULT, ITEM, Candidate, Context
+from .selection import ESSENTIAL, ITEM, Candidate, Context
 
 __all__ = ["propose_reactions"]
 
 _DETAILS, _DECISIONS = 4, 2
-"""The most effects in a row, and the most decisions among them.  A full row still gets its first decision."""
+"""The most effects in a row, and the most decisions among them."""
 _INSTANT = 1e-6
 _DISK_WAIT = 0.02
 """The longest wait for the disk within one reaction, in virtual seconds."""
 _BACKGROUND = 0.3
 """The factor for reactions of clients whose connections work, and for reactions before the first fault or call."""
-_BYSTANDER = 0.7
-"""The factor for the other hosts, if the evidence has events of some servers."""
 _TRIGGERS = {"start": "at its start", "restart": "at its restart", "resume": "on resuming"}
-_KINDS = {"loss": "change", "time": "change", "result": "decision", "report": "change", "metadata": "file", "unsynced": "file"}
+_KINDS = {"time": "change", "report": "change", "metadata": "file", "unsynced": "file"}
 
 
 @dataclass
@@ -51,29 +46,19 @@ def propose_reactions(context: Context) -> Iterator[Candidate]:
     flights = {trace[flight.start].index: flight for flight in context.flights}
     flights.update({trace[flight.end].index: flight for flight in context.flights if flight.end is not None})
     answer = _find_answer(trace)
-    suspects = {event.host for event in trace if event.index in context.named} - context.clients - {None}
     has_servers = any(effect.host not in context.clients for effect in context.recording.effects)
     callers = context.clients - {rows[0].row.host for rows in context.connections} if has_servers else frozenset()
     for reaction in _group_reactions(context, weigh_effects(context, context.recording)):
-        reaction.details = _join_overwrites(reaction.details)
         shown = _choose_details(reaction.details)
         if not shown:
             continue
         row = _make_row(reaction, shown, flights)
-        factor = 0.8 + 0.2 * row.index / trace[-1].index
-        if row.index < context.first_action or row.host in callers:
-            factor *= _BACKGROUND
-        if suspects and row.host not in suspects:
-            factor *= _BYSTANDER
+        factor = _BACKGROUND if row.index < context.first_action or row.host in callers else 1.0
         topics = {detail.topic: detail.weight * factor for detail in shown}
         if answer in row.events:
             topics["answer"] = 2 * ITEM
-        if row.host in suspects and trace[-1].time - row.time <= _INSTANT:
-            topics["ending"] = 2 * ITEM
         if reaction.trigger is not None and reaction.trigger.kind == "restart":
             topics["recovery"] = ITEM
-        if reaction.trigger is not None and reaction.trigger.index in flights and flights[reaction.trigger.index].irregular:
-            topics["irregular"] = ITEM
         yield Candidate(row, topics)
 
 
@@ -109,38 +94,11 @@ def _group_reactions(context: Context, details: list[Detail]) -> list[_Reaction]
     return reactions
 
 
-def _is_output(effect: Effect, kind: str) -> bool:
-    return isinstance(effect, Output) and effect.event.kind == kind
-
-
 def _continues(previous: Effect, effect: Effect, trigger: TraceEvent | None) -> bool:
     """Return True if a task has waited for nothing but the disk between two effects."""
-    if _is_output(effect, "disk"):
+    if isinstance(effect, Output) and effect.event.kind == "disk":
         return effect.time - previous.time <= _DISK_WAIT
     return effect.time - previous.time <= _INSTANT and (trigger is None or trigger.index <= previous.index)
-
-
-def _join_overwrites(details: list[Detail]) -> list[Detail]:
-    """Replace the deletion of a key and its immediate insertion with one change.  The deletion alone would read as a loss."""
-    joined: list[Detail] = []
-    for detail in details:
-        first, second = joined[-1].effect if joined else None, detail.effect
-        if isinstance(first, Change) and isinstance(second, Change) and _is_overwrite(first, second):
-            heavier = max(joined[-1], detail, key=lambda each: each.weight)
-            joined[-1] = heavier._replace(effect=replace(second, old=first.old))
-        else:
-            joined.append(detail)
-    return joined
-
-
-def _is_overwrite(first: Change, second: Change) -> bool:
-    if first.variable != second.variable or first.new != second.old:
-        return False
-    states = [dict(state.items) for state in (first.old, first.new, second.new) if isinstance(state, Node) and state.kind == "dict"]
-    match states:
-        case [before, between, after]:
-            return len(between) < len(before) and before.keys() == after.keys() and before != after
-    return False
 
 
 def _choose_details(details: list[Detail]) -> list[Detail]:
@@ -148,17 +106,11 @@ def _choose_details(details: list[Detail]) -> list[Detail]:
     chosen: dict[object, int] = {}
     decisions = 0
     roles = [effect.event.detail["role"] for effect, kind, _, _ in details if kind == "role" and isinstance(effect, Output)]
-    heaviest = min(max(detail.weight for detail in details), ITEM)
     for place, detail in sorted(enumerate(details), key=lambda entry: (-entry[1].weight, -entry[0])):
-        if not detail.weight:
+        if not detail.weight or len(chosen) >= _DETAILS:
             break
-        is_first_decision = not decisions and isinstance(detail.effect, Decision)
-        if len(chosen) >= _DETAILS and not is_first_decision:
-            continue
         topic = place if detail.weight == ESSENTIAL else detail.topic
-        if isinstance(detail.effect, Change) and detail.effect.new in roles:
-            continue
-        if topic in chosen or _is_filler(detail, heaviest):
+        if topic in chosen or (isinstance(detail.effect, Change) and detail.effect.new in roles):
             continue
         if isinstance(detail.effect, Decision):
             decisions += 1
@@ -168,27 +120,9 @@ def _choose_details(details: list[Detail]) -> list[Detail]:
     return [details[place] for place in sorted(chosen.values())]
 
 
-def _is_filler(detail: Detail, heaviest: float) -> bool:
-    """Return True for a detail that would only lengthen its row.  A reply is never one, because it is the result of the reaction."""
-    return detail.kind != "message" and detail.weight < heaviest / 4
-
-
-def _rate_headline(detail: Detail, shown: list[Detail]) -> float:
-    """Return how well a detail can stand for its whole reaction."""
-    effect = detail.effect
-    if isinstance(effect, Decision) and effect.unchanged:
-        return detail.weight + ITEM  # an assignment without effect is a surprise
-    if isinstance(effect, Decision) and isinstance(effect.outcome, bool) and effect.operands and not effect.condition:
-        return 2 * detail.weight  # a named predicate gives the reason for the rest of the reaction
-    if isinstance(effect, Change) and detail.weight < FAULT:
-        changes = [other.effect for other in shown if isinstance(other.effect, Change)]
-        if any(other.variable == effect.variable and (other.old, other.new) == (effect.new, effect.old) for other in changes):
-            return 0.0  # the reaction undoes it
-    return detail.weight
-
-
 def _make_row(reaction: _Reaction, shown: list[Detail], flights: dict[int, Arrow]) -> StoryRow:
-    main = max(shown, key=lambda detail: _rate_headline(detail, shown))
+    # Of equal details, the last change or decision stands for the row, because it may undo an earlier one.
+    main = max(reversed(shown), key=lambda detail: (detail.weight, not isinstance(detail.effect, Output)))
     texts = []
     summary = ""
     for detail in shown:

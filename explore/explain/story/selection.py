@@ -32,7 +32,7 @@ _FLOOR = 0.4
 """The weight below which a row is left out even if there is room."""
 _NEXT_TOPIC = 0.5
 """The factor by which each further topic of a row counts less."""
-_QUOTAS = {"fault": 2, "call": 1, "event": 4, "item": 4, "message": 2, "connection": 5}
+_QUOTAS = {"fault": 2, "call": 1, "event": 4, "item": 2, "message": 2, "connection": 5}
 """How many rows of a kind rank before the rare reactions, among which the bug usually is.  The schedule and the evidence have the others."""
 _MANY_HOSTS = 3
 """The fewest hosts that share a row.  Two hosts that do the same are often the bug, as two leaders are."""
@@ -99,6 +99,14 @@ class Context:
         effects = self.recording.effects if self.recording else ()
         return {effect.event.index: effect.stack for effect in effects if isinstance(effect, Output) and effect.stack}
 
+    def find_interrupted(self, moments: Sequence[tuple[str | None, float]]) -> set[float]:
+        """Return the last position before each fault at which its host acted.  `moments` has hosts and positions, in order."""
+        found = set()
+        for strike in self.record.strikes:
+            if strike.struck:
+                found.update([position for host, position in moments if host in strike.hosts and position < strike.index][-1:])
+        return found
+
     def find_stack(self, index: int) -> tuple[SourceLine, ...]:
         """Return the user's own frames that caused an event, if they were recorded."""
         return tuple(line for line in self.stacks.get(index, ()) if not is_installed(line.file))
@@ -123,8 +131,6 @@ def select_rows(candidates: Sequence[Candidate], limit: int | None) -> list[Stor
             if heap and (-weight, -place) > heap[0]:  # of equal rows, the latest is chosen
                 heapq.heappush(heap, (-weight, -place))
                 continue
-        if row.stack and limit is not None:  # a reaction's row names the message that caused it
-            chosen = [other for other in chosen if not _is_bare_message(candidates[other].row, row.events)]
         chosen.append(place)
         shown.update(row.events)
         uses.update(topics.keys())
@@ -168,10 +174,6 @@ def _merge(group: Sequence[Candidate]) -> Candidate:
     heaviest = max(group, key=lambda candidate: _weigh(candidate, Counter()))
     events = tuple(index for row in (first, *others) for index in row.events)
     return Candidate(replace(first, events=events, others=tuple(row.host for row in others)), heaviest.topics)
-
-
-def _is_bare_message(row: StoryRow, events: tuple[int, ...]) -> bool:
-    return row.kind == "message" and not row.stack and row.index in events
 
 
 def _weigh(candidate: Candidate, uses: Counter[Hashable]) -> float:

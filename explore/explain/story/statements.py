@@ -40,8 +40,10 @@ def propose_statements(context: Context) -> Iterator[Candidate]:
     topics: _Topics = defaultdict(dict)
     _weigh_rarity(context, busy, topics)
     _weigh_evidence(context, entries, topics)
-    _weigh_faults(context, busy, topics)
+    interrupted = context.find_interrupted([(entry.host, entry.position) for entry in busy])
     for entry in busy:
+        if entry.position in interrupted:
+            topics[entry]["interrupted"] = RARE
         for item, weight in carried.get(entry, {}).items():
             topics[entry][item, entry.shape] = weight * _rate_effect(entry)
     for lock in find_stale_locks(entries, context.trace):
@@ -134,14 +136,6 @@ def _find_caused(context: Context, call: Operation, entries: Sequence[Entry]) ->
     own = [entry for entry in during if entry.host == client]
     caused = own or [entry for entry in during if entry.host in contacted] or during
     return [entry for entry in caused if not entry.routine] or caused[-1:]
-
-
-def _weigh_faults(context: Context, entries: Sequence[Entry], topics: _Topics) -> None:
-    """Give weight to the last statement of a host before each of its faults."""
-    for strike in context.record.strikes:
-        before = [entry for entry in entries if entry.host in strike.hosts and entry.position < strike.index]
-        if strike.struck and before:
-            topics[before[-1]]["interrupted"] = RARE
 
 
 def _fold(routine: Sequence[Entry]) -> Iterator[Candidate]:
