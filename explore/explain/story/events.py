@@ -23,7 +23,6 @@ from ....report.formatting import (
 )
 from ....report.segments import is_bare, segment_of
 from ....report.text import action_text, sites_text
-from ....sim.injecting.targeting import ANY
 from ....sim.recording.trace import ServerSegment, TraceEvent
 from ....sim.schedule import Inject
 from .items import count_words
@@ -52,7 +51,7 @@ def propose_faults(context: Context) -> Iterator[Candidate]:
         if not strike.struck or strike.index > context.trace[-1].index:
             continue
         action = context.record.schedule.actions[strike.action]
-        if isinstance(action, Inject) and getattr(action.fault, "target", "") == ANY and strike.hosts:
+        if isinstance(action, Inject) and getattr(action.fault, "target", "") == "any" and strike.hosts:
             action = replace(action, fault=replace(action.fault, target=strike.hosts[0]))
         what, when = action_text(action, at_length=True)
         effects = caused.get(strike.index, [])
