@@ -29,4 +29,4 @@ def _blames(verdict: Verdict, call: Operation) -> bool:
     evidence = verdict.evidence
     if evidence is None or call.id not in evidence.operations[:1]:
         return False
-    return "no-progress:" in evidence.kind or evidence.kind.endswith("in-flight")
+    return evidence.category in ("no-progress", "in-flight")

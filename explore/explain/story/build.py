@@ -3,21 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from contextlib import suppress
 
 from msgspec.structs import replace
 
 from ....report.failures.story import Story
+from ....report.failures.story_connections import drop_wake_ups
 from ....report.formatting import format_count
 from ....report.run_secrets import note_run_secrets
-from ....sim.base.user_errors import AuthorError
 from ....sim.record import Record
-from ....sim.rerun import Observer, rerun
-from ....sim.runtime.debugging import ignoring_breakpoints
+from ....sim.rerun import Observer
 from ....sim.scenario import Scenario
 from ..changes.recorder import ChangeRecorder, Recording, record_changes
+from ..recording import observe_run
 from .amnesia import find_amnesia
-from .events import propose_calls, propose_events, propose_faults, propose_messages
+from .events import propose_calls, propose_connections, propose_events, propose_faults, propose_messages
 from .items import find_items, follow_items
 from .locks import describe_stale_locks
 from .processes import propose_scheduling_points
@@ -33,6 +32,7 @@ SOURCES: tuple[Callable[[Context], Iterable[Candidate]], ...] = (
     propose_calls,
     propose_events,
     propose_messages,
+    propose_connections,
     propose_reactions,
     propose_statements,
     propose_requests,
@@ -74,12 +74,15 @@ def build_story(record: Record, scenario: type[Scenario], stop: Callable[[], boo
     elif (recording := record_changes(record, scenario, limit=_WORK, reach=max(named, default=0), stop=stop)) is None:
         notes.append(_DIFFERED)
     if record.trace is None:
-        record = recording.record if recording else _add_trace(record, scenario)
+        again = recording.record if recording else observe_run(record.schedule, scenario, Observer())
+        if again is not None and again.digest == record.digest:
+            record = replace(record, trace=again.trace, asked=again.asked)
     if not record.trace:
         return Story(notes=(_NO_TRACE,))
     note_run_secrets(record)
     end = _find_end(record, named)
-    context = Context(record, [event for event in record.trace if event.index <= end], named, find_items(record), recording)
+    trace = drop_wake_ups([event for event in record.trace if event.index <= end])
+    context = Context(record, trace, named, find_items(record), recording)
     facts = [] if recording is None else _run_trials(context, recording, scenario, stop, notes)
     facts += describe_stale_locks(context.trace)
     candidates = [candidate for source in SOURCES for candidate in source(context)]
@@ -104,14 +107,6 @@ def _find_end(record: Record, named: frozenset[int]) -> int:
     return record.trace[-1].index
 
 
-def _add_trace(record: Record, scenario: type[Scenario]) -> Record:
-    with suppress(AuthorError), ignoring_breakpoints():
-        again = rerun(record.schedule, scenario, Observer(), check_hangs=False)
-        if again.digest == record.digest:
-            return replace(record, trace=again.trace, asked=again.asked)
-    return record
-
-
 def _run_trials(context: Context, recording: Recording, scenario: type[Scenario], stop: Callable[[], bool], notes: list[str]) -> list[str]:
     """Follow the items and look for amnesia.  Return the facts, and add the limits that were reached to `notes`."""
     notes += recording.list_notes(context.trace)
@@ -123,7 +118,7 @@ def _run_trials(context: Context, recording: Recording, scenario: type[Scenario]
     can_repeat = runs > 0 and recording.stopped_at is None and not stop()
     if not follow_items(context.items, recording, scenario, ChangeRecorder(since, _WORK, decisions=False) if can_repeat else None):
         notes.append(_NOT_FOLLOWED)
-    forgotten, untried = find_amnesia(recording, scenario, max(runs - 1, 0), stop)
+    forgotten, untried = find_amnesia(context, scenario, max(runs - 1, 0), stop)
     if untried:
         notes.append(f"Not tried: whether the run passes with one of {format_count(untried, 'variable')} that a restart forgot.")
     if forgotten is None:

@@ -12,7 +12,9 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from ....properties.history import Operation
 from ....report.failures.story import SourceLine, StoryRow
+from ....report.failures.story_connections import ConnectionRow, describe_connections
 from ....report.messages import Arrow, arrows
 from ....report.wire import HttpRequest, read_http_requests
 from ....sim.base.frames import is_installed
@@ -30,7 +32,7 @@ _FLOOR = 0.4
 """The weight below which a row is left out even if there is room."""
 _NEXT_TOPIC = 0.5
 """The factor by which each further topic of a row counts less."""
-_QUOTAS = {"fault": 2, "call": 1, "event": 4, "item": 4, "message": 2}
+_QUOTAS = {"fault": 2, "call": 1, "event": 4, "item": 2, "message": 2, "connection": 5}
 """How many rows of a kind rank before the rare reactions, among which the bug usually is.  The schedule and the evidence have the others."""
 _MANY_HOSTS = 3
 """The fewest hosts that share a row.  Two hosts that do the same are often the bug, as two leaders are."""
@@ -61,9 +63,25 @@ class Context:
         return arrows(self.trace)
 
     @cached_property
+    def callers(self) -> dict[int, str | None]:
+        """The host of each call, by the event that invoked it."""
+        return {event.index: event.host for event in self.trace if event.kind == "invoke"}
+
+    @cached_property
     def clients(self) -> frozenset[str | None]:
         """The hosts that make calls."""
-        return frozenset(event.host for event in self.trace if event.kind == "invoke")
+        return frozenset(self.callers.values())
+
+    @cached_property
+    def calls(self) -> list[Operation]:
+        """The calls that the evidence names, or that pass one of the violation's values."""
+        calls = [call for call in self.record.history.operations if call.invoked in self.callers]
+        return [call for call in calls if self.named & {call.invoked, call.completed} or self.items.has_value(call.argument)]
+
+    @cached_property
+    def connections(self) -> list[list[ConnectionRow]]:
+        """The rows of each troubled connection."""
+        return list(describe_connections(self.trace))
 
     @cached_property
     def requests(self) -> list[HttpRequest]:
@@ -80,6 +98,14 @@ class Context:
         """The stack of each event that belongs to a reaction of the hosts' code."""
         effects = self.recording.effects if self.recording else ()
         return {effect.event.index: effect.stack for effect in effects if isinstance(effect, Output) and effect.stack}
+
+    def find_interrupted(self, moments: Sequence[tuple[str | None, float]]) -> set[float]:
+        """Return the last position before each fault at which its host acted.  `moments` has hosts and positions, in order."""
+        found = set()
+        for strike in self.record.strikes:
+            if strike.struck:
+                found.update([position for host, position in moments if host in strike.hosts and position < strike.index][-1:])
+        return found
 
     def find_stack(self, index: int) -> tuple[SourceLine, ...]:
         """Return the user's own frames that caused an event, if they were recorded."""
@@ -105,8 +131,6 @@ def select_rows(candidates: Sequence[Candidate], limit: int | None) -> list[Stor
             if heap and (-weight, -place) > heap[0]:  # of equal rows, the latest is chosen
                 heapq.heappush(heap, (-weight, -place))
                 continue
-        if row.stack and limit is not None:  # a reaction's row names the message that caused it
-            chosen = [other for other in chosen if not _is_bare_message(candidates[other].row, row.events)]
         chosen.append(place)
         shown.update(row.events)
         uses.update(topics.keys())
@@ -150,10 +174,6 @@ def _merge(group: Sequence[Candidate]) -> Candidate:
     heaviest = max(group, key=lambda candidate: _weigh(candidate, Counter()))
     events = tuple(index for row in (first, *others) for index in row.events)
     return Candidate(replace(first, events=events, others=tuple(row.host for row in others)), heaviest.topics)
-
-
-def _is_bare_message(row: StoryRow, events: tuple[int, ...]) -> bool:
-    return row.kind == "message" and not row.stack and row.index in events
 
 
 def _weigh(candidate: Candidate, uses: Counter[Hashable]) -> float:
