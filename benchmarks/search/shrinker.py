@@ -36,6 +36,7 @@ from killpoint.explore.shrink.ordering import Size, load, size
 from killpoint.explore.shrink.passes.table import ROUND
 from killpoint.sim import codec
 from killpoint.sim.record import Record
+from killpoint.sim.recovery import is_glance
 from killpoint.sim.scenario import Scenario
 from killpoint.sim.schedule import Schedule
 from killpoint.sim.session import run
@@ -122,7 +123,7 @@ def shared_runs() -> Iterator[None]:
     records: dict[str, object] = {}
 
     def run_once(function: Callable[..., object], *arguments: Any, **options: Any) -> object:
-        key = repr((function, arguments, options))
+        key = repr((function, arguments, options, is_glance()))
         if key not in records:
             records[key] = function(*arguments, **options)
         return records[key]

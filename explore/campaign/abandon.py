@@ -13,13 +13,18 @@ from contextlib import contextmanager
 from ...sim.runtime.watchdog import watchdog
 from ...sim.world import open_worlds
 
-__all__ = ["RunAbandoned", "abandon_runs"]
+__all__ = ["RunAbandoned", "abandon_runs", "spare_runs"]
 
 POLL = 0.05
 """Seconds between two checks for a stop request."""
 
 GRACE = 0.15
 """Seconds that a run gets to finish after a stop request.  Most runs do, and their results are kept."""
+
+SPARE = 2.0
+"""Further seconds for the runs that the report of an interrupted command needs.  The value is a judgement of how long a user will wait."""
+
+_is_spared = threading.Event()
 
 
 class RunAbandoned(BaseException):
@@ -36,8 +41,11 @@ def abandon_runs(stop: Callable[[], bool]) -> Iterator[None]:
             if ended.wait(POLL):
                 return
         ended.wait(GRACE)
+        spared = 0.0
         while not ended.is_set():
-            _abandon_driven_worlds()
+            spared = spared + POLL if _is_spared.is_set() else 0.0
+            if not 0 < spared <= SPARE:
+                _abandon_driven_worlds()
             ended.wait(POLL)
 
     thread = threading.Thread(target=watch, name="killpoint stop", daemon=True)
@@ -47,6 +55,16 @@ def abandon_runs(stop: Callable[[], bool]) -> Iterator[None]:
     finally:
         ended.set()
         thread.join()
+
+
+@contextmanager
+def spare_runs() -> Iterator[None]:
+    """Let the runs inside the block go on for `SPARE` seconds in all after a stop request."""
+    _is_spared.set()
+    try:
+        yield
+    finally:
+        _is_spared.clear()
 
 
 def _abandon_driven_worlds() -> None:

@@ -2,6 +2,8 @@
 
 `budget` limits the number of runs.  `SLOW_RUNS` limits the runs in which a host hangs or floods the network, because each takes many
 seconds.  Whether a candidate is kept never depends on the speed of the machine.
+
+The candidates of a stall get only a glance (`sim/recovery/glances.py`).  A result counts once `_confirm` has run it in full.
 """
 
 from __future__ import annotations
@@ -17,6 +19,7 @@ from ...properties.verdict import Status, verdict_of
 from ...sim.execution import allows_fault, restrict_noise
 from ...sim.record import Record
 from ...sim.recording.trace import TraceEvent
+from ...sim.recovery import glance
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Inject, Schedule
 from ...sim.session import Session, run
@@ -71,6 +74,8 @@ class CandidateRunner:
         self._seen: set[bytes] = set()
         self._slow_left = SLOW_RUNS
         self._checkpoints: list[Record] = []
+        self._confirmed: Record | None = None
+        """The latest record of a full run, while candidates get only a glance."""
         self._traced: Schedule | None = None
         self._hits: list[tuple[TraceEvent, InjectionPoint]] = []
         self.record = record
@@ -87,8 +92,8 @@ class CandidateRunner:
 
     @property
     def best(self) -> Record:
-        """The smallest failing record so far.  It differs from `record` only during `speculate`."""
-        return min((*self._checkpoints, self.record), key=lambda record: size(record.schedule, self.scenario))
+        """The smallest failing record so far.  It differs from `record` only during `speculate`, and before `_confirm`."""
+        return self._confirmed or min((*self._checkpoints, self.record), key=lambda record: size(record.schedule, self.scenario))
 
     def attempt(self, candidate: Schedule) -> bool:
         """Run a candidate if it is smaller.  Keep it and return True if it fails in the same way."""
@@ -144,7 +149,8 @@ class CandidateRunner:
     def observe(self, schedule: Schedule, *, trace: bool = False, judge: bool = True, keep_noise: bool = False) -> Record:
         """Run a schedule that is not a candidate, to learn about it.  The run counts against the budget."""
         self.count_run()
-        record = run(schedule, self.scenario, trace=trace, judge=judge, keep_noise=keep_noise)
+        with glance(enabled=self._confirmed is not None):
+            record = run(schedule, self.scenario, trace=trace, judge=judge, keep_noise=keep_noise)
         self._each()
         return record
 
@@ -163,13 +169,35 @@ class CandidateRunner:
         """
         self.count_run()
         early = like is not None and not any(isinstance(event, Incident) and event.kind == "calm" for event in like.history)
-        record = (_run_until_recovery if early else run)(self._limit(self._restrict(candidate)), self.scenario)
+        with glance(enabled=self._confirmed is not None):
+            record = (_run_until_recovery if early else run)(self._limit(self._restrict(candidate)), self.scenario)
         self._each()
         if record is None or record.failure is None:
             return None
         self._slow_left -= record.failure.signature[1] in SLOW
         wanted = same_reason(self._failure, record.failure, self.scenario) and self.accepts(record)
         return record if wanted and self._has_same_failure(record) else None
+
+    def _begin_glancing(self) -> None:
+        """Give the candidates only a glance from now on, if that shows the current failure."""
+        self._confirmed = self.record
+        if self.reproduce(self.schedule) is None:
+            self._confirmed = None
+
+    def _confirm(self) -> bool:
+        """Run a schedule that had only a glance in full, beyond any limit.  If it does not fail, go back, end the glances and return False."""
+        confirmed = self._confirmed
+        if confirmed is None or confirmed is self.record:
+            return True
+        schedule, self.record = self.schedule, confirmed  # first, because the run may be abandoned
+        record = run(schedule, self.scenario)
+        if record.failure is None or record.failure.signature != self._signature or not self.accepts(record):
+            self._confirmed = None
+            self._seen.clear()
+            return False
+        self._confirmed = record
+        self.keep(record)
+        return True
 
     def _limit(self, candidate: Schedule) -> Schedule:
         """Return the candidate within the limits of the mix, unless the original exceeded them, as a script or an older file may."""

@@ -12,17 +12,20 @@ nothing.  If a limit ends it earlier, it can resume at the next group.
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 
 import msgspec
 
 from ...properties._support.gc_control import gc_frozen
 from ...sim.record import Record
+from ...sim.recovery import is_stall
 from ...sim.scenario import Scenario
 from ...sim.schedule import Schedule
-from ..campaign.abandon import RunAbandoned
+from ..campaign.abandon import RunAbandoned, spare_runs
 from .ordering import load
 from .passes.deletion import delete_after_failure, delete_idle, delete_large_chunks
 from .passes.long_runs import is_long_run
+from .passes.stalls import delete_after_last_success
 from .passes.table import LONG_OPENING, ROUND, PassGroup, Shape, add_long_groups, choose_round, shape_of
 from .runner import BudgetSpent, CandidateRunner, Pass
 
@@ -109,8 +112,15 @@ class Shrinker(CandidateRunner):
         """Run all passes until none of them makes progress, or until the budget is spent."""
         with gc_frozen():
             try:
+                self._pin_triggers()
+                self._cut_roughly()
                 self._run_rounds()
+                if not self._confirm():
+                    self._position = 0
+                    self._run_rounds()
             except (BudgetSpent, RunAbandoned):
+                with suppress(RunAbandoned), spare_runs():
+                    self._confirm()
                 return self._result(finished=False)
             return self._result(finished=True)
 
@@ -133,6 +143,9 @@ class Shrinker(CandidateRunner):
 
     def _cut_roughly(self) -> None:
         """Delete the actions after the failure.  If many runs are affordable, also delete idle actions and large chunks."""
+        if is_stall(self.record):
+            self._begin_glancing()
+            self.run_pass(delete_after_last_success)
         if self._first == 0 and is_long_run(self.schedule):
             for function in (delete_after_failure, *LONG_OPENING):
                 self.run_pass(function)
@@ -153,8 +166,6 @@ class Shrinker(CandidateRunner):
             self.keep(record)
 
     def _run_rounds(self) -> None:
-        self._pin_triggers()
-        self._cut_roughly()
         groups = self._list_groups()
         stalled = 0
         while stalled < len(groups):
@@ -162,6 +173,8 @@ class Shrinker(CandidateRunner):
             self._load_before_group = load(before.schedule)
             for function in groups[self._position % len(groups)].passes:
                 self.run_pass(function)
+            if 2 * load(self.schedule) <= load(self.best.schedule):  # so that a misleading glance or a kill loses little work
+                self._confirm()
             self._position += 1
             stalled += 1
             if self.record is before:

@@ -24,6 +24,7 @@ from ..record import Doubt, Record, Severity
 from ..schedule import Schedule
 from .caller import Caller, Result
 from .control import Excuses, call_control_rounds, call_suspects, list_due_keys, make_control
+from .glances import is_glance, limit_wait
 from .probes import Probes
 from .read_back import await_keys, list_unreadable
 from .rounds import Round, Rounds, list_starts
@@ -92,7 +93,7 @@ class HangCheck:
     def __init__(self, caller: Caller, record: Record, terms: Terms, replay: _Replay) -> None:
         self._caller = caller
         self._record = record
-        self._terms = terms
+        self._terms = terms._replace(deadline=limit_wait(terms.deadline))
         self._replay = replay
         self._hosts = tuple(caller.world.system)
         self._work = None if terms.is_owed else _OPTIONAL_WORK
@@ -131,7 +132,7 @@ class HangCheck:
         """Return an invalid verdict or a doubt if the system does not recover.  `tear_down` tears the run's hosts down."""
         with self._caller.detach() as events:
             missing = list_unreadable(self._caller, self._terms.missing)  # first, because a probe may write such a key again
-            stall = self._probe(self._caller, events, may_stop_early=True)
+            stall = self._probe(self._caller, events, may_stop_early=not is_glance())
             tear_down()  # entering the drive once more would cost as much as the probes
         checks = []
         if missing:
@@ -167,7 +168,7 @@ class HangCheck:
         stall.symptoms = symptoms.describe()
         if not stall.symptoms and not any(result.has_reply for result in self._excuses.list_unexcused(stall.rounds[-1])):
             stall.symptoms = describe_waits([each for each in world.machines.values() if each.role != "client"], fold_idle=True)
-        for start in (factor * deadline for factor in _OVERTIME):
+        for start in (factor * deadline for factor in _OVERTIME if not is_glance()):
             if caller.wait(began + start - world.now, _OPTIONAL_WORK):
                 stall.overtime.append(self._rounds.call_long(caller, Round(start)))
         caller.restart_clients()

@@ -14,6 +14,7 @@ from random import Random
 
 from ...properties.history import OK, Operation
 from .caller import Caller, Probe, Result
+from .glances import is_glance
 from .probes import Probes
 
 __all__ = ["Round", "Rounds", "Subject", "list_starts"]
@@ -36,7 +37,7 @@ _SHARES = (0.0, 0.0, 1 / 300, 1 / 60, 1 / 20, 1 / 5, 0.9, 1.0)
 
 def list_starts(deadline: float) -> list[float]:
     """Return the virtual seconds after which the rounds start."""
-    return [share * deadline for share in _SHARES]
+    return [0.0, deadline] if is_glance() else [share * deadline for share in _SHARES]
 
 
 @dataclass
@@ -150,7 +151,7 @@ class Rounds:
         probes, random = self._probes, Random(0)
         suspects = {result.probe.operation for result in first.results if result.outcome is not OK}
         long = [*self._short, *(probes.repeat(name, client) for name in probes.names for client in self._clients[:_COPIES])]
-        for client in islice(cycle(self._clients), _COPIES):
+        for client in islice(cycle(self._clients), 1 if is_glance() else _COPIES):
             long += [probes.vary(name, client, random) for name in probes.names if name in suspects]
         return long
 

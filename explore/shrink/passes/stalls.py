@@ -1,0 +1,21 @@
+"""Cut the end off a schedule whose system stops working.  Its later calls only fail, and the checks make calls of their own."""
+
+from __future__ import annotations
+
+from ....sim.schedule import Inject, find_last_time
+from ..runner import CandidateRunner
+
+
+def delete_after_last_success(runner: CandidateRunner) -> None:
+    """Delete the actions after the last success of the stalled operation, or else only the calls.  Cost: up to four runs."""
+    record, actions = runner.record, runner.schedule.actions
+    evidence = record.failure.evidence if record.failure else None
+    stalled = {record.history.operation(number).function for number in evidence.operations[-1:]} if evidence else set()
+    end = find_last_time(actions)
+    calls = [call for call in record.history.operations if call.invoked_at <= end and (not stalled or call.function in stalled)]
+    success = max((call.invoked_at for call in calls if call.ok), default=0.0)
+    # The stall may begin only with the next call, as when a fault interrupts it.
+    failure = next((call.completed_at or end for call in calls if call.invoked_at > success), end)
+    candidates = [[action for action in actions if action.at <= time] for time in (success, failure)]
+    candidates += [[action for action in actions if action.at <= time or isinstance(action, Inject)] for time in (success, failure)]
+    runner.attempt_each(runner.schedule.replace(actions=tuple(kept)) for kept in candidates)

@@ -1,0 +1,48 @@
+"""A glance: a short form of the checks `NoHang` and `Available`, for the many variations of a run that is known to stall.
+
+Most of such a run only shows that the stall lasts.  A glance makes fewer calls and waits for seconds, not minutes.  It can take a slow
+recovery for a stall, or miss a rare one.  So it only selects candidates, and the full check decides.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+
+from ..record import Record
+
+__all__ = ["glance", "is_glance", "is_stall", "limit_wait"]
+
+_SECONDS = 30.0
+"""The virtual seconds after which a glance ends.  They outlast most elections, retries and circuit breakers."""
+
+_STALLS = ("no-recovery", "unreadable-key", "hang", "unavailable")
+"""The kinds of evidence that take a wait for the deadline."""
+
+_is_glance = ContextVar("is_glance", default=False)
+
+
+def is_stall(record: Record) -> bool:
+    """Return True if the run failed by missing a deadline for recovery or service.  `Compose` gives the kind a prefix."""
+    return record.failure is not None and record.failure.signature[1].endswith(_STALLS)
+
+
+@contextmanager
+def glance(*, enabled: bool = True) -> Iterator[None]:
+    """Shorten the checks of the runs inside the block.  Their records must not be saved or reported."""
+    token = _is_glance.set(enabled)
+    try:
+        yield
+    finally:
+        _is_glance.reset(token)
+
+
+def is_glance() -> bool:
+    """Return True inside `glance`."""
+    return _is_glance.get()
+
+
+def limit_wait(seconds: float) -> float:
+    """Return the virtual seconds that a check waits for a deadline of `seconds`."""
+    return min(seconds, _SECONDS) if is_glance() else seconds
