@@ -82,6 +82,9 @@ def confirm(path: Path, record: Record) -> Confirmation:
 @contextmanager
 def confirm_meanwhile(path: Path, record: Record, stop: Callable[[], bool] = lambda: False) -> Iterator[Callable[[], Confirmation]]:
     """Replay a schedule file in a fresh process while the block runs.  Yield a function that waits for the result."""
+    if stop():
+        yield lambda: INTERRUPTED
+        return
     command = [sys.executable, "-P", "-m", "killpoint", "replay", "--json", "--unexplained", "--", str(path)]
     streams: dict[str, Any] = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
     try:
