@@ -4,7 +4,6 @@ A noisy run is hard to read, because any of a thousand small delays may matter. 
 noise can reach the same order if one component is slow or one action moves a little.  The candidates are:
 
 - `slow_parts`: one host, or all of them, is partitioned or has a slow disk or network
-- `add_slow_component`: the same for a resampled schedule
 - `disturb_calls`: around each call, some hosts lose messages, receive them late, or crash
 - `faults_for`: a fault replaces a single noise decision
 - `shift_one_action`: one action moves in small steps
@@ -30,7 +29,6 @@ from .preemptions import faults_for_preemption
 from .simplify import move_action, time_of
 
 __all__ = [
-    "add_slow_component",
     "disturb_calls",
     "faults_for",
     "shift_all_actions",
@@ -126,15 +124,6 @@ def faults_for(decision: Override, schedule: Schedule, scenario: type[Scenario])
 def _round_seconds(seconds: float) -> float:
     """Round to one significant digit, and to at least a millisecond."""
     return max(float(f"{seconds:.0e}"), 0.001)
-
-
-def add_slow_component(drawn: Schedule, noisy: Schedule, scenario: type[Scenario], number: int) -> Schedule:
-    """Return the resampled schedule `draw_from_mix` without noise, plus a fault that imitates the noise of `noisy`."""
-    random = Random(keyed_integer(noisy.seed, "slowed", number))
-    faults = list(slow_faults(noisy, scenario))
-    start = random.choice([0.0, *(action.at for action in drawn.actions[:1])])
-    slow = (Inject(start, random.choice(faults)),) if faults else ()  # noise that only reorders tasks has no fault
-    return without_noise(drawn).replace(actions=(*slow, *drawn.actions))
 
 
 def disturb_calls(schedule: Schedule, scenario: type[Scenario], points: Sequence[InjectionPoint], number: int) -> Schedule:

@@ -1,14 +1,14 @@
-"""An evolutionary search for a smaller failing schedule, for failures on which delta debugging is stuck.
+"""The shrinker's random search, an evolutionary one, for failures on which delta debugging is stuck.
 
 Delta debugging keeps one schedule and accepts only smaller ones.  If that schedule fails through a chain of coincidences, every deletion
 breaks the chain.  A population also keeps failing schedules that are no smaller, and mutates those (`mutations.py`).  Schedules that depend
 less on timing have more failing children, so the population drifts towards those from which actions can be deleted.
 
-Some chains survive no mutation at all.  So some candidates are short, new schedules without noise (`restarts.py`).
+Some chains survive no mutation at all.  So some candidates are short, new schedules, which are drawn from the clues in the failure
+(`resample.py`) or from the scenario alone (`restarts.py`).
 
-Each source of candidates gets an equal share of the estimated work; `mutate_schedule` and `other_calls` get two.  So while the parents are
-long,
-most runs are short ones.  This module only proposes candidates; the shrinker runs them and adds those that fail in the same way.
+Each source of candidates gets a share of the estimated work.  Resampling gets the largest, because its candidates have many calls.  While
+the parents are long, most runs are short ones.  This module only proposes candidates, and `passes/search.py` runs them.
 """
 
 from __future__ import annotations
@@ -27,9 +27,9 @@ from ..calibration import InjectionPoint
 from ..generate import calibrate
 from .denoise import disturb_calls
 from .idle_actions import without_idle
-from .mutations import mutate_schedule, mutate_without_noise, other_calls, tail
+from .mutations import mutate_schedule, mutate_without_noise, other_calls, retime, tail
 from .ordering import DRAWN, READABLE, has_noise, load
-from .resample import named_calls
+from .resample import Clues, named_calls, resample_schedule
 from .restarts import generate_contention_prefix, generate_prefix, has_quorum_contention, leader_crashes, one_round, quick_failovers
 
 __all__ = ["Population"]
@@ -42,6 +42,9 @@ AGEING = 0.05
 
 SECOND = 0.5
 """The cost of one virtual second, in actions.  Shorter runs are preferred because their children take less time to try."""
+
+FEW = 3
+"""The load up to which a new schedule is hardly ever reduced to a smaller one."""
 
 _Source: TypeAlias = Callable[[Record, type[Scenario], Sequence[InjectionPoint], Random], Schedule]
 
@@ -61,7 +64,7 @@ class Population:
     """A set of runs that fail in the same way, initially only `record`.
 
     `points` are the boundaries to which faults may be moved.  The candidates depend only on the arguments and on the added runs.  A
-    different `number` gives an independent search.
+    different `number` gives an independent search.  Schedules are retimed and resampled once `clues` is set.
     """
 
     def __init__(self, record: Record, scenario: type[Scenario], points: Sequence[InjectionPoint], number: int) -> None:
@@ -71,6 +74,7 @@ class Population:
         self._members: list[_Member] = []
         self._work: dict[_Source, float] = {}
         self._level = 0.0
+        self.clues: Clues | None = None
         self.add(record)
 
     def add(self, record: Record) -> None:
@@ -86,14 +90,19 @@ class Population:
         candidate = source(record, self._scenario, self._points, self._random)
         # A source that has just become applicable starts level with the others, so that it does not crowd them out.
         self._level = max(self._level, self._work.get(source, 0.0))
-        self._work[source] = self._level + _estimate_work(candidate) / (2 if source in (mutate_schedule, other_calls) else 1)
+        shares: dict[_Source, int] = {mutate_schedule: 2, retime: 2, other_calls: 2, self._resample: 8}
+        self._work[source] = self._level + _estimate_work(candidate) / shares.get(source, 1)
         parent.children += 1
         return record, candidate
 
     def _list_sources(self, record: Record) -> list[_Source]:
         """Return the candidate generators that apply to this parent."""
         parent = record.schedule
-        sources: list[_Source] = [mutate_schedule, tail, generate_prefix]
+        sources: list[_Source] = [mutate_schedule, tail]
+        if load(parent) > FEW:
+            sources.append(generate_prefix)
+        if self.clues is not None:
+            sources += [retime, self._resample]
         if has_noise(parent) and len(parent.actions) <= READABLE:
             sources += [mutate_without_noise, _disturb_calls]
         faults = sum(isinstance(action, Inject) for action in parent.actions)
@@ -108,6 +117,10 @@ class Population:
         if has_quorum_contention(self._scenario):
             sources.append(generate_contention_prefix)
         return sources
+
+    def _resample(self, _record: Record, scenario: type[Scenario], _points: Sequence[InjectionPoint], random: Random) -> Schedule:
+        assert self.clues is not None
+        return resample_schedule(self.clues, scenario, random.getrandbits(32))
 
 
 def _disturb_calls(record: Record, scenario: type[Scenario], points: Sequence[InjectionPoint], random: Random) -> Schedule:

@@ -23,13 +23,14 @@ from ...sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule
 from ..calibration import InjectionPoint, choose, log_uniform
 from ..generate import fault_mix
 from ..inspection.arguments import draw_value
-from .denoise import slow_faults, without_noise
+from .denoise import shift_all_actions, slow_faults, without_noise
 from .idle_actions import without_idle
 from .ordering import READABLE, has_noise
+from .resample import assign_times
 from .simplify import arm_at_injection, move_action, time_of, without_repeats
 from .swap import redraw_action
 
-__all__ = ["mutate_schedule", "mutate_without_noise", "other_calls", "tail"]
+__all__ = ["mutate_schedule", "mutate_without_noise", "other_calls", "retime", "tail"]
 
 TAIL = 8
 """The maximum number of actions that `tail` keeps."""
@@ -80,17 +81,37 @@ def other_calls(record: Record, scenario: type[Scenario], points: Sequence[Injec
     return editor.varied()
 
 
+def retime(record: Record, scenario: type[Scenario], points: Sequence[InjectionPoint], random: Random) -> Schedule:
+    """Return a mutation without noise that lacks one action.  The others move slightly or get new gaps, and a fault may get a new point."""
+    schedule = record.schedule
+    fewer = shift_all_actions(schedule, random.getrandbits(32), without=random.randrange(len(schedule.actions) or 1))
+    if random.random() < 0.3:
+        return fewer
+    actions = assign_times(fewer.actions, random.choice([0.0, 0.0, 0.0, 0.4]), random)
+    editor = _Editor(replace(record, schedule=fewer), scenario, points, random, actions)
+    for _ in range(random.choice([0, 1, 1, 2])):
+        editor.change_boundary()
+    return editor.build()
+
+
 class _Editor:
     """A schedule that is being mutated.  An edit that does not apply does nothing."""
 
-    def __init__(self, record: Record, scenario: type[Scenario], points: Sequence[InjectionPoint], random: Random) -> None:
+    def __init__(
+        self,
+        record: Record,
+        scenario: type[Scenario],
+        points: Sequence[InjectionPoint],
+        random: Random,
+        actions: list[Action] | None = None,
+    ) -> None:
         self._scenario = scenario
         self._with_mutant = scenario.mutant(record.schedule.mutant)
         self._points = points
         self._random = random
         self._header = record.schedule
-        self._actions = list(without_idle(record))
-        if random.random() < 0.5:
+        self._actions = list(without_idle(record)) if actions is None else actions
+        if actions is None and random.random() < 0.5:
             # Arm each fault at the time when it fired, so that deleting an earlier fault does not move it.
             late = [arm_at_injection(record.schedule.actions[strike.action], strike) for strike in record.strikes if strike.struck]
             self._actions = sorted([*(action for action in self._actions if isinstance(action, Call)), *late], key=time_of)
@@ -103,6 +124,10 @@ class _Editor:
         ]  # fmt: skip
         for vary in self._random.choices(variations, k=max(self._random.choice([0, 1, 1, 2, 3]), least)):
             vary()
+        return self.build()
+
+    def build(self) -> Schedule:
+        """Return the schedule as it is now."""
         return self._header.replace(actions=without_repeats(sorted(self._actions, key=time_of), self._with_mutant))
 
     # -- reductions -------------------------------------------------------------------------------

@@ -1,4 +1,4 @@
-"""Resampling: draw new, small schedules from the clues in a failing run.
+"""Resampling: draw new, small schedules from the clues in a failing run, for the search in `evolve.py`.
 
 Most bugs need only a few actions (the small-scope hypothesis).  But in a long run, deleting an irrelevant action shifts the timing of
 everything after it, and the failure disappears.  So the shrinker also builds small schedules from the calls that the evidence names, the
@@ -10,8 +10,6 @@ situations in which faults fired, and the scenario's fault kinds.  The templates
 - `again`: such a fault several times, and possibly a different one last
 - `burst`: up to ten calls, with one or two faults among them
 - `apart`: several faults with time to recover between them, while the named calls continue
-- `some`: most of the actions, or a few of the last, at other times
-- `less`: all actions but one or two, possibly with one fault changed
 
 A resampled schedule may have more actions than the current one, because irrelevant calls are easy to delete afterwards.  It is short in
 virtual time, so hundreds of them cost as much as a few runs of the original.
@@ -40,6 +38,7 @@ __all__ = [
     "TRAIN",
     "Clues",
     "InjectedFault",
+    "assign_times",
     "draw_from_template",
     "in_situation",
     "named_calls",
@@ -63,8 +62,7 @@ LASTING = (AT_ONCE, 0.3, 1.0, 2.0)
 """The possible fault durations in the `apart` template, in virtual seconds."""
 
 FEW, SEVERAL = 2, 6
-"""Action counts that select the templates.  Up to `FEW`, only the smallest templates are used.  Up to `SEVERAL`, deletions are preferred.
-"""
+"""The action counts up to which only a single fault is drawn, and up to which repeated faults are not."""
 
 REORDERING_NOISE = Noise(latency=5.0, duplicate=0.1, reorder=0.3)
 """Noise that delays, duplicates and reorders messages."""
@@ -138,18 +136,11 @@ def named_calls(record: Record) -> tuple[Call, ...]:
 def resample_schedule(clues: Clues, scenario: type[Scenario], number: int) -> Schedule:
     """Return resampled schedule `number`.  The choice of template depends on the available clues and on the number of actions left."""
     count = len(clues.schedule.actions)
-    if count <= FEW:
-        templates = ["one", "some"]
-    elif clues.named:
-        templates = ["train", "some", "train", "some", "burst"]
-        if count > SEVERAL:
-            templates += ["train", "one", "again", "apart"]
-    elif count <= SEVERAL:
-        templates = ["some", "one", "some", "burst", "less", "less"]
-    else:
-        templates = ["some", "one", "some", "burst", "one", "one", "some", "again", "apart"]
-    if not clues.injected:
-        templates = [template for template in templates if template not in ("one", "again", "apart")]
+    templates = ["one"] if clues.injected else []
+    if count > FEW or not templates:
+        templates += ["train", "train", "burst"] if clues.named else ["burst"]
+    if count > SEVERAL and clues.injected:
+        templates += ["again", "apart"]
     return draw_from_template(clues, scenario, number, templates[number % len(templates)])
 
 
@@ -157,7 +148,7 @@ def draw_from_template(clues: Clues, scenario: type[Scenario], number: int, temp
     """Return candidate `number` of a template.  `train` needs a named call; `one`, `again` and `apart` need an injected fault."""
     random = Random(keyed_integer(clues.seed, template, number))
     draw = _Resampler(clues, scenario, random)
-    templates = {method.__name__: method for method in (draw.train, draw.one, draw.again, draw.burst, draw.apart, draw.some, draw.less)}
+    templates = {method.__name__: method for method in (draw.train, draw.one, draw.again, draw.burst, draw.apart)}
     actions = templates[template]()
     settings = clues.schedule.settings
     if random.random() < (0.5 if template in ("train", "burst") else 0.2):
@@ -194,7 +185,7 @@ class _Resampler:
         if random.random() < 0.3:
             return self._alternate_with_fault(decisive)
         # Usually wait a little, because a system that has just started has no leader to target.
-        timed = self._assign_times(body, random.choice([0.0, 0.4, 0.4, 0.4, 1.0]))
+        timed = assign_times(body, random.choice([0.0, 0.4, 0.4, 0.4, 1.0]), self._random)
         first, spacing = random.choice([0.0, 0.0, -0.3]) + (timed[-1].at if timed else 0.0), random.choice([0.01, 0.02, 0.03])
         for place in range(TRAIN):
             at = round(max(first, 0.0) + place * spacing, 3)
@@ -214,12 +205,12 @@ class _Resampler:
         return timed
 
     def one(self) -> list[Action]:
-        return self._assign_times([self._draw_aimed_fault()], self._draw_start())
+        return assign_times([self._draw_aimed_fault()], self._draw_start(), self._random)
 
     def again(self) -> list[Action]:
         times = self._random.choice([2, 3, 3, 4])
         last = [self._draw_aimed_fault()] if self._random.random() < 0.7 else []
-        return self._assign_times([self._draw_aimed_fault()] * (times - len(last)) + last, self._draw_start())
+        return assign_times([self._draw_aimed_fault()] * (times - len(last)) + last, self._draw_start(), self._random)
 
     def burst(self) -> list[Action]:
         random = self._random
@@ -228,7 +219,7 @@ class _Resampler:
         body: list[Action] = [self._with_random_client(call) for call in random.sample(calls, size)]
         for fault in self._draw_faults(random.choice([1, 1, 2]), 0.5):
             body.insert(random.randrange(len(body) + 1), fault)
-        return self._assign_times(body, random.choice([0.0, 0.4]))
+        return assign_times(body, random.choice([0.0, 0.4]), self._random)
 
     def apart(self) -> list[Action]:
         """Draw widely spaced faults.  Each pair of fault kind and target program is equally likely, however often it occurred.
@@ -269,52 +260,6 @@ class _Resampler:
             same = {**call.arguments, **share_arguments(self._operations, calls[-1], self._operations[call.operation])}
             alike[call.operation] = msgspec.structs.replace(call, arguments=same)
         return list(alike.values())
-
-    def some(self) -> list[Action]:
-        random = self._random
-        actions = self._clues.schedule.actions
-        injections = {
-            repr(injection.action): injection
-            for injection in self._clues.injected
-            if injection.points and injection.action.boundary is None
-        }
-        situated, lasting = random.choice([0.0, 0.5, 1.0]), random.random() < 0.1
-        chosen: list[Action] = []
-        for place in self._draw_indexes(len(actions)):
-            injection = injections.get(repr(actions[place]))
-            there = injection is not None and random.random() < situated
-            action = in_situation(injection, random.choice(injection.points)) if injection is not None and there else actions[place]
-            chosen.append(self._redraw_duration(action) if isinstance(action, Inject) and lasting else action)
-        first = random.choice([0.0, 0.0, 0.0, 0.0, 0.4])
-        if chosen and random.random() < 0.3:
-            return [move_action(action, round(first + action.at - chosen[0].at, 4)) for action in chosen]
-        return self._assign_times(chosen, first)
-
-    def less(self) -> list[Action]:
-        """Delete one or two actions, and possibly change the injection point or duration of one fault."""
-        random = self._random
-        chosen = list(self._clues.schedule.actions)
-        for _ in range(random.choice([1, 1, 1, 2])):
-            if len(chosen) > 1:
-                del chosen[random.randrange(len(chosen))]
-        faults = [place for place, action in enumerate(chosen) if isinstance(action, Inject)]
-        if faults and random.random() < 0.6:
-            place = random.choice(faults)
-            action = chosen[place]
-            assert isinstance(action, Inject)
-            chosen[place] = (
-                self._redraw_duration(action, 1.0) if random.random() < 0.5 else move_action(self._draw_aimed_fault(), action.at)
-            )
-        return chosen if random.random() < 0.3 else self._assign_times(chosen, self._draw_start())
-
-    def _draw_indexes(self, count: int) -> list[int]:
-        """Draw the indexes of the actions to keep: all but a few, or a few of the last."""
-        random = self._random
-        if random.random() < (0.8 if count <= SEVERAL else 0.6):
-            less = random.choice([1, 1, 1, 1, 2, 3, count // 4, count // 2])
-            return sorted(random.sample(range(count), max(count - less, 1)))
-        recent, size = random.choice([0.05, 0.5]), random.choice([1, 2, 2, 3, 3, 4, 5, 6])
-        return sorted({max(0, count - 1 - int(random.expovariate(recent))) for _ in range(size)})
 
     # -- helpers ----------------------------------------------------------------------------------
 
@@ -365,11 +310,12 @@ class _Resampler:
         durations = [AT_ONCE, AT_ONCE, 0.1, 1.0] if isinstance(action.fault, Kill | PowerLoss) else [0.3, 1.0, 2.0, 2.0]
         return msgspec.structs.replace(action, fault=vary_fault(action.fault, duration=random.choice(durations)))
 
-    def _assign_times(self, actions: Sequence[Action], first: float) -> list[Action]:
-        """Give the actions new times in order, starting at `first`, with random gaps from a millisecond to a second."""
-        at, longest = first, self._random.choice([10.0, 100.0, 1000.0])
-        timed: list[Action] = []
-        for action in actions:
-            timed.append(move_action(action, round(at, 3)))
-            at += 0.001 * longest ** self._random.random()
-        return timed
+
+def assign_times(actions: Sequence[Action], first: float, random: Random) -> list[Action]:
+    """Give the actions new times in order, starting at `first`, with random gaps from a millisecond to a second."""
+    at, longest = first, random.choice([10.0, 100.0, 1000.0])
+    timed: list[Action] = []
+    for action in actions:
+        timed.append(move_action(action, round(at, 3)))
+        at += 0.001 * longest ** random.random()
+    return timed

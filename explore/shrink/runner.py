@@ -92,13 +92,16 @@ class CandidateRunner:
 
     @property
     def best(self) -> Record:
-        """The smallest failing record so far.  It differs from `record` only during `speculate`, and before `_confirm`."""
+        """The smallest failing record so far.  It differs from `record` only during `reduce`, and before `_confirm`."""
         return self._confirmed or min((*self._checkpoints, self.record), key=lambda record: size(record.schedule, self.scenario))
 
     def attempt(self, candidate: Schedule) -> bool:
         """Run a candidate if it is smaller.  Keep it and return True if it fails in the same way."""
         candidate = self._limit(candidate)
-        return is_smaller(candidate, self.schedule, self.scenario) and self._attempt_any_size(candidate)
+        record = self._reproduce_once(candidate) if is_smaller(candidate, self.schedule, self.scenario) else None
+        if record is not None:
+            self.keep(record)
+        return record is not None
 
     def attempt_each(self, candidates: Iterable[Schedule]) -> bool:
         """Attempt the candidates until one is kept.  Return True if one was."""
@@ -107,17 +110,23 @@ class CandidateRunner:
     def speculate(self, candidate: Schedule, *passes: Pass) -> bool:
         """Run a candidate of any size, and apply `passes` if it fails.  Keep the result and return True only if it is smaller."""
         before = self.record
-        if not self._attempt_any_size(candidate):
-            return False
+        if (record := self._reproduce_once(candidate)) is not None:
+            self.reduce(record, *passes)
+        return self.record is not before
+
+    def reduce(self, record: Record, *passes: Pass) -> Record:
+        """Apply `passes` to a failing run of any size, and return the result.  Keep it only if it is smaller."""
+        before = self.record
         self._checkpoints.append(before)
         try:
+            self.keep(record)
             for function in passes:
                 function(self)
+            return self.record
         finally:
             if not is_smaller(self.schedule, before.schedule, self.scenario):
                 self.record = before
             self._checkpoints.pop()
-        return self.record is not before
 
     def run_limited(self, function: Pass, runs: int) -> None:
         """Run a pass, and end it after this many runs."""
@@ -128,18 +137,14 @@ class CandidateRunner:
         finally:
             self._allowed_until = None
 
-    def _attempt_any_size(self, candidate: Schedule) -> bool:
-        """Run a candidate that has not been tried yet.  Keep it and return True if it fails in the same way."""
-        if candidate == self.schedule:
-            return False
+    def _reproduce_once(self, candidate: Schedule) -> Record | None:
+        """Run a candidate that has not been tried yet, and return its record if it fails in the same way."""
         name = blake2b(repr(candidate).encode("utf-8", "surrogatepass"), digest_size=16).digest()
-        if name in self._seen:
-            return False
+        if candidate == self.schedule or name in self._seen:
+            return None
         record = self.reproduce(candidate)
         self._seen.add(name)
-        if record is not None:
-            self.keep(record)
-        return record is not None
+        return record
 
     def keep(self, record: Record) -> None:
         """Continue from this failing run."""

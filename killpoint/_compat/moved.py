@@ -140,7 +140,7 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     "explore.drills.judge": ("explore.drills.evaluate", {}),
     "explore.drills.signs": ("explore.drills.expectations", {}),
     "explore.drills.verdicts": ("explore.drills.property_verdicts", {}),
-    "explore.endings": ("explore.shrink.resample_tail", {"ending": "draw_tail"}),
+    "explore.endings": ("_compat.resample_tail", {"ending": "draw_tail"}),
     "explore.episodes": ("explore.nemeses.fault_pairs", {"Episodes": "FaultPairs"}),
     "explore.exchange": ("explore.shrink.swap", {"redrawn": "redraw_action", "reorderings": "_compat.shrink_candidates:reorderings"}),
     "explore.finding": (
@@ -238,7 +238,7 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
             "other_moments": "shift_all_actions",
             "other_times": "shift_one_action",
             "quiet": "without_noise",
-            "slowed": "add_slow_component",
+            "slowed": "_compat.shrink_candidates:add_slow_component",
             "troubled": "disturb_calls",
         },
     ),

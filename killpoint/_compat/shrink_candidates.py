@@ -5,15 +5,18 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from functools import partial
 from itertools import pairwise, product
+from random import Random
 
-from ..explore.shrink.denoise import without_noise
+from ..explore.shrink.denoise import slow_faults, without_noise
 from ..explore.shrink.ordering import DIGITS
 from ..explore.shrink.resample import CROSSED, Clues, draw_from_template
 from ..explore.shrink.simplify import move_action, time_of
 from ..sim.fault import AT_ONCE
 from ..sim.faults import Kill, PowerLoss
 from ..sim.injecting.targeting import UNSYNCED
+from ..sim.noise import keyed_integer
 from ..sim.recording.trace import TraceEvent
+from ..sim.scenario import Scenario
 from ..sim.schedule import Boundary, Inject, Schedule
 
 CALLS_BEFORE, CALLS_AFTER = 4, 2
@@ -51,6 +54,15 @@ def gaps_between_events(trace: Sequence[TraceEvent], host: str, since: float) ->
     """Yield the midpoints between consecutive events of a host, from the time `since` on."""
     times = sorted({event.time for event in trace if event.host == host and event.time >= since})
     return (round((time + later) / 2, 4) for time, later in pairwise(times) if later - time > SHORTEST_LULL)
+
+
+def add_slow_component(drawn: Schedule, noisy: Schedule, scenario: type[Scenario], number: int) -> Schedule:
+    """Return the resampled schedule `drawn` without noise, plus a fault that imitates the noise of `noisy`."""
+    random = Random(keyed_integer(noisy.seed, "slowed", number))
+    faults = list(slow_faults(noisy, scenario))
+    start = random.choice([0.0, *(action.at for action in drawn.actions[:1])])
+    slow = (Inject(start, random.choice(faults)),) if faults else ()  # noise that only reorders tasks has no fault
+    return without_noise(drawn).replace(actions=(*slow, *drawn.actions))
 
 
 def reorderings(schedule: Schedule) -> Iterator[Schedule]:

@@ -64,8 +64,7 @@ def test_shrinking_resumes_at_the_next_step(killpoint: Killpoint, monkeypatch: p
 
     real = trials.run
     monkeypatch.setattr(trials, "run", noting)
-    monkeypatch.setattr("killpoint.explore.shrink.passes.search.RESAMPLES", 10)
-    monkeypatch.setattr("killpoint.explore.shrink.passes.search._is_tiny", lambda _runner: False)  # or shrinking ends within the limit
+    monkeypatch.setattr("killpoint.explore.shrink.passes.search.TINY", 200)  # or shrinking ends within the limit
     killpoint("shrink", path, "--runs", 60)
     first, noted = [*tried], codec.read(path).made_by
     assert int(noted[STEP]) > 0

@@ -102,7 +102,7 @@ def swap_actions(runner: CandidateRunner) -> None:
 
 def reduce_candidate(runner: CandidateRunner, candidate: Schedule) -> bool:
     """Run a candidate of any size, and delete actions if it fails.  Keep the result and return True if it is smaller."""
-    return runner.speculate(candidate, _delete_unnamed_calls, delete_idle, delete_after_arming, delete_actions)
+    return runner.speculate(candidate, *REDUCTIONS)
 
 
 def _delete_unnamed_calls(runner: CandidateRunner) -> None:
@@ -111,6 +111,10 @@ def _delete_unnamed_calls(runner: CandidateRunner) -> None:
     if named:
         kept = tuple(action for action in runner.schedule.actions if not isinstance(action, Call) or action in named)
         runner.attempt(runner.schedule.replace(actions=kept))
+
+
+REDUCTIONS = (_delete_unnamed_calls, delete_idle, delete_after_arming, delete_actions)
+"""The passes for a failing candidate that was not derived by deletion."""
 
 
 def _count_damage_from_end(runner: CandidateRunner) -> Schedule:

@@ -5,33 +5,26 @@ Each takes the number of a batch.  Each batch has different candidates, so the t
 
 from __future__ import annotations
 
-from ....sim.schedule import Call, Schedule
+from ....sim.record import Record
+from ....sim.schedule import Call
 from ...generate import fault_mix
-from ..denoise import add_slow_component, shift_all_actions
-from ..evolve import Population
+from ..evolve import FEW, Population
 from ..idle_actions import without_idle
 from ..ordering import LONG, READABLE, SHORT, has_noise, load
 from ..outages import one_call_each, outage
-from ..resample import Clues, InjectedFault, named_calls, resample_schedule
-from ..resample_tail import draw_tail
+from ..resample import Clues, InjectedFault, named_calls
 from ..runner import CandidateRunner
-from .deletion import HANDFUL, delete_actions, reduce_candidate
+from .deletion import HANDFUL, REDUCTIONS, delete_idle, reduce_candidate
 from .injection import injected_faults, points_before
 
-OUTAGES, RESAMPLES = 200, 50
-"""The number of candidates in one batch of `lengthen_outages` and of `resample`."""
-
-RESAMPLES_PER_ACTION = 80
-"""The limit on all batches of `resample`, per remaining action.  It is tripled while there are more than `READABLE` actions.
-
-A tiny schedule gets only one batch.
-"""
-
-FEW = 3
-"""Above this many actions, `resample` also draws tails and large candidates."""
+OUTAGES = 200
+"""The number of candidates in one batch of `lengthen_outages`."""
 
 STAGNATION = (100, 300, 600, 600, 600)
-"""For each evolutionary search, the number of candidates without progress that ends it.  Early ones are short, to give others a turn."""
+"""For each batch of `evolve`, the number of candidates without progress that ends it.  Early ones are short, to give others a turn."""
+
+PER_ACTION, TINY = 60, 40
+"""The same number for each action of a readable schedule, and for the whole of a tiny one.  They get a single batch."""
 
 
 def lengthen_outages(runner: CandidateRunner, batch: int) -> None:
@@ -49,75 +42,56 @@ def lengthen_outages(runner: CandidateRunner, batch: int) -> None:
             return
 
 
-def _draw_tail(runner: CandidateRunner, number: int) -> Schedule:
-    tail = draw_tail(runner.record, number)
-    if has_noise(runner.schedule) and number % 2:
-        return add_slow_component(tail, runner.schedule, runner.scenario, number)
-    return tail
-
-
-def _is_tiny(runner: CandidateRunner) -> bool:
-    """Return True if the schedule has a load of at most `FEW`, and at most one action besides the calls that the evidence names.
-
-    A smaller failure would have to do without that action, or show the violation with fewer calls.  Resampling rarely finds one.
-    """
+def _find_patience(runner: CandidateRunner, batch: int) -> int:
+    """Return the number of candidates without progress that ends a search."""
     total = load(runner.schedule)
-    return total <= FEW and total - len(named_calls(runner.record)) <= 1
-
-
-def resample(runner: CandidateRunner, batch: int) -> None:
-    """Try retimed schedules, small schedules drawn from the failure's evidence, and tails in turn."""
-    length = len(runner.schedule.actions)
-    limit = length * RESAMPLES_PER_ACTION
-    if length > READABLE:
-        limit *= 3
-    if _is_tiny(runner):
-        limit = RESAMPLES
-    if load(runner.schedule) <= 1 or batch * RESAMPLES >= limit:
-        return
-    clues = _collect_clues(runner)
-    sources = 3 if length > FEW else 2
-    for position in range(batch * RESAMPLES, min((batch + 1) * RESAMPLES, limit)):
-        number, source = divmod(position, sources)
-        if source == 0:
-            candidate = shift_all_actions(runner.schedule, number, without=number % length)
-        elif source == 1:
-            candidate = resample_schedule(clues, runner.scenario, number)
-        else:
-            candidate = _draw_tail(runner, number)
-        if length <= FEW and len(candidate.actions) > SHORT:
-            continue  # a large candidate fails more often, but rarely shrinks below a schedule that is already tiny
-        if reduce_candidate(runner, candidate):
-            return
+    if len(runner.schedule.actions) > READABLE or has_noise(runner.schedule):
+        return STAGNATION[batch]
+    if total <= 1:
+        return 0
+    # With at most one action besides the calls that the evidence names, a smaller failure is rare.
+    is_tiny = total <= FEW and total - len(named_calls(runner.record)) <= 1
+    return TINY if is_tiny else PER_ACTION * total
 
 
 def evolve(runner: CandidateRunner, batch: int) -> None:
-    """Run an evolutionary search until the schedule is readable or the search stagnates."""
-    points = [point for fault in _collect_clues(runner).injected for point in fault.points]
-    population = Population(runner.record, runner.scenario, points, batch)
+    """Search until the search stagnates, or has made a readable schedule smaller or a larger one readable."""
+    if not (patience := _find_patience(runner, batch)):
+        return
+    clues = _collect_clues(runner)
+    population = Population(runner.record, runner.scenario, [point for fault in clues.injected for point in fault.points], batch)
+    population.clues = clues if batch % 2 else None  # resampling would crowd the restarts out of every batch
     tried = {repr(runner.schedule)}
     stalled = 0
-    while stalled < STAGNATION[batch] and (len(runner.schedule.actions) > READABLE or has_noise(runner.schedule)):
+    while stalled < patience:
         stalled += 1
         parent, candidate = population.propose()
-        if repr(candidate) in tried:
+        if repr(candidate) in tried or (load(runner.schedule) <= FEW and len(candidate.actions) > SHORT):
             continue
         tried.add(repr(candidate))
+        before, runs = load(runner.schedule), runner.runs
         record = runner.reproduce(candidate, like=parent)
         if record is None:
             continue
-        population.add(record)
-        before = load(runner.schedule)
-        if load(candidate) < before:
-            runner.keep(record)
-        tidied = candidate.replace(actions=without_idle(record))
-        if load(tidied) < load(runner.schedule):
-            runner.attempt(tidied)
+        population.add(_reduce(runner, record, parent))
+        stalled += runner.runs - runs - 1
         if load(runner.schedule) < before:
-            if len(runner.schedule.actions) <= LONG:
-                delete_actions(runner)
-            population.add(runner.record)
+            if len(runner.schedule.actions) <= READABLE and not has_noise(runner.schedule):
+                return
+            population.clues = population.clues and _collect_clues(runner)
             stalled = 0
+
+
+def _reduce(runner: CandidateRunner, record: Record, parent: Record) -> Record:
+    """Delete actions from a failing candidate if it is promising, and keep it if it is then the smallest.  Return its smallest form."""
+    is_smaller = load(record.schedule.replace(actions=without_idle(record))) < load(runner.schedule)
+    # A new schedule has many needless actions.  The same deletions have failed on the parent of a mutation.
+    is_new = record.schedule.seed != parent.schedule.seed and len(record.schedule.actions) > len(parent.schedule.actions)
+    if not is_smaller and not is_new:
+        return record
+    if not is_new and len(record.schedule.actions) > LONG:
+        return runner.reduce(record, delete_idle)
+    return runner.reduce(record, *REDUCTIONS)
 
 
 def _collect_clues(runner: CandidateRunner) -> Clues:

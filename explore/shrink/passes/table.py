@@ -2,7 +2,7 @@
 
 To add a pass, write a function and give it a row in `ROUND`.  `benchmarks/search/shrinker.py` then measures what it gains.
 
-Most runs of `ROUND` go into random searches.  `SHORT_ROUND` limits those, for scenarios that cannot afford them or gain nothing from them.
+Most runs of `ROUND` go into the random search.  `SHORT_ROUND` limits it, for scenarios that cannot afford it or gain nothing from it.
 While a schedule has loads or long outages, the passes of `long_runs.py` come first.
 """
 
@@ -89,19 +89,16 @@ ROUND = (
     *_searches(0),
     PassGroup(Shape.ANY, *_REDUCE, details.replace_harmless_power_losses),
     PassGroup(Shape.NOISY_OR_LONG, noise.replace_noise, idle_time.remove_idle_time),
-    *_batches(Shape.NOISY_OR_LONG, search.resample, range(3)),
     PassGroup(Shape.QUIET, *_REFINE, *_REDUCE),
     *_searches(1),
     PassGroup(Shape.QUIET, deletion.swap_actions),
     PassGroup(Shape.NOISY_TO_10 | Shape.UP_TO_20, *_REFINE, *_REDUCE),
     *_searches(2),
-    *_batches(Shape.QUIET, search.resample, range(3)),
     *_searches(3),
-    *_batches(Shape.ANY, search.resample, range(3, 6)),
     *_searches(4),
     PassGroup(Shape.UP_TO_40 | Shape.OVER_40, *_REFINE, *_REDUCE),
     PassGroup(Shape.NOISY_OR_LONG, deletion.swap_actions),
-    *_batches(Shape.ANY, search.resample, range(6, 200)),  # the pass has its own limit, which grows with the number of actions
+    *_batches(Shape.READABLE, search.evolve, [1]),
     *_batches(Shape.READABLE, search.lengthen_outages, range(2)),
 )
 """The groups of one round."""
@@ -142,7 +139,7 @@ SHORT_ROUND = (
     PassGroup(Shape.ANY, process_delays.isolate_delay),
     PassGroup(Shape.NOISY_OR_LONG, _limit_search(15, noise.replace_noise)),
     PassGroup(Shape.ANY, _limit_search(10, deletion.change_settings), *_REFINE_ACTIONS, _refine_times, process_delays.update_delay_times),
-    PassGroup(Shape.ANY, _limit_search(10, partial(search.resample, batch=0))),
+    PassGroup(Shape.ANY, _limit_search(10, partial(search.evolve, batch=1))),
     PassGroup(Shape.UNREADABLE, _limit_search(20, partial(search.evolve, batch=0))),
     PassGroup(Shape.ANY, _limit_search(10, deletion.swap_actions)),
 )

@@ -17,7 +17,7 @@ from killpoint.explore.calibration import InjectionPoint
 from killpoint.explore.generate import generate
 from killpoint.explore.shrink import Shrinker, shrink
 from killpoint.explore.shrink import runner as trials
-from killpoint.explore.shrink.passes.search import resample
+from killpoint.explore.shrink.passes.search import PER_ACTION, TINY, _find_patience
 from killpoint.explore.shrink.resample import (
     TRAIN,
     VOLLEY,
@@ -228,17 +228,12 @@ def test_the_evidence_names_the_calls_of_its_operations_the_decisive_one_last() 
     assert named_calls(run(Schedule(ReplicatedRegister.label(), seed=1), ReplicatedRegister)) == ()
 
 
-@pytest.mark.parametrize(("unnamed", "goes_on"), [((), False), ((Call(0.3, "c2", "write", {"value": 2}),), True)])
-def test_only_a_tiny_failure_ends_resampling_after_one_batch(unnamed: tuple[Call, ...], goes_on: bool) -> None:
+@pytest.mark.parametrize(("unnamed", "patience"), [((), TINY), ((Call(0.3, "c2", "write", {"value": 2}),), 4 * PER_ACTION)])
+def test_only_a_tiny_failure_gets_a_brief_search(unnamed: tuple[Call, ...], patience: int) -> None:
     record = shrink(ReplicatedRegister, failing(ReplicatedRegister)).record
     assert len(record.schedule.actions) == 3
     record = run(record.schedule.replace(actions=record.schedule.actions + unnamed), ReplicatedRegister)
-    shrinker = Shrinker(ReplicatedRegister, record)
-    resample(shrinker, 1)
-    assert bool(shrinker.runs) == goes_on
-    shrinker = Shrinker(ReplicatedRegister, record)
-    resample(shrinker, 0)
-    assert shrinker.runs
+    assert _find_patience(Shrinker(ReplicatedRegister, record), 0) == patience
 
 
 class NoFaults(ReplicatedRegister):

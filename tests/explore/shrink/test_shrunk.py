@@ -11,13 +11,14 @@ import trio
 from explore_scenarios import Forgetful, OneServer, Rough
 
 from killpoint import Client, Host, faults, operation
+from killpoint._compat.resample_tail import draw_tail
+from killpoint._compat.shrink_candidates import add_slow_component
 from killpoint.explore.calibration import InjectionPoint
 from killpoint.explore.generate import generate
 from killpoint.explore.shrink import Shrunk, shrink
-from killpoint.explore.shrink.denoise import add_slow_component, disturb_calls, faults_for, shift_all_actions, shift_one_action, slow_parts
+from killpoint.explore.shrink.denoise import disturb_calls, faults_for, shift_all_actions, shift_one_action, slow_parts
 from killpoint.explore.shrink.idle_actions import without_idle
 from killpoint.explore.shrink.ordering import load, size
-from killpoint.explore.shrink.resample_tail import draw_tail
 from killpoint.report.text import run_lines
 from killpoint.sim import codec
 from killpoint.sim.execution.schedule_validation import find_unknown_names

@@ -10,6 +10,7 @@ from hypothesis import Phase, settings
 from killpoint import Cluster, ClusterMachine, Failed, Scenario, faults, operation, unique
 from killpoint.explore.generate import generate
 from killpoint.explore.nemeses.context import find_contract
+from killpoint.explore.shrink import shrink
 from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.properties import Available, Status
 from killpoint.sim import codec
@@ -99,6 +100,18 @@ def test_a_deaf_leader_fails_although_reads_work_and_the_report_has_the_fault_an
     assert failure.evidence.hosts == ("n2", "n3")
     assert "lasting fault: partition n1 inbound, from 2.000 s on" in failure.evidence.lines
     assert "  every 0.5 s, n1 sends to n2, n3: 'bid'" in failure.evidence.lines
+
+
+@pytest.mark.medium
+def test_a_shrunk_stall_has_waited_for_the_whole_limit():
+    class Patient(Stubborn):
+        liveness = (Available(100),)
+
+    record = keep(Patient, earlier=[Call(0.5 + number / 100, "c1", "read") for number in range(100)])
+    shrunk = shrink(Patient, record, budget=6)
+    assert shrunk.actions < 50
+    assert shrunk.record.ended > 100
+    assert shrunk.record.failure.signature == record.failure.signature
 
 
 def test_a_stall_replays_from_its_file():

@@ -1,24 +1,16 @@
-"""Resample the end of a failing run: keep a few of its last actions, and move them near the start.
-
-A long run that fails late often needs only a few actions, yet passes when any other action is deleted, because each deletion shifts later
-timeouts.  Keeping only a few actions also changes the timing.  But such schedules are cheap to run, and roughly one in thirty reproduces
-the failure.
-
-The candidates preserve relative timing.  A fault that waited for a boundary is usually injected at the time when it originally fired, and
-the gaps between actions usually stay the same.
-"""
+"""The released `ending`, which keeps a few of the last actions of a failing run.  The shrinker uses `mutations.tail` instead."""
 
 from __future__ import annotations
 
 from random import Random
 
-from ...properties.history import Incident, Observe
-from ...sim.fault import ANY, vary_fault
-from ...sim.noise import keyed_integer
-from ...sim.record import Record
-from ...sim.schedule import Action, Inject, Noise, Schedule
-from .ordering import has_noise
-from .simplify import move_action, time_of
+from ..explore.shrink.ordering import has_noise
+from ..explore.shrink.simplify import move_action, time_of
+from ..properties.history import Incident, Observe
+from ..sim.fault import ANY, vary_fault
+from ..sim.noise import keyed_integer
+from ..sim.record import Record
+from ..sim.schedule import Action, Inject, Noise, Schedule
 
 __all__ = ["draw_tail"]
 
