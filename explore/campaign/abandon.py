@@ -6,14 +6,17 @@ computes without yielding is interrupted by the watchdog.  Only a long call into
 
 from __future__ import annotations
 
+import signal
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from types import FrameType
 
+from ...properties._support.interruption import check_watcher
 from ...sim.runtime.watchdog import watchdog
 from ...sim.world import open_worlds
 
-__all__ = ["RunAbandoned", "abandon_runs", "spare_runs"]
+__all__ = ["RunAbandoned", "abandon_runs", "interruptible", "spare_runs"]
 
 POLL = 0.05
 """Seconds between two checks for a stop request."""
@@ -29,6 +32,30 @@ _is_spared = threading.Event()
 
 class RunAbandoned(BaseException):
     """A run was ended because a stop was requested.  It is not an `Exception`, so that nothing reports it as an error."""
+
+
+@contextmanager
+def interruptible() -> Iterator[Callable[[], bool]]:
+    """Yield a function that returns True after the first Ctrl-C.  A second Ctrl-C raises KeyboardInterrupt.
+
+    The first one only sets a flag, because an exception in the middle of a run would reach the code of some host.
+    """
+    requested = threading.Event()
+
+    def request(_number: int, _frame: FrameType | None) -> None:
+        if requested.is_set():
+            raise KeyboardInterrupt
+        requested.set()
+
+    handles = threading.current_thread() is threading.main_thread() and callable(signal.getsignal(signal.SIGINT))
+    handler = signal.signal(signal.SIGINT, request) if handles else None
+    stop, check_watcher.stop = check_watcher.stop, requested.is_set
+    try:
+        yield requested.is_set
+    finally:
+        check_watcher.stop = stop
+        if handles:
+            signal.signal(signal.SIGINT, handler)
 
 
 @contextmanager

@@ -19,6 +19,7 @@ from ...sim.base.user_errors import AuthorError
 from ...sim.disk.states import crash_states
 from ...sim.faults import DiskLoss, DiskSwap
 from ...sim.record import Record
+from ...sim.recovery import glance, is_stall
 from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
 from ...sim.schedule import EXT4, Schedule
@@ -101,11 +102,11 @@ class _Search:
     def compare(self, record: Record, stop: Callable[[], bool]) -> Ext4Check | None:
         """Run the schedule as it is, and then under `ext4` until it fails or no state is left.  Return None if no loss matters."""
         assert record.failure is not None
-        again = self._run(record.schedule).failure
-        if again is None or again.signature != record.failure.signature or not self._losses:
+        with glance(enabled=is_stall(record)):  # these two runs are only compared with each other
+            again, losses = self._run(record.schedule).failure, self._losses
+            intact = self._run(record.schedule, keep_all=True).failure
+        if again is None or again.signature != record.failure.signature or not losses:
             return Ext4Check("unknown", 0, "the failure did not occur in a second run")
-        first = self._losses[0]
-        intact = self._run(record.schedule, keep_all=True).failure
         if intact is not None and intact.signature == again.signature and intact.reason == again.reason:
             return None
         while self.runs < RUNS and not stop():
@@ -114,7 +115,7 @@ class _Search:
             if other.failure is not None:
                 same = other.failure.signature == record.failure.signature and same_reason(other.failure, record.failure, self._scenario)
                 return Ext4Check("yes", self.runs, "" if same else f"{other.failure.name}: {other.failure.reason}")
-            if self._losses[:1] != [first]:
+            if self._losses[:1] != losses[:1]:
                 return Ext4Check("unknown", self.runs, "under ext4 the run diverges before the power loss")
             if other.status is not Status.VALID:
                 self._gap = self._gap or "a property is undecided after one of its disk states"

@@ -7,6 +7,7 @@ import shlex
 import time
 from collections.abc import Callable
 from functools import partial
+from math import inf
 from pathlib import Path
 from typing import TypeVar
 
@@ -29,6 +30,7 @@ from ...report.wire import build_statement_report
 from ...sim.base.user_errors import describe_user_error
 from ...sim.record import Record
 from ...sim.scenario import Scenario
+from ..campaign.abandon import RunAbandoned, spare_runs
 from .annotate import annotate_run
 from .crashes import explain_crashes
 from .ext4_check import Ext4Check, check_on_ext4, ext4_lines
@@ -43,12 +45,13 @@ from .story import build_story
 __all__ = ["FailureReport", "command_lines", "explain_failure"]
 
 _T = TypeVar("_T")
+_Stop = Callable[[], bool]
 
 EXT4_LIMIT = 30.0
 """Seconds of real time that checking one failure under ext4 may take."""
 
-_WAIT_SHARE = 1 / 3
-"""The share of that time for runs with a longer `calm`.  An item that never comes back often uses all of it."""
+_WAIT_SHARE, _LEAST = 1 / 3, 5.0
+"""The share of that time for runs with a longer `calm`, which often use all of it, and the least seconds for the work after the story."""
 
 _HEIGHT = 34
 """The lines of a short report.  With the commands and the summary of the search, a failure then takes 40."""
@@ -185,50 +188,58 @@ class FailureReport(msgspec.Struct, frozen=True):
 
 
 def explain_failure(
-    record: Record, scenario: type[Scenario], stop: Callable[[], bool] = lambda: False, *, trial_seconds: float = EXT4_LIMIT
+    record: Record, scenario: type[Scenario], stop: _Stop = lambda: False, *, trial_seconds: float = EXT4_LIMIT, seconds: float = inf
 ) -> FailureReport:
     """Run a failing schedule again for each explanation that applies to it.  A run that did not fail gets none.
 
-    `scenario` is the class without the mutant.  `stop` is called before each run, and ends the work if it returns True.  An
-    explanation that raises an exception becomes a warning, so that the failure is still reported.  `trial_seconds` limits the real time
-    of each search over disk states.
+    `scenario` is the class without the mutant.  Once `stop` returns True or `seconds` have passed, runs start only for the story's events.
+    0 seconds still allow the whole story.  `trial_seconds` limits each search over disk states.  An explanation that is cut short or
+    raises an exception becomes a warning, so that the failure is still reported.
     """
     if record.failure is None:
         return FailureReport(record)
-    warnings = []
+    warnings, unfinished, due = [], [], time.monotonic() + (seconds or inf)
 
-    def limit_trials(share: float = 1.0) -> Callable[[], bool]:
-        due = time.monotonic() + trial_seconds * share
-        return lambda: stop() or time.monotonic() >= due
+    def is_over() -> bool:
+        return stop() or time.monotonic() >= due
 
-    def attempt(what: str, explain: Callable[[], _T]) -> _T | None:
+    def limit_trials(share: float = 1.0) -> _Stop:
+        end = time.monotonic() + share * min(trial_seconds, due - time.monotonic())
+        return lambda: stop() or time.monotonic() >= end
+
+    def attempt(what: str, explain: Callable[[], _T], *, always: bool = False) -> _T | None:
+        result = None
         try:
-            return None if stop() else explain()
+            result = explain() if always or not is_over() else None
+        except RunAbandoned:
+            always = False
         except Exception as error:  # noqa: BLE001
-            warnings.append(f"The report lacks {what}, because of an error: {clean(describe_user_error(error), 400)}")
-            return None
+            warnings.append(f"The report lacks the {what}, because of an error: {clean(describe_user_error(error), 400)}")
+        if not always and is_over():
+            unfinished.append(what)
+        return result
 
-    shown = attempt("the details of its run", lambda: annotate_run(record, scenario)) or record
-    note_run_secrets(shown)
-    story = attempt("the story", lambda: build_story(shown, scenario, stop))
-    redelivery = attempt("the place of the lost items", lambda: explain_redelivery(shown, scenario, limit_trials(_WAIT_SHARE)))
-    calm = None
-    if redelivery is None:
-        calm = attempt("the runs with a longer calm", lambda: find_sufficient_calm(record, scenario, limit_trials(_WAIT_SHARE)))
-    return FailureReport(
-        shown,
-        ext4=attempt("the check under ext4", lambda: check_on_ext4(record, scenario, limit_trials())),
-        crash_report=attempt("the files after the crash", lambda: explain_crashes(record, scenario, limit_trials())),
-        race_report=attempt("the interleaving", lambda: explain_races(record, scenario, stop)),
-        statement_report=attempt("the statements", lambda: build_statement_report(shown, story=story)),
-        graph_check=attempt("the check on the graph", lambda: confirm_on_graph(record, scenario)),
-        shared_cause=attempt("the check for shared state", lambda: explain_shared_state(record, scenario, stop)),
-        redelivery=redelivery,
-        sufficient_calm=calm,
-        story=story,
-        failed_start=is_failed_start(record, scenario),
-        warnings=tuple(warnings),
-    )
+    with spare_runs():
+        shown = attempt("details of its run", lambda: annotate_run(record, scenario), always=True) or record
+        note_run_secrets(shown)
+        story = attempt("story", lambda: build_story(shown, scenario, is_over), always=True)
+        if "story" in unfinished and shown.trace:  # its events need no run
+            story = attempt("story", lambda: build_story(shown, scenario, is_over), always=True)
+    due = max(due if seconds else 0.0, time.monotonic() + _LEAST)
+    # The searches come last, because they may use all the time that is left.
+    races = attempt("interleaving", lambda: explain_races(record, scenario, is_over))
+    graph = attempt("check on the graph", lambda: confirm_on_graph(record, scenario))
+    shared = attempt("check for shared state", lambda: explain_shared_state(record, scenario, is_over))
+    held = attempt("place of lost items", lambda: explain_redelivery(shown, scenario, limit_trials(_WAIT_SHARE)))
+    calm = None if held else attempt("runs with a longer calm", lambda: find_sufficient_calm(record, scenario, limit_trials(_WAIT_SHARE)))
+    crashes = attempt("files after the crash", lambda: explain_crashes(record, scenario, limit_trials()))
+    ext4 = attempt("check under ext4", lambda: check_on_ext4(record, scenario, limit_trials()))
+    statements = attempt("statements", lambda: build_statement_report(shown, story=story), always=True)
+    if unfinished:
+        cause = "was interrupted" if stop() else "reached the time limit"
+        warnings += wrap_line(f"Explaining {cause}, and left out (`killpoint replay` adds them): {', '.join(unfinished)}.")
+    failed_start = is_failed_start(record, scenario)
+    return FailureReport(shown, statements, races, graph, crashes, ext4, shared, tuple(warnings), story, held, calm, failed_start)
 
 
 def command_lines(path: Path, replay: str | None = None) -> list[str]:

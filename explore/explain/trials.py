@@ -8,6 +8,7 @@ from ...properties.verdict import Status
 from ...sim.fault import AT_ONCE
 from ...sim.faults import Kill
 from ...sim.record import Record
+from ...sim.recovery import glance, is_stall
 from ...sim.rerun import rerun
 from ...sim.scenario import Scenario
 from ...sim.schedule import Boundary, Inject, Schedule
@@ -34,6 +35,7 @@ class CrashTrials:
         self._scenario = scenario
         self._crashes = [(crash.host, crash.kind) for crash in crashes]
         self._stop = stop
+        self._is_stall = is_stall(record)
 
     def passes(self, edits: Mapping[int, Edit]) -> bool:
         """Return True if all crashes still happen with these edits, and the property that failed holds."""
@@ -51,6 +53,9 @@ class CrashTrials:
         if self.runs >= RUNS or self._stop():
             raise OutOfRunsError
         self.runs += 1
+        with glance():
+            if self._is_stall and rerun(schedule, self._scenario, CrashObserver(edits)).failure is not None:
+                return False, []
         observer = CrashObserver(edits)
         record = rerun(schedule, self._scenario, observer)
         held = all(verdict.status is Status.VALID for verdict in record.verdicts if verdict.name == self._property)

@@ -6,7 +6,7 @@ may have taken hours to find, and Ctrl-C or a CI timeout can end the process at 
 1. Save the failure at once, in a file with `unshrunk` in its name.  Shrinking can end at another bug, so a copy stays in a subfolder.
 2. Shrink it.  Smaller schedules overwrite the file as they are found, so a killed process loses little work.
 3. Write the final file, and only then delete the `unshrunk` one.  The failure is on disk at every moment.
-4. Explain the failure with further runs.  This is skipped after an interruption, because a later replay needs only the file.
+4. Explain the failure with further runs.  After an interruption only its story is told, because a replay can add the rest.
 5. Meanwhile, replay the file in a fresh process.  A failure that depends on state from earlier runs would not replay for the user.
 
 The limits here are in real time, because they bound the user's wait, and one run can take a millisecond or many seconds.  So a slower
@@ -31,7 +31,7 @@ from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ..campaign.abandon import RunAbandoned
 from ..campaign.check_timeout import seconds_in
-from ..determinism.confirm import INTERRUPTED, Confirmation, confirm_meanwhile
+from ..determinism.confirm import Confirmation, confirm_meanwhile
 from ..explain.failed_start import list_crash_cause
 from ..explain.failure import EXT4_LIMIT, FailureReport, command_lines, explain_failure
 from ..shrink.ordering import size
@@ -39,14 +39,17 @@ from ..shrink.shrinker import Shrinker, Shrunk
 from ..shrink.slippage import describe_slippage
 from ..storage.schedule_files import ORIGINALS, UNSHRUNK, file_name, save, write_failure
 
-__all__ = ["Finding", "format_saved_notice", "read_shrink_limit", "shrink_and_save"]
+__all__ = ["Finding", "explain_in_time", "format_saved_notice", "read_shrink_limit", "shrink_and_save"]
 
 LIMIT = 60.0
-"""The default time limit for shrinking one failure, in seconds of real time.
+"""The default time limit for shrinking and explaining one failure, in seconds of real time.
 
 The value is a judgement of how long a user will wait for a failed test.  Reaching it loses nothing: the file records where shrinking
 stopped, and `killpoint shrink` continues there.
 """
+
+_EXPLAINING = 1 / 6
+"""The share of the limit that shrinking leaves for explaining.  Of a minute, that is enough for most searches over disk states."""
 
 BRIEF_TRIALS = 2.0
 """Seconds of real time for each search over disk states when shrinking is off.
@@ -86,7 +89,7 @@ class Finding(msgspec.Struct, frozen=True):
 
     @property
     def report(self) -> FailureReport:
-        """The report of the failure.  After an interruption it has only what the record shows."""
+        """The report of the failure."""
         return self.explanation or FailureReport(self.record)
 
     def lines(self, replay: str | None = None, *, verbose: bool = False) -> list[str]:
@@ -156,12 +159,25 @@ class _UnshrunkFile:
 
 
 def read_shrink_limit() -> float:
-    """Return the time limit for shrinking in seconds, from `KILLPOINT_SHRINKING` or `LIMIT`.  0 disables shrinking.
+    """Return the time limit for shrinking and explaining in seconds, from `KILLPOINT_SHRINKING` or `LIMIT`.  0 disables shrinking.
 
     Raises:
         ValueError: The variable is not a non-negative number.
     """
     return seconds_in("KILLPOINT_SHRINKING", LIMIT, "shrinking may take")
+
+
+def explain_in_time(
+    record: Record, scenario: type[Scenario], stop: Callable[[], bool] = lambda: False, spent: float = 0.0
+) -> FailureReport:
+    """Explain a failure within the time limit, of which shrinking has used `spent` seconds.
+
+    Raises:
+        ValueError: `KILLPOINT_SHRINKING` is invalid.
+    """
+    limit = read_shrink_limit()
+    seconds = max(limit - spent, limit * _EXPLAINING)
+    return explain_failure(record, scenario, stop, trial_seconds=EXT4_LIMIT if limit else BRIEF_TRIALS, seconds=seconds)
 
 
 def format_saved_notice(path: Path, record: Record | None = None) -> str:
@@ -184,7 +200,7 @@ def shrink_and_save(
     original: Path | None = None,
     notes: Mapping[str, str] = MappingProxyType({}),
 ) -> Finding:
-    """Save a failure, shrink it within the time limit, save the result, and confirm it in a fresh process.
+    """Save a failure, shrink and explain it within the time limit, save the result, and confirm it in a fresh process.
 
     `saved` is called with the path of the temporary file, which exists until the final file is written.  `original` is a file
     that already has the failure, so that no copy is needed.  `notes` are stored in the final file.  `begin` is called with the name
@@ -201,7 +217,7 @@ def shrink_and_save(
     saved(draft.path)
     started = time.monotonic()
     limit = read_shrink_limit()  # after the save, so that a mistyped variable cannot lose the failure
-    shrinker.late = lambda: time.monotonic() >= started + limit
+    shrinker.late = lambda: time.monotonic() >= started + limit * (1 - _EXPLAINING)
     shrinker.better = draft.improve
     if limit:
         begin("shrinking")
@@ -214,15 +230,15 @@ def shrink_and_save(
     path = save(shrunk.record, scenario, folder, name, upcoming=shrunk.next, original=copy, notes=notes)
     draft.path.unlink(missing_ok=True)
     original = original or copy
-    if not shrinker.interrupted():
-        with suppress(RunAbandoned), confirm_meanwhile(path, shrunk.record, shrinker.interrupted) as wait:
-            begin("explaining the failure")
-            report = explain_failure(shrunk.record, scenario, shrinker.interrupted, trial_seconds=EXT4_LIMIT if limit else BRIEF_TRIALS)
-            if original is not None and (doubt := describe_slippage(first, shrunk.record, shrunk.deleted_to, scenario)):
+    stop = shrinker.interrupted
+    with confirm_meanwhile(path, shrunk.record, stop) as wait:
+        begin("explaining the failure")
+        report = explain_in_time(shrunk.record, scenario, stop, seconds)
+        with suppress(RunAbandoned):
+            if original is not None and not stop() and (doubt := describe_slippage(first, shrunk.record, shrunk.deleted_to, scenario)):
                 report = msgspec.structs.replace(report, warnings=(*report.warnings, *_describe_first(first, original, doubt)))
-            begin("confirming the failure in a fresh process")
-            return Finding(shrunk, path, seconds, wait(), report, original, is_off=not limit)
-    return Finding(shrunk, path, seconds, INTERRUPTED, original=original, is_off=not limit)
+        begin("confirming the failure in a fresh process")
+        return Finding(shrunk, path, seconds, wait(), report, original, is_off=not limit)
 
 
 def _describe_first(first: Record, path: Path, doubt: str) -> list[str]:

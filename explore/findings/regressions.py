@@ -18,9 +18,10 @@ from ...sim.scenario import Scenario
 from ...sim.schedule import EXT4, Inject, Schedule
 from ...sim.session import run
 from ..catalog import refers_to
-from ..explain.failure import FailureReport, command_lines, explain_failure
+from ..explain.failure import FailureReport, command_lines
 from ..storage.schedule_files import FIRST, ORIGINALS, UNSHRUNK, sanitize_name
 from ..storage.stale import stale_warning
+from .finding import explain_in_time
 
 __all__ = ["SavedFailure", "saved_failures"]
 
@@ -53,6 +54,7 @@ class SavedFailure:
         self.shrunk = shrunk
         self._scenario = scenario
         self._origin = origin
+        self._report: FailureReport | None = None
         self._execute = execute or (lambda schedule: run(schedule, scenario))
 
     @cached_property
@@ -65,10 +67,15 @@ class SavedFailure:
         """The result of `stale_warning`."""
         return stale_warning(self.filed, self.record, self._scenario)
 
-    @cached_property
+    @property
     def report(self) -> FailureReport:
-        """The result of `explain_failure`."""
-        return explain_failure(self.record, self._scenario)
+        """The result of `explain`."""
+        return self._report or self.explain()
+
+    def explain(self, stop: Callable[[], bool] = lambda: False) -> FailureReport:
+        """Explain the failure within the time limit, and keep the result as `report`."""
+        self._report = explain_in_time(self.record, self._scenario, stop)
+        return self._report
 
     def discard_draft(self) -> None:
         """Delete the file after shrinking, if an interrupted shrinking had left it."""

@@ -10,15 +10,12 @@ import gc
 import io
 import os
 import pickle
-import signal
 import sys
-import threading
 import traceback
 from collections.abc import Callable, Generator, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from multiprocessing.connection import Connection
-from types import FrameType
 
 from ..explore.campaign.check_timeout import CheckTimer, check_time_limit, monitor_checks
 from ..explore.campaign.sampling_timer import sample_main_thread
@@ -30,36 +27,12 @@ from ..sim.control.patching import rebind_imported_names
 from ..sim.scenario import ScenarioError
 from .plan import Plan, Rows
 
-__all__ = ["can_fork", "execute", "interruptible"]
+__all__ = ["can_fork", "execute"]
 
 
 def can_fork() -> bool:
     """Return True if this platform can fork."""
     return hasattr(os, "fork")
-
-
-@contextmanager
-def interruptible() -> Iterator[Callable[[], bool]]:
-    """Yield a function that returns True after the first Ctrl-C.  A second Ctrl-C raises KeyboardInterrupt.
-
-    The first one only sets a flag, because an exception in the middle of a run would reach the code of some host.
-    """
-    requested = threading.Event()
-
-    def request(_number: int, _frame: FrameType | None) -> None:
-        if requested.is_set():
-            raise KeyboardInterrupt
-        requested.set()
-
-    handles = threading.current_thread() is threading.main_thread() and callable(signal.getsignal(signal.SIGINT))
-    handler = signal.signal(signal.SIGINT, request) if handles else None
-    stop, check_watcher.stop = check_watcher.stop, requested.is_set
-    try:
-        yield requested.is_set
-    finally:
-        check_watcher.stop = stop
-        if handles:
-            signal.signal(signal.SIGINT, handler)
 
 
 def execute(plan: Plan, runs: int, jobs: int, stop: Callable[[], bool]) -> Generator[Rows, None, None]:

@@ -7,6 +7,7 @@ from math import inf
 from numbers import Integral, Real
 
 from ..explore.calibration import RUNS
+from ..explore.campaign.abandon import interruptible
 from ..explore.catalog import find_scenario, reference_to, with_faults
 from ..explore.generate import check_nemesis
 from ..explore.nemeses.base import NemesisLike
@@ -14,7 +15,7 @@ from ..report.formatting import clean
 from ..sim.execution import first_scenario_problem
 from ..sim.scenario import Scenario, ScenarioError
 from ..sim.schedule import QUORUM_SAFE, UNLIMITED
-from .execution import can_fork, execute, interruptible
+from .execution import can_fork, execute
 from .frames import require
 from .load import Load
 from .plan import Plan, Rows

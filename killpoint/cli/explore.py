@@ -68,7 +68,7 @@ from .cores import count_usable_cores, is_worth_workers
 from .explore_results import campaign_of, describe_failed_call, pool_for, run_into_results
 from .interrupt import Interruptible, is_interrupted
 from .scenarios import load_valid_scenario
-from .shrink import shrinker_with_progress
+from .shrink import check_shrink_limit, shrinker_with_progress
 
 __all__ = ["refuse_unwritable_folder", "run"]
 
@@ -356,6 +356,9 @@ def run(options: Namespace) -> int:
         if known is None or not known.shrunk:  # an earlier command may have ended before it had shrunk its failure
             record = campaign.search(interrupt) if known is None else known.record
             finding = None if record is None else campaign.shrink(record, interrupt)
+        else:
+            check_shrink_limit()
+            known.explain(interrupt)
         if known is not None:
             known.discard_draft()
         stopped = bool(interrupt)

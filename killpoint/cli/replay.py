@@ -7,7 +7,8 @@ from collections.abc import Callable
 from pathlib import Path
 
 from ..debugging.debugger import NoStopError, host_breakpoints
-from ..explore.explain.failure import FailureReport
+from ..explore.campaign.abandon import abandon_runs
+from ..explore.explain.failure import FailureReport, explain_failure
 from ..report.failures.fitting import wrap_lines
 from ..report.formatting import instant
 from ..report.text import conditions_text, run_lines, state_lines, states_at, timeline_lines, verdict_summary_lines
@@ -16,6 +17,7 @@ from ..sim.runtime.debugging import DebuggerQuit, ignoring_breakpoints
 from ..sim.session import run as simulate
 from .arguments import UsageError
 from .console import exit_code_for, print_json, refuse_unwritable, show, verdict_to_dict
+from .interrupt import Interruptible
 
 __all__ = ["asks_for_variant", "load_variant", "run"]
 
@@ -45,7 +47,10 @@ def run(options: Namespace) -> int:
     for option, path in (("--html", options.html), ("--save", options.save)):
         if path is not None:
             refuse_unwritable(path, options.file, option=f"{option}: ")
-    report = FailureReport(replayed.record) if options.unexplained else replayed._report
+    report = FailureReport(replayed.record)
+    if not options.unexplained:
+        with Interruptible() as interrupt, abandon_runs(interrupt):
+            report = replayed._report = explain_failure(replayed.record, replayed.scenario, interrupt)  # the page shows it too
     if options.html is not None:
         _write("--html", options.html, replayed.timeline(until).save)
     if options.save is not None:

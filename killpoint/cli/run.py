@@ -7,6 +7,7 @@ from argparse import Namespace
 from collections import Counter
 from pathlib import Path
 
+from ..explore.campaign.abandon import abandon_runs
 from ..explore.campaign.coverage import make_empty_tally
 from ..explore.catalog import find_scenario
 from ..explore.explain.failure import FailureReport, explain_failure
@@ -47,7 +48,8 @@ def run(options: Namespace) -> int:
         drawn = options.html is not None
         options.heartbeat.begin("running the schedule")
         record = run_simulated(schedule, scenario, trace=drawn, trace_to=None if drawn else ClientSendTrace())
-        report = explain_failure(record, scenario)
+        with Interruptible() as interrupt, abandon_runs(interrupt):
+            report = explain_failure(record, scenario, interrupt)
     else:
         record, interrupted = _run_on_processes(options, scenario, schedule)
         report = FailureReport(record)  # a real run cannot be repeated

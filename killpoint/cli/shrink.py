@@ -25,7 +25,7 @@ from .console import ProgressLog, progress_bar, show
 from .heartbeat import Heartbeat
 from .interrupt import Interruptible, is_interrupted
 
-__all__ = ["left", "run", "shrinker_with_progress"]
+__all__ = ["check_shrink_limit", "left", "run", "shrinker_with_progress"]
 
 FEW = 6
 """The progress line lists the remaining actions once there are at most this many."""
@@ -61,6 +61,14 @@ def run(options: Namespace) -> int:
     return FAILED
 
 
+def check_shrink_limit() -> float:
+    """Return the seconds for shrinking and explaining.  Raise `UsageError` if the environment has no number for them."""
+    try:
+        return read_shrink_limit()
+    except ValueError as error:
+        raise UsageError(str(error)) from None
+
+
 def shrinker_with_progress(
     scenario: type[Scenario],
     record: Record,
@@ -77,10 +85,7 @@ def shrinker_with_progress(
     Raises:
         UsageError: The limit in the environment is not a number of seconds.
     """
-    try:
-        seconds = read_shrink_limit()
-    except ValueError as error:
-        raise UsageError(str(error)) from None
+    seconds = check_shrink_limit()
     task = progress.add_task("seconds of shrinking", total=seconds, told="", visible=seconds > 0)
     started = time.monotonic()
 

@@ -20,7 +20,8 @@ from typing import Any, Self
 from msgspec.structs import replace
 
 from ..explore.catalog import reference_to
-from ..explore.explain.failure import FailureReport, command_lines, explain_failure
+from ..explore.explain.failure import FailureReport, command_lines
+from ..explore.findings.finding import explain_in_time
 from ..explore.inspection.reloading import find_reloaded
 from ..explore.support.options import current
 from ..properties.history import Complete, History, Invoke, Outcome, Value
@@ -686,7 +687,7 @@ class Cluster:
             report = FailureReport(record)
             if self._saves and is_final_attempt():
                 self.save(path)
-                report = explain_failure(record, self.scenario)
+                report = explain_in_time(record, self.scenario)
             lines = [*report.lines("Schedule", verbose=self._options.verbose), *command_lines(path)]
             raise PropertyFailedError(lines, path, f"killpoint replay {shlex.quote(str(path))}", self.scenario, record)
 

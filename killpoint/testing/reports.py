@@ -6,8 +6,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from ..explore.explain.failure import command_lines, explain_failure
-from ..explore.findings.finding import Finding, format_saved_notice, shrink_and_save
+from ..explore.campaign.abandon import interruptible
+from ..explore.explain.failure import command_lines
+from ..explore.findings.finding import Finding, explain_in_time, format_saved_notice, shrink_and_save
 from ..explore.findings.regressions import SavedFailure
 from ..explore.shrink.shrinker import Shrinker
 from ..explore.storage.schedule_files import save
@@ -41,14 +42,25 @@ class Reporter:
     notes: list[str] = field(default_factory=list)
 
     def shrink(self, record: Record, *, announce: bool = True, file_notes: Mapping[str, str] | None = None) -> Finding:
-        """Save, shrink, confirm and explain a failing run.  If `announce`, print a notice before shrinking."""
+        """Save, shrink, confirm and explain a failing run.  If `announce`, print a notice before shrinking.
+
+        Raises:
+            KeyboardInterrupt: Ctrl-C was pressed.  The report so far is printed first, because pytest shows none for such a test.
+        """
 
         def tell(path: Path) -> None:
             if announce:
                 self.options.tell(format_saved_notice(path, record))
 
-        shrinker = Shrinker(self.scenario, record)
-        return shrink_and_save(self.scenario, shrinker, folder=self.options.folder, name=self.name, saved=tell, notes=file_notes or {})
+        with interruptible() as stop:
+            shrinker = Shrinker(self.scenario, record, stop=stop)
+            finding = shrink_and_save(
+                self.scenario, shrinker, folder=self.options.folder, name=self.name, saved=tell, notes=file_notes or {}
+            )
+        if stop():
+            self.options.tell("\n".join(finding.lines(verbose=self.options.verbose)))
+            raise KeyboardInterrupt
+        return finding
 
     def report_shrunk(self, record: Record) -> PropertyFailedError:
         """Shrink a failing run, and return its report."""
@@ -60,7 +72,7 @@ class Reporter:
         path = save(record, self.scenario, self.options.folder, self.name)
         heading = f"{heading}: {path}; {conditions_text(record, seed=False)}"
         return self.make_error(
-            explain_failure(record, self.scenario).lines(heading, evidence=evidence, verbose=self.options.verbose), path, record
+            explain_in_time(record, self.scenario).lines(heading, evidence=evidence, verbose=self.options.verbose), path, record
         )
 
     def report_saved(self, saved: SavedFailure, *, evidence: bool = True) -> PropertyFailedError:

@@ -6,8 +6,7 @@ from binascii import crc32
 from pathlib import Path
 
 from ..explore.campaign.loop import pin_failure
-from ..explore.explain.failure import explain_failure
-from ..explore.findings.finding import format_saved_notice
+from ..explore.findings.finding import explain_in_time, format_saved_notice
 from ..explore.findings.regressions import SavedFailure
 from ..explore.nemeses.default import DIRECTED
 from ..explore.storage.schedule_files import UNSHRUNK, file_name, write_failure
@@ -90,7 +89,7 @@ def _describe(reporter: Reporter, error: BaseException, run: Record | Schedule, 
     lines = []
     if isinstance(run, Record):
         heading = f"Schedule ({conditions_text(run, seed=False)})"
-        lines = explain_failure(run, reporter.scenario).lines(heading, evidence=False, verbose=reporter.options.verbose)
+        lines = explain_in_time(run, reporter.scenario).lines(heading, evidence=False, verbose=reporter.options.verbose)
         if isinstance(error, PropertyFailedError):
             return reporter.make_error([*_list_reason_and_steps(run, error), *lines], path, run)
     elif run.actions:

@@ -69,8 +69,8 @@ def check():
     assert not Path("file").exists() or Path("file").read_text().endswith("!"), "the file is torn"
 """
 
-PROMPT = 3.0
-"""Seconds from a signal to the exit.  That takes less than one on an idle machine, and each of these runs takes ten or more."""
+PROMPT = 5.0
+"""Seconds from a signal to the exit.  That takes less than one, plus two for a story, and each of these runs takes ten or more."""
 
 
 def interrupt(number: signal.Signals, *arguments: str) -> tuple[int, str, str]:

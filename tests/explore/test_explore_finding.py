@@ -153,10 +153,13 @@ def test_a_process_that_is_ended_while_it_shrinks_leaves_a_file_that_fails_again
 
 
 @pytest.mark.slow
-def test_an_interrupted_command_reports_the_best_schedule_so_far(tmp_path: Path) -> None:
-    code, _, said = ended_while_shrinking(tmp_path, "explore", signal.SIGTERM)
-    assert code == 1
+@pytest.mark.parametrize(("way", "end", "exit_code"), [("explore", signal.SIGTERM, 1), ("pytest", signal.SIGINT, 2)])
+def test_an_interruption_reports_the_best_schedule_so_far(tmp_path: Path, way: str, end: signal.Signals, exit_code: int) -> None:
+    code, _, said = ended_while_shrinking(tmp_path, way, end)
+    assert code == exit_code
     assert "interrupted, continue with `killpoint shrink`" in said
+    assert "\nStory" in said
+    assert "Explaining was interrupted" in said
     (path,) = (tmp_path / ".killpoint").glob("*.json")
     assert not path.name.endswith(UNSHRUNK)
     assert f"Replay:   killpoint replay {path.relative_to(tmp_path)}" in said

@@ -316,7 +316,7 @@ ALLOWED = {
     ("properties/readers/field_roles.py", "datetime"): "reads the times that a file has",
     ("explore/determinism/confirm.py", "time"): "gives up on a fresh process that does not answer, and the report says so",
     ("sim/apps/probe.py", "threading"): "recognizes a thread that an import has created",
-    ("explore/explain/failure.py", "time"): "limits the check under ext4, whose result then says that it is unknown",
+    ("explore/explain/failure.py", "time"): "limits the explanations, and the report names those that were cut short",
     ("explore/findings/finding.py", "time"): "reports the duration of shrinking, which is not part of any result",
     ("explore/explain/crashes.py", "time"): "limits the search for a missing step, and the report says when it did",
     ("explore/explain/observer.py", "threading"): "identifies the thread that drives the world, to read its stack",

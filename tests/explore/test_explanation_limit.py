@@ -1,0 +1,74 @@
+"""Explaining shares the time limit of shrinking.  A report that is cut short keeps its story, and names what it lacks."""
+
+from functools import partial
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+from explore_scenarios import Forgetful
+
+from killpoint.explore.campaign.abandon import RunAbandoned
+from killpoint.explore.explain import failure
+from killpoint.explore.explain.story import build
+from killpoint.explore.findings.finding import explain_in_time, shrink_and_save
+from killpoint.explore.shrink import Shrinker
+from killpoint.sim.faults import PowerLoss
+from killpoint.sim.schedule import Call, Inject, Schedule
+from killpoint.sim.session import run
+
+LOST = Schedule("it", 1, (Call(0.1, "c1", "write", {"value": 1}), Inject(0.3, PowerLoss("n1", duration=0.1)), Call(1.0, "c1", "read")))
+
+
+def take_seconds(monkeypatch: pytest.MonkeyPatch, **seconds: float) -> None:
+    """Stop the clock of the explanations, except that each named one takes its seconds."""
+    clock = SimpleNamespace(now=0.0, monotonic=lambda: clock.now)
+    monkeypatch.setattr(failure, "time", clock)
+    monkeypatch.setattr(failure, "check_on_ext4", lambda *_: failure.Ext4Check("yes"))
+
+    def slow(real, taken, *given):
+        clock.now += taken
+        return real(*given)
+
+    for name, taken in seconds.items():
+        monkeypatch.setattr(failure, name, partial(slow, getattr(failure, name), taken))
+
+
+@pytest.mark.parametrize(("spent", "is_complete"), [(0.0, True), (45.0, False)])
+def test_explaining_gets_the_time_that_shrinking_has_left(monkeypatch, spent, is_complete):
+    monkeypatch.setenv("KILLPOINT_SHRINKING", "60")
+    take_seconds(monkeypatch, explain_shared_state=20.0)
+    report = explain_in_time(run(LOST, Forgetful), Forgetful, spent=spent)
+    text = " ".join(" ".join(report.lines("Schedule")).split())
+    assert report.story.rows
+    assert (report.ext4 is not None) == is_complete
+    for words in ("Explaining reached the time limit", "`killpoint replay`", "check under ext4."):
+        assert (words in text) != is_complete
+
+
+def test_with_shrinking_off_a_slow_story_is_still_whole(monkeypatch):
+    monkeypatch.setenv("KILLPOINT_SHRINKING", "0")
+    record = run(LOST, Forgetful)
+    take_seconds(monkeypatch, annotate_run=100.0, explain_races=100.0)
+    report = explain_in_time(record, Forgetful)
+    assert report.story == failure.explain_failure(record, Forgetful).story
+    assert report.ext4 is None
+
+
+def test_an_interruption_during_shrinking_keeps_the_events_of_the_story(tmp_path: Path):
+    shrinker = Shrinker(Forgetful, run(LOST, Forgetful), stop=lambda: shrinker.runs >= 2)
+    finding = shrink_and_save(Forgetful, shrinker, folder=tmp_path, name="it")
+    assert any("power" in row.text for row in finding.report.story.rows)
+    assert "Explaining was interrupted" in "".join(finding.lines())
+    assert not finding.confirmation.same
+
+
+def test_a_story_whose_recording_is_abandoned_keeps_its_events(monkeypatch):
+    signals = []
+
+    def abandon(*_given, **_named):
+        signals.append("Ctrl-C")
+        raise RunAbandoned
+
+    monkeypatch.setattr(build, "record_changes", abandon)
+    assert failure.explain_failure(run(LOST, Forgetful), Forgetful, lambda: bool(signals)).story.rows
+    assert signals
