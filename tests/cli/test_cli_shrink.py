@@ -58,12 +58,12 @@ def test_shrinking_resumes_at_the_next_step(killpoint: Killpoint, monkeypatch: p
     (path,) = Path().glob("long-*.json")
     tried: list[Schedule] = []
 
-    def noting(candidate: Schedule, *given: object, **named: object) -> Record:
+    def noting(self: trials.CandidateRunner, candidate: Schedule, **named: object) -> Record | None:
         tried.append(candidate)
-        return real(candidate, *given, **named)
+        return real(self, candidate, **named)
 
-    real = trials.run
-    monkeypatch.setattr(trials, "run", noting)
+    real = trials.CandidateRunner.reproduce
+    monkeypatch.setattr(trials.CandidateRunner, "reproduce", noting)
     monkeypatch.setattr("killpoint.explore.shrink.passes.search.TINY", 200)  # or shrinking ends within the limit
     killpoint("shrink", path, "--runs", 60)
     first, noted = [*tried], codec.read(path).made_by
@@ -71,7 +71,9 @@ def test_shrinking_resumes_at_the_next_step(killpoint: Killpoint, monkeypatch: p
     assert {name: noted[name] for name in codec.versions()} == codec.versions()
     tried.clear()
     killpoint("shrink", path, "--runs", 60)
-    assert sum(candidate in first for candidate in tried) < len(tried) / 3
+    # Only the step that the limit has cut short starts again.
+    assert tried[0] in first[len(first) // 4 :]
+    assert tried[-1] not in first
 
 
 @pytest.mark.slow
