@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import cached_property
+from math import ceil
 from typing import NamedTuple, Protocol
 
 from ...properties.history import FAIL, INFO, OK, Complete, Event, Outcome, Value, render
@@ -134,8 +135,9 @@ class Caller:
         while world.now < until and not world.stopped:
             if self.work >= limit:
                 return False
-            next_event = world.heap[0][0] if world.heap else until  # an idle world has no cost to check
-            world.run_to(min(until, max(world.now + _SLICE, next_event)), last=True)
+            idle = (world.heap[0][0] if world.heap else until) - world.now
+            slices = max(ceil(min(idle, seconds) / _SLICE), 1)  # an idle world has no cost to check
+            world.run_to(min(until, world.now + slices * _SLICE), last=True)
         return not world.stopped
 
     def restart_clients(self) -> None:

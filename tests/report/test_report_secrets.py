@@ -226,7 +226,7 @@ def test_no_output_of_a_failure_has_a_secret_unless_asked(tmp_path):
 @pytest.mark.parametrize(
     "text",
     [
-        'File "/home/ann/shopapp/shopapp/views.py", line 3',
+        'File "/srv/shopapp/shopapp/views.py", line 3',
         "at test_shopapp.py:11 main",
         "pytest tests/test_a.py::test_shopapp --killpoint-replay=shopapp/a.json",
         "Shrink:   killpoint explore shopapp.scenario:Shop --out shopapp",
