@@ -9,7 +9,7 @@ this, because hosts report their role and phase.
 
 A `Calibration` holds these points and all other measurements of a scenario.  It depends only on the scenario's code.  Cost of the points: up
 to `RUNS` traced runs, once per process, and less than twice `event_budget` events.  The measurements of an expensive scenario are also kept
-on disk (`sim/execution/measurements.py`).
+on disk (`sim/trials/measurements.py`).
 """
 
 from __future__ import annotations
@@ -27,7 +27,6 @@ from msgspec import UNSET
 
 from ..properties.history import Observe
 from ..sim.base.thread_observer import ThreadObserver, observe_threads
-from ..sim.execution import MeasurementCache, await_programs, find_returned, is_server
 from ..sim.faults import Kill
 from ..sim.noise import LATENCY
 from ..sim.processes import find_process_hosts
@@ -36,6 +35,8 @@ from ..sim.recording.trace import TraceEvent
 from ..sim.scenario import Scenario
 from ..sim.schedule import UNLIMITED, Call, Inject, Place, Schedule
 from ..sim.session import Session, run
+from ..sim.trials.measurements import MeasurementCache
+from ..sim.workload.duration import await_programs, find_returned, is_server
 from .inspection.cost import is_expensive, is_protocol
 from .inspection.elections import SETTLED, USUAL, await_first, await_successor, let_settle, measure_outage
 from .inspection.reloading import find_reloaded

@@ -31,12 +31,12 @@ from weakref import WeakKeyDictionary, ref
 
 import msgspec
 
-from ..sim.execution import number_in_order
 from ..sim.fault import vary_fault
 from ..sim.faults import Flap, Partition, Swizzle
 from ..sim.noise import keyed_integer
 from ..sim.record import Record
 from ..sim.scenario import Scenario
+from ..sim.scenario.unique_values import number_in_order
 from ..sim.schedule import UNLIMITED, Action, Inject, Schedule
 from ..sim.session import LINGER
 from .calibration import RUNS, Calibration, InjectionPoint, Target

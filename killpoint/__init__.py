@@ -34,9 +34,9 @@ if TYPE_CHECKING:
     from .sim.host import Disk, Host, Message
     from .sim.interpose.escapes import EscapeError
     from .sim.scenario import Client, Failed, Scenario, ScenarioError, Unknown, any_key, operation, planted, set_up, unique
+    from .sim.scenario.transactions import transactions
     from .sim.schedule import Boundary, Call, Inject, Load, Noise, Schedule, Trigger
     from .sim.session import Session
-    from .sim.transactions import transactions
     from .testing.cluster import Cluster
     from .testing.cluster_machine import ClusterMachine
     from .testing.crashes import check_crashes
@@ -118,7 +118,7 @@ _HOMES = {
     "sim.scenario": ("Client", "Failed", "Scenario", "ScenarioError", "Unknown", "any_key", "operation", "planted", "set_up", "unique"),
     "sim.schedule": ("Boundary", "Call", "Inject", "Load", "Noise", "Schedule", "Trigger"),
     "sim.session": ("Session",),
-    "sim.transactions": ("transactions",),
+    "sim.scenario.transactions": ("transactions",),
     "testing.cluster": ("Cluster",),
     "testing.cluster_machine": ("ClusterMachine",),
     "testing.crashes": ("check_crashes",),

@@ -16,8 +16,8 @@ from hypothesis import strategies as st
 from .explore.catalog import reference_to
 from .explore.generate import check_nemesis
 from .explore.nemeses.base import NemesisLike
-from .sim.execution import first_scenario_problem
 from .sim.scenario import Scenario, ScenarioError
+from .sim.scenario.validation import first_scenario_problem
 from .sim.schedule import Schedule
 from .testing.schedule_strategy import GeneratedSchedules
 

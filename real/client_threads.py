@@ -14,8 +14,8 @@ from math import inf
 import trio
 
 from ..properties.history import INFO, Value
-from ..sim.execution.operations import Ended, call_operation, execute_operation
 from ..sim.scenario import OperationSpec, Scenario
+from ..sim.workload.operations import Ended, call_operation, execute_operation
 from .bridge import wait_until_done
 
 __all__ = ["ClientThreads", "needs_threads"]

@@ -8,12 +8,12 @@ from functools import partial
 import trio
 
 from ..properties.history import Complete, Invoke, Outcome, Value
-from ..sim.base.http_client import HttpCalls, Login
-from ..sim.execution.operations import execute_operation, revise_outcome
-from ..sim.execution.shared_clients import GuestClient
+from ..sim.http.client import HttpCalls, Login
 from ..sim.recording.payload import encode_recorded
 from ..sim.scenario import OperationSpec, Scenario
 from ..sim.schedule import Call
+from ..sim.workload.operations import execute_operation, revise_outcome
+from ..sim.workload.shared_clients import GuestClient
 from .bridge import ThreadedClient
 from .client_threads import ClientThreads
 from .control_channel import HostEvent, crash_detail

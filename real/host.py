@@ -14,7 +14,7 @@ from typing import Any
 import msgspec
 
 from ..properties.history import Value
-from ..sim.base.http_client import HttpClient
+from ..sim.http.client import HttpClient
 from ..sim.machine import UnknownHost
 from ..sim.noise import keyed_integer
 from ..sim.recording.payload import encode, encode_observed

@@ -25,17 +25,10 @@ from ..explore.catalog import find_scenario
 from ..properties.history import History, Outcome
 from ..properties.invariants.safety import add_no_crash
 from ..sim import codec
+from ..sim.apps.app_hosts import list_programs
 from ..sim.apps.entry import App
-from ..sim.base.http_client import HttpCalls, Login
-from ..sim.execution import count_unused, find_returned, first_scenario_problem, list_read_back, renew_unique
-from ..sim.execution.app_hosts import list_programs
-from ..sim.execution.call_targets import find_call_targets
-from ..sim.execution.duration import describe_unfinished, is_standalone, list_clients
-from ..sim.execution.injection import has_active_faults
-from ..sim.execution.loads import LoadCalls, choose_client, list_turns
-from ..sim.execution.set_ups import STARTUP
-from ..sim.execution.written_keys import list_written_keys
 from ..sim.fault import ANY
+from ..sim.http.client import HttpCalls, Login
 from ..sim.injecting.membership import SPARE
 from ..sim.injecting.targeting import ArmedFault
 from ..sim.processes import find_process_hosts
@@ -44,9 +37,18 @@ from ..sim.recording import check_events
 from ..sim.recovery.finals import list_final_calls
 from ..sim.recovery.read_back import ATTEMPTS, PAUSE, ReadBack
 from ..sim.scenario import CLIENTS, HOSTS, Scenario, ScenarioError
+from ..sim.scenario.keys import list_read_back
+from ..sim.scenario.unique_values import count_unused, renew_unique
+from ..sim.scenario.validation import first_scenario_problem
 from ..sim.schedule import QUORUM_SAFE, Action, Call, Inject, Load, Schedule, Trigger, follows_read_back
 from ..sim.session import LINGER
 from ..sim.session import run as simulate
+from ..sim.session.injection import has_active_faults
+from ..sim.workload.call_targets import find_call_targets
+from ..sim.workload.duration import describe_unfinished, find_returned, is_standalone, list_clients
+from ..sim.workload.loads import LoadCalls, choose_client, list_turns
+from ..sim.workload.set_ups import STARTUP
+from ..sim.workload.written_keys import list_written_keys
 from .bridge import ThreadedClient, TrioBridge
 from .client_threads import needs_threads
 from .clients import ClientRunner, LocalChannel

@@ -11,8 +11,8 @@ from typing import Any
 
 import trio
 
-from ..sim.base.http_client import HttpCalls, Login
-from ..sim.execution.set_ups import RETRY_DELAY
+from ..sim.http.client import HttpCalls, Login
+from ..sim.workload.set_ups import RETRY_DELAY
 from .bridge import ThreadedClient, in_trio
 from .event_log import RealEventLog
 from .host import RealClient

@@ -16,11 +16,11 @@ import trio
 
 from ..properties.history import Value
 from ..sim.base.exit_status import CLEAN_STATUSES
-from ..sim.execution.injection import inject_fault, outcome_detail
 from ..sim.fault import Fault, FaultOutcome
 from ..sim.faults import Flap, Partition, Swizzle
 from ..sim.injecting.fault_ends import FaultEnds, bind_end
 from ..sim.injecting.membership import REMOVED, SPARE, Membership
+from ..sim.session.injection import inject_fault, outcome_detail
 from .control_channel import BoundaryHit, HostEvent
 from .event_log import RealEventLog
 from .machine import RealMachine

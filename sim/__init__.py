@@ -4,15 +4,12 @@
 
 The package has these parts, lowest first.  A part imports only from earlier ones, also for type annotations.
 
-1. Basics: `base`, `cpython`, `host`, `noise`, `state`.
-2. Devices: `devices`, `fs`, `disk`.
-3. The bookkeeping of a run: `recording`, `injecting`.
-4. The engines: `runtime` has their protocols and shared services, which `trio_engine` and `threaded` build on.
-5. One host: `kernel`, `host_disk`, `machine`.
-6. What a program calls: `net`, `interpose`, `sqlite`.
-7. All hosts together: `control`, `world`.
-8. Input and output: `fault`, `budget`, `schedule`, `record`, `faults`, `scenario`, `transactions`, `processes`, `apps`, `servers`.
-9. Executing and storing schedules: `execution`, `recovery`, `lifecycle`, `codec`, `session`, `rerun`.
+1. Basics: `base`, `cpython`, `host`, `http`, `noise`, `state`.
+2. Devices and bookkeeping: `devices`, `fs`, `disk`, `recording`, `injecting`.
+3. One host: `engines`, `trio_engine`, `threaded`, `kernel`, `host_disk`, `machine`.
+4. The world: `net`, `interpose`, `sqlite`, `activation`, `world`.
+5. Declarations, and the hosts that they name: `fault`, `budget`, `schedule`, `record`, `faults`, `scenario`, `processes`, `apps`, `servers`.
+6. A run: `workload`, `trials`, `recovery`, `codec`, `session`, `rerun`.
 
 A part below `world` declares what it needs from a world as a protocol, such as `EngineWorld`, `KernelWorld` or `MachineWorld`.
 
@@ -22,10 +19,10 @@ Other packages import only the following modules, and from each only the names t
 - To declare a system: `host`, `scenario`, `transactions`, `fault`, `faults`, `faults.contract`, `faults.disk`, `budget`, `apps.entry`,
   `sqlite.connecting`, `servers`, `servers.pgbouncer`, `servers.postgres`, `servers.redis`.
 - To describe a run: `schedule`, `base.budgets`, `noise`, `record`, `recording`, `recording.trace`, `codec`.
-- To execute it: `session`, `rerun`, `execution`, `recovery`, `world`, `machine`, `processes`, `control.patching`, `runtime.watchdog`.
+- To execute it: `session`, `rerun`, `execution`, `recovery`, `world`, `machine`, `processes`, `activation.patching`, `engines.watchdog`.
 - To report errors: `base.doubts`, `base.frames`, `base.platform`, `base.user_errors`, `interpose.escapes`.
 - To reach a host's data: `disk`, `disk.digest`, `disk.states`, `interpose.filesystem.host_files`, `servers.contents`, `state`.
-- To follow its threads and tasks: `runtime`, `runtime.debugging`, `runtime.stacks`, `trio_engine`, `threaded`, `base.thread_observer`,
+- To follow its threads and tasks: `runtime`, `engines.debugging`, `engines.stacks`, `trio_engine`, `threaded`, `base.thread_observer`,
   `interpose.current`, `interpose.inspection`, `interpose.process.signals`.
 - To find its source files: `apps.sources`.
 - To read its bytecode and frames: `cpython.bytecode`, `cpython.line_accesses`, `cpython.opcodes`, `cpython.operands`,
@@ -33,10 +30,10 @@ Other packages import only the following modules, and from each only the names t
 
 A real run must treat a scenario as a simulated run does, so `real/` also shares these modules:
 
-- For clients: `base.http_client`, `execution.call_targets`, `execution.duration`, `execution.loads`, `execution.operations`,
-  `execution.set_ups`, `execution.shared_clients`, `execution.written_keys`, `recovery.finals`, `recovery.read_back`.
-- For faults: `devices.memory`, `disk.errors`, `execution.injection`, `injecting.fault_ends`, `injecting.membership`, `injecting.targeting`.
-- For hosts: `base.exit_status`, `execution.app_hosts`, `interpose.process.times`, `recording.payload`, `threaded.waiter`,
+- For clients: `http.client`, `workload.call_targets`, `workload.duration`, `workload.loads`, `workload.operations`,
+  `workload.set_ups`, `workload.shared_clients`, `workload.written_keys`, `recovery.finals`, `recovery.read_back`.
+- For faults: `devices.memory`, `disk.errors`, `session.injection`, `injecting.fault_ends`, `injecting.membership`, `injecting.targeting`.
+- For hosts: `base.exit_status`, `apps.app_hosts`, `interpose.process.times`, `recording.payload`, `threaded.waiter`,
   `threaded.wrappers`.
 - For the files of apps: `apps.imports`, `cpython.objects`, `fs.filesystem`, `fs.paths`, `interpose.filesystem.files`,
   `interpose.filesystem.project_files`, `sqlite.library`.

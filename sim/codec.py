@@ -33,10 +33,10 @@ import msgspec
 from .. import __version__
 from ..properties._support.atomic_write import write_atomically
 from ..properties.history import Value
-from .execution.schedule_validation import find_unknown_names, operations_of
 from .fault import Fault
 from .faults.installed import INSTALLED, find_kind
 from .fs.models import LEGACY, MODELS
+from .scenario.schedule_validation import find_unknown_names, operations_of
 from .schedule import (
     BUDGETS,
     QUORUM_SAFE,

@@ -21,14 +21,14 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
 from .devices.clock import MachineClock
 from .disk import BLOCK, DiskImage, Inode
 from .disk.errors import ActiveDiskEffects
+from .engines.engine import InProcessEngine
 from .noise import keyed_integer
-from .runtime.engine import InProcessEngine
 
 if TYPE_CHECKING:
+    from .engines.error_log import ErrorLog
     from .injecting.targeting import ArmedFault, Targeting
     from .noise import NoiseSource
     from .recording.event_log import EventLog
-    from .runtime.error_log import ErrorLog
 
 __all__ = ["SimDisk"]
 

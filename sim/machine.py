@@ -30,34 +30,34 @@ from trio.lowlevel import RunVar
 
 from ..properties.history import Value
 from .base.exit_status import is_clean_exit
-from .base.http_client import Login
 from .devices.clock import MachineClock
 from .devices.entropy import Entropy
 from .devices.memory import MemoryLimits
 from .disk import DiskImage
 from .disk.errors import ActiveDiskEffects
+from .engines.delays import DelaySource, create_delay_source
+from .engines.engine import TIMED_OUT, AppState, Engine, InProcessEngine, Waiter
+from .engines.process_hosts import ProcessHostEngine, ProcessHostInstance
+from .engines.process_state import state_of
 from .host_disk import SimDisk
+from .http.client import Login
 from .injecting.membership import REMOVED
 from .kernel.interface import KernelWorld, Links
 from .kernel.stack import NetworkStack
 from .recording.outcomes import UnsyncedLoss
 from .recording.payload import PLAIN, REPLY, REQUEST, SEGMENT
-from .runtime.delays import DelaySource, create_delay_source
-from .runtime.engine import TIMED_OUT, AppState, Engine, InProcessEngine, Waiter
-from .runtime.process_hosts import ProcessHostEngine, ProcessHostInstance
-from .runtime.process_state import state_of
 from .threaded.engine import ThreadEngine
 from .trio_engine.batches import TaskTrap
 from .trio_engine.engine import TrioAppEngine, TrioEngine
 
 if TYPE_CHECKING:
+    from .engines.cancellations import HandlerCancellations
+    from .engines.error_log import ErrorLog
+    from .engines.host_errors import Crash
+    from .engines.supervisor import Supervisor
     from .injecting.membership import Hooks, Roster
     from .injecting.targeting import ArmedFault
     from .recording.event_log import EventLog
-    from .runtime.cancellations import HandlerCancellations
-    from .runtime.error_log import ErrorLog
-    from .runtime.host_errors import Crash
-    from .runtime.supervisor import Supervisor
 
 __all__ = ["SEGMENT", "Delivery", "Machine", "MachineWorld", "ProcessHostEngine", "SimDisk", "SimHost", "UnknownHost"]
 
@@ -71,7 +71,7 @@ class _Network(Links, Protocol):
 
 
 class MachineWorld(KernelWorld, Protocol):
-    """The members of `World` that a host's handle, its replaced library calls and `control/` use.  `World` documents them."""
+    """The members of `World` that a host's handle, its replaced library calls and `activation/` use.  `World` documents them."""
 
     strike_index: int | None
     seed: int

@@ -7,13 +7,13 @@ from contextlib import closing
 from heapq import heappush
 from math import inf, nextafter
 
-from .execution.set_ups import run_set_ups
+from .engines.debugging import call_as_debugger
 from .record import Record
 from .recording.trace import TraceEvent
-from .runtime.debugging import call_as_debugger
 from .scenario import Scenario
 from .schedule import Schedule
 from .session import Session
+from .workload.set_ups import run_set_ups
 from .world import World
 
 __all__ = ["Observer", "look_before", "rerun"]

@@ -45,12 +45,19 @@ from typing import Any
 from msgspec.structs import replace
 
 from ..properties.history import Value
+from .activation.drive import Drive
+from .activation.teardown import collect, open_worlds, tear_down_programs
 from .base.decisions import Noise
 from .base.exit_status import ABORT_STATUSES, CLEAN_STATUSES, is_success
-from .control.activation import Drive
-from .control.cpu import stall_machine
-from .control.task_order import arrange
-from .control.teardown import collect, open_worlds, tear_down_programs
+from .engines.cpu import stall_machine
+from .engines.engine import Engine, LivelockError
+from .engines.error_log import ErrorLog
+from .engines.finalizers import FinalizerTracker
+from .engines.host_errors import Crash, is_restartable, unwrap_group
+from .engines.supervisor import Supervisor
+from .engines.task_order import arrange
+from .engines.watchdog import NeverYieldsError, watchdog
+from .engines.world_config import WorldConfig
 from .injecting.fault_ends import Described, FaultEnds, bind_end
 from .injecting.membership import REMOVED, SPARE, Hooks, Roster
 from .injecting.targeting import Targeting
@@ -65,13 +72,6 @@ from .recording.event_log import EventLog
 from .recording.last_output import list_last_output, list_printed_errors
 from .recording.outcomes import UnsyncedLoss
 from .recording.payload import encode
-from .runtime.engine import Engine, LivelockError
-from .runtime.error_log import ErrorLog
-from .runtime.finalizers import FinalizerTracker
-from .runtime.host_errors import Crash, is_restartable, unwrap_group
-from .runtime.supervisor import Supervisor
-from .runtime.watchdog import NeverYieldsError, watchdog
-from .runtime.world_config import WorldConfig
 from .threaded.context import stop_if_halted
 from .threaded.engine import ThreadEngine
 from .trio_engine.batches import Batch, TaskTrap

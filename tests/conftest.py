@@ -62,7 +62,7 @@ def hypothesis_has_run() -> None:
 @pytest.fixture(scope="module", autouse=True)
 def older_objects_are_frozen() -> None:
     """Freeze existing objects.  Searches and world teardowns collect garbage, and would otherwise scan those of all tests each time."""
-    from killpoint.sim.control.patching import rebind_imported_names
+    from killpoint.sim.activation.patching import rebind_imported_names
 
     rebind_imported_names()  # it cannot see frozen objects
     gc.collect()

@@ -18,7 +18,7 @@ from killpoint.explore.crashes.points import CrashOutcome
 from killpoint.explore.crashes.sweep import CrashSweep
 from killpoint.explore.crashes.workload import workload
 from killpoint.properties.history import Value
-from killpoint.sim.runtime.watchdog import watchdog
+from killpoint.sim.engines.watchdog import watchdog
 
 SYSTEMS = ("civictrust", "statehouse", "shardex")
 

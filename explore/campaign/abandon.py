@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from types import FrameType
 
 from ...properties._support.interruption import check_watcher
-from ...sim.runtime.watchdog import watchdog
+from ...sim.engines.watchdog import watchdog
 from ...sim.world import open_worlds
 
 __all__ = ["RunAbandoned", "abandon_runs", "interruptible", "spare_runs"]

@@ -19,9 +19,9 @@ from random import Random
 from ...report.campaigns.stats import Tally
 from ...report.formatting import format_count
 from ...sim.base.doubts import list_waived
-from ...sim.execution import guess_effects, is_read, list_readers
 from ...sim.fault import Fault, draw_from_mix
 from ...sim.scenario import Scenario
+from ...sim.scenario.keys import guess_effects, is_read, list_readers
 from ..inspection.conditions import declared_conditions
 from ..nemeses.base import NemesisLike
 from ..nemeses.context import fault_mix

@@ -15,10 +15,10 @@ from msgspec.structs import replace
 
 from ...report.formatting import clean
 from ...report.handled import label_call_error
-from ...sim.execution import number_in_order
 from ...sim.record import Record
 from ...sim.recording import list_last_output
 from ...sim.scenario import Scenario, ScenarioError
+from ...sim.scenario.unique_values import number_in_order
 from ...sim.schedule import Call, Noise
 from ...sim.session import run
 from ..calibration import RUNS

@@ -24,7 +24,7 @@ import msgspec
 
 from ...properties._support.gc_control import gc_frozen
 from ...properties._support.interruption import check_watcher
-from ...sim.control.patching import rebind_imported_names
+from ...sim.activation.patching import rebind_imported_names
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Schedule

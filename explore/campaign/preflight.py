@@ -6,11 +6,12 @@ from collections.abc import Iterator
 
 from ...properties.invariants.recovery import Progress
 from ...report.doubts import format_doubt
+from ...sim.activation.patching import find_hook_doubts
 from ...sim.base.doubts import Doubt, Severity, list_waived
-from ...sim.control.patching import find_hook_doubts
-from ...sim.execution import list_read_back, list_spelling_warnings
 from ...sim.processes import find_process_hosts, list_missing_guards, list_refused_kinds
 from ...sim.scenario import Scenario
+from ...sim.scenario.keys import list_read_back
+from ...sim.scenario.validation import list_spelling_warnings
 
 __all__ = ["find_declaration_doubts", "find_guard_doubts", "list_guard_warnings", "preflight_warnings"]
 

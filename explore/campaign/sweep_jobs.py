@@ -10,7 +10,7 @@ import msgspec
 from ...properties.history import Value
 from ...properties.verdict import Status
 from ...report.campaigns.crashes import DiskStateCoverage
-from ...sim.runtime.watchdog import watchdog
+from ...sim.engines.watchdog import watchdog
 from ...sim.schedule import Schedule
 from ...sim.session import run
 from ..catalog import find_scenario

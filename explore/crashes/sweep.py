@@ -23,14 +23,14 @@ from ...properties._support.gc_control import gc_frozen
 from ...properties.verdict import Status
 from ...report.campaigns.doubts import find_baseline_doubts
 from ...report.json_text import escape_surrogates
+from ...sim.activation.patching import rebind_imported_names
 from ...sim.base.user_errors import AuthorError, describe_user_error
-from ...sim.control.patching import rebind_imported_names
-from ...sim.execution import prepare_hosts
+from ...sim.engines.watchdog import watchdog
 from ...sim.record import Record
-from ...sim.runtime.watchdog import watchdog
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Schedule
 from ...sim.session import Session
+from ...sim.trials.learning import prepare_hosts
 from ..support.reasons import place_of
 from ..support.sources import LoadedSources
 from ..support.workers import ForkError, Job, Worker, WorkerDiedError, WorkerError, messages

@@ -13,9 +13,10 @@ from random import Random
 from typing import TYPE_CHECKING
 
 from ...properties.history import Complete, Event, Invoke, Value
-from ...sim.execution import list_chosen_keys, restrict_noise
+from ...sim.faults.message_noise import restrict_noise
 from ...sim.noise import keyed_integer
 from ...sim.scenario import CLIENTS, OperationSpec, Scenario, any_key
+from ...sim.scenario.keys import list_chosen_keys
 from ...sim.schedule import QUORUM_SAFE, UNLIMITED, UPTIME, Call, Noise, Schedule
 from ...sim.session import Session
 from ..generate import add_return_wait, draw_argument

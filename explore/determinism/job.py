@@ -19,8 +19,8 @@ from types import FrameType
 import msgspec
 
 from ...sim import codec
+from ...sim.activation.patching import rebind_imported_names
 from ...sim.base.frames import is_program
-from ...sim.control.patching import rebind_imported_names
 from ...sim.processes import find_process_hosts
 from ...sim.record import Record
 from ...sim.recording.trace import TraceEvent

@@ -19,7 +19,7 @@ from random import Random
 import msgspec
 
 from ...properties.history import Complete, Event, Invoke, Outcome, Value
-from ...sim.execution import restrict_noise
+from ...sim.faults.message_noise import restrict_noise
 from ...sim.noise import keyed_integer
 from ...sim.scenario import CLIENTS, HOSTS, OperationSpec, Scenario
 from ...sim.schedule import UPTIME, Action, Boundary, Call, Inject, Noise, Schedule

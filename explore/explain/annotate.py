@@ -9,14 +9,14 @@ from msgspec.structs import replace
 
 from ...properties.history import Incident, Operation
 from ...sim.base.frames import is_installed
-from ...sim.execution import describe_unanswered, is_answered
+from ...sim.engines.stacks import StackEntry, TaskStack, running_stack, task_stacks
 from ...sim.machine import ProcessHostEngine
 from ...sim.record import Record
 from ...sim.recording.trace import TraceEvent
 from ...sim.rerun import Observer, look_before
-from ...sim.runtime.stacks import StackEntry, TaskStack, running_stack, task_stacks
 from ...sim.scenario import Scenario
 from ...sim.schedule import Call
+from ...sim.workload.stuck import describe_unanswered, is_answered
 from ...sim.world import World
 from .hung_call import add_call_stack, find_hung_call
 from .recording import observe_run

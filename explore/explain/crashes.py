@@ -12,9 +12,9 @@ from ...report.failures.crash_report import CrashReport, CrashSite, DiskCall, Su
 from ...report.formatting import format_count
 from ...sim.base.user_errors import AuthorError
 from ...sim.disk import JournalEntry, Node
+from ...sim.engines.debugging import ignoring_breakpoints
 from ...sim.record import Record
 from ...sim.rerun import rerun
-from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
 from .files import compare
 from .observer import CrashObserver, ObservedCrash, ObservedDiskOperation

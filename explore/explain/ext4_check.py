@@ -17,10 +17,10 @@ from ...properties.verdict import Status
 from ...report.formatting import clean, format_count
 from ...sim.base.user_errors import AuthorError
 from ...sim.disk.states import crash_states
+from ...sim.engines.debugging import ignoring_breakpoints
 from ...sim.faults import DiskLoss, DiskSwap
 from ...sim.record import Record
 from ...sim.recovery import glance, is_stall
-from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
 from ...sim.schedule import EXT4, Schedule
 from ...sim.session import Session

@@ -6,8 +6,8 @@ from collections.abc import Callable
 from contextlib import closing
 
 from ...properties.verdict import Status
+from ...sim.engines.debugging import ignoring_breakpoints
 from ...sim.record import Record
-from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
 from ...sim.schedule import Schedule
 from ...sim.session import Session

@@ -14,12 +14,12 @@ from typing import TYPE_CHECKING, NamedTuple, cast
 from ...report.failures.crash_report import DiskCall, SourceLine
 from ...sim.base.frames import walk_frames
 from ...sim.disk import Content, DiskImage, Inode, JournalEntry, Node, Pending, put
+from ...sim.engines.debugging import call_as_debugger
 from ...sim.faults import DiskLoss, DiskSwap
 from ...sim.interpose.inspection import opens_file, within_sqlite
 from ...sim.machine import SimDisk
 from ...sim.recording.trace import TraceEvent
 from ...sim.rerun import Observer
-from ...sim.runtime.debugging import call_as_debugger
 from .files import PathSnapshot, snapshot
 from .sources import current_source
 

@@ -4,9 +4,9 @@ import sys
 from contextlib import AbstractContextManager, ExitStack, suppress
 
 from ...sim.base.user_errors import AuthorError
+from ...sim.engines.debugging import ignoring_breakpoints
 from ...sim.record import Record
 from ...sim.rerun import Observer, rerun
-from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
 from ...sim.schedule import Schedule
 

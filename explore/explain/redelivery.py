@@ -11,8 +11,8 @@ from contextlib import closing
 from ...properties.verdict import Status
 from ...report.failures.redelivery import HeldItem, Redelivery
 from ...report.wire import decode_base64_json, list_entries
+from ...sim.engines.debugging import ignoring_breakpoints
 from ...sim.record import Record
-from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
 from ...sim.servers.contents import read_contents
 from ...sim.session import Session

@@ -14,11 +14,11 @@ from typing import Any
 
 from ...properties.verdict import Status
 from ...report.failures.shared_state import SharedStateCause
-from ...sim.execution import shared_state_of
+from ...sim.apps.shared_state import shared_state_of
+from ...sim.engines.debugging import ignoring_breakpoints
 from ...sim.machine import Machine
 from ...sim.record import Record
 from ...sim.rerun import Observer, rerun
-from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
 from ...sim.state import Change, Holder
 from ...sim.world import World

@@ -13,7 +13,7 @@ import trio
 
 from ...report.failures.crash_report import SourceLine
 from ...sim.base.frames import is_installed, is_program, strip_site_packages, walk_frames
-from ...sim.runtime.stacks import running_stack
+from ...sim.engines.stacks import running_stack
 from ...sim.threaded import find_host_thread
 from ...sim.trio_engine import TrioEngine
 

@@ -7,9 +7,10 @@ from dataclasses import dataclass
 from random import Random
 
 from ...properties.history import Value
-from ...sim.execution import POOL, argument_pool, fill
 from ...sim.noise import keyed_integer
 from ...sim.scenario import Unique
+from ...sim.scenario.argument_pools import POOL, argument_pool
+from ...sim.scenario.placeholders import fill
 
 __all__ = ["POOL", "ArgumentDrawer", "argument_drawer", "argument_pool", "draw_argument", "draw_value"]
 

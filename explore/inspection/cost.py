@@ -6,7 +6,7 @@ estimate uses only the kinds of the hosts.
 
 from __future__ import annotations
 
-from ...sim.execution import find_apps
+from ...sim.apps.app_hosts import find_apps
 from ...sim.processes import ProcessProgram, find_process_hosts
 from ...sim.scenario import Scenario
 from ...sim.session import Session

@@ -12,10 +12,10 @@ from itertools import count, cycle
 from msgspec.structs import replace
 
 from ...properties.history import OK, Outcome
-from ...sim.execution import is_read
 from ...sim.faults import Kill
 from ...sim.noise import LATENCY
 from ...sim.scenario import Scenario
+from ...sim.scenario.keys import is_read
 from ...sim.schedule import UNLIMITED, Call, Inject
 from ...sim.session import Session
 from ...sim.world import World

@@ -1,4 +1,4 @@
-"""Decide, once per scenario and process, which packages its schedules reload.  See `sim/execution/reloading.py`."""
+"""Decide, once per scenario and process, which packages its schedules reload.  See `sim/apps/reloading.py`."""
 
 from __future__ import annotations
 
@@ -9,10 +9,12 @@ from random import Random
 from weakref import WeakKeyDictionary
 
 from ...properties.history import Incident
+from ...sim.apps.app_hosts import find_apps
+from ...sim.apps.reloading import find_stateful_packages
 from ...sim.base.frames import is_installed, strip_site_packages
-from ...sim.execution import find_apps, find_stateful_packages, first_scenario_problem
 from ...sim.record import Record
 from ...sim.scenario import Scenario
+from ...sim.scenario.validation import first_scenario_problem
 from ...sim.schedule import Call
 from ...sim.session import Session
 from ...sim.state import is_library

@@ -12,7 +12,7 @@ from types import FrameType
 from typing import TYPE_CHECKING, NamedTuple
 
 from ...sim.base.thread_observer import ThreadObserver, observe_threads
-from ...sim.runtime.debugging import ignoring_breakpoints
+from ...sim.engines.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
 from ...sim.schedule import CollectionNoise, Place, Schedule
 from ...sim.session import run

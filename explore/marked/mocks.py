@@ -1,6 +1,6 @@
 """Let the calls of `AsyncMock` suspend their tasks, as the calls that they stand for would.
 
-A suspension takes no virtual time, only turns of the event loop.  `runtime/delays.py` makes the decisions.
+A suspension takes no virtual time, only turns of the event loop.  `engines/delays.py` makes the decisions.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from typing import Any
 import trio
 
 from ...sim.base.frames import await_chain
+from ...sim.engines import locate_caller
 from ...sim.interpose import current as running
-from ...sim.runtime import locate_caller
 from ...sim.threaded import is_main_task
 
 __all__ = ["suspending_mocks"]

@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, ClassVar
 
 import trio
 
+from ...sim.engines.watchdog import NeverYieldsError
 from ...sim.interpose.filesystem.host_files import files_of
-from ...sim.runtime.watchdog import NeverYieldsError
 from ...sim.scenario import Scenario, ScenarioHooks
 from ...sim.schedule import Schedule
 from ...sim.threaded import calling_thread

@@ -23,9 +23,9 @@ from random import Random
 
 from msgspec.structs import replace
 
+from ...sim.engines.debugging import ignoring_breakpoints
 from ...sim.noise import keyed_integer
 from ...sim.record import Record
-from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
 from ...sim.schedule import UPTIME, Noise, Override, Schedule
 from ...sim.session import run

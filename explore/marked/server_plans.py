@@ -11,9 +11,9 @@ from random import Random
 
 from msgspec.structs import replace
 
+from ...sim.engines.debugging import ignoring_breakpoints
 from ...sim.processes import read_scheduling_points
 from ...sim.recording.trace import TracedSegment
-from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
 from ...sim.schedule import MessageNoise, Noise, Override, Schedule
 from ...sim.servers import find_servers

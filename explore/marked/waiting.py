@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from math import inf
 from typing import TYPE_CHECKING
 
-from ...sim.execution import CycleWatch, report_busy, report_stuck
-from ...sim.runtime import Wait
+from ...sim.engines import Wait
+from ...sim.workload.stuck import CycleWatch, report_busy, report_stuck
 from .overlap import runs_loop, select_program_frames
 
 if TYPE_CHECKING:

@@ -17,9 +17,9 @@ from typing import Any, TypeAlias
 
 from ...sim.base.frames import defined_at
 from ...sim.base.user_errors import AuthorError, describe_user_error, format_location
-from ...sim.execution import find_unknown_names
 from ...sim.fault import Fault
 from ...sim.scenario import ScenarioError
+from ...sim.scenario.schedule_validation import find_unknown_names
 from ...sim.schedule import Action, Boundary, Call, Inject
 from .calls import drop_placeholders
 from .context import MAX_ACTIONS, Context, NotApplicableError

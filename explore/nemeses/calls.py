@@ -12,9 +12,11 @@ from typing import Protocol
 import msgspec
 
 from ...properties.history import Value
-from ...sim.execution import can_share, fill, has_unique
 from ...sim.scenario import Effect, OperationSpec, Scenario, Unique, any_key
+from ...sim.scenario.placeholders import fill
+from ...sim.scenario.unique_values import has_unique
 from ...sim.schedule import Action, Call
+from ...sim.workload.shared_arguments import can_share
 from ..inspection.arguments import ArgumentDrawer
 from .keys import KeyDrawer
 from .plans import Intent

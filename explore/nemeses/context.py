@@ -10,12 +10,13 @@ from weakref import WeakKeyDictionary
 import msgspec
 
 from ...properties.history import Value
-from ...sim.execution import allows_fault, first_scenario_problem, restrict_noise
 from ...sim.fault import Fault, FaultMix, draw_from_mix
 from ...sim.faults.contract import Contract
+from ...sim.faults.message_noise import allows_fault, restrict_noise
 from ...sim.noise import keyed_integer
 from ...sim.record import Record
 from ...sim.scenario import Scenario, ScenarioError
+from ...sim.scenario.validation import first_scenario_problem
 from ...sim.schedule import QUORUM_SAFE, UNLIMITED, UPTIME, Action, Boundary, Call, Inject, Schedule
 from ..calibration import Calibration, FailoverMeasurement, InjectionPoint
 from ..inspection.reloading import find_reloaded

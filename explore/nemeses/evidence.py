@@ -8,9 +8,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ...properties.history import Value
-from ...sim.execution import find_layout, is_pool, is_read, list_pooled_keys, list_read_back
 from ...sim.fault import ANY, draw_from_mix
 from ...sim.scenario import OperationSpec
+from ...sim.scenario.keys import is_pool, is_read, list_pooled_keys, list_read_back
+from ...sim.scenario.placeholders import find_layout
 from ...sim.schedule import READ_BACK, Action, Boundary, Call, Inject
 from .base import REWRITE, built_in
 from .context import MAX_ACTIONS, Context

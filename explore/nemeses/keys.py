@@ -6,8 +6,9 @@ from collections.abc import Mapping, Sequence
 from random import Random
 
 from ...properties.history import Value
-from ...sim.execution import has_unique, list_chosen_keys, list_writers
 from ...sim.scenario import Effect, OperationSpec, any_key
+from ...sim.scenario.keys import list_chosen_keys, list_writers
+from ...sim.scenario.unique_values import has_unique
 
 __all__ = ["KeyDrawer"]
 

@@ -15,11 +15,12 @@ from random import Random
 from msgspec.structs import replace
 
 from ...properties.history import Value
-from ...sim.execution import count_unused, share_arguments
 from ...sim.fault import ANY, AT_ONCE, draw_from_mix, vary_fault
 from ...sim.record import Record
 from ...sim.scenario import Scenario
+from ...sim.scenario.unique_values import count_unused
 from ...sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule
+from ...sim.workload.shared_arguments import share_arguments
 from ..calibration import InjectionPoint, choose, log_uniform
 from ..generate import fault_mix
 from ..inspection.arguments import draw_value

@@ -15,10 +15,12 @@ from typing import TypeAlias
 
 import msgspec
 
-from ...sim.execution import count_unused, find_layout, list_leaves
 from ...sim.fault import Fault
 from ...sim.faults import ConnectionDrop, ConnectionReset, Flap, Kill, Partition, PowerLoss, Preemption, Swizzle
 from ...sim.scenario import OperationSpec, Scenario
+from ...sim.scenario.nested_values import list_leaves
+from ...sim.scenario.placeholders import find_layout
+from ...sim.scenario.unique_values import count_unused
 from ...sim.schedule import Call, Inject, Load, MessageNoise, Override, Schedule, StepNoise, TcpNoise, find_last_time
 from .simplify import list_keys
 

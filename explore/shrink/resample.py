@@ -22,13 +22,13 @@ from random import Random
 
 import msgspec
 
-from ...sim.execution import share_arguments
 from ...sim.fault import AT_ONCE, Fault, draw_from_mix, vary_fault
 from ...sim.faults import Kill, PowerLoss
 from ...sim.noise import keyed_integer
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule
+from ...sim.workload.shared_arguments import share_arguments
 from ..calibration import InjectionPoint
 from .simplify import move_action, time_of, without_repeats
 

@@ -16,7 +16,7 @@ from typing import TypeAlias, TypeVar
 from ...properties.history import Incident
 from ...properties.linearizability.checker import Linearizable
 from ...properties.verdict import Status, verdict_of
-from ...sim.execution import allows_fault, restrict_noise
+from ...sim.faults.message_noise import allows_fault, restrict_noise
 from ...sim.record import Record
 from ...sim.recording.trace import TraceEvent
 from ...sim.recovery import glance

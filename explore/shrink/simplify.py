@@ -8,7 +8,6 @@ from random import Random
 import msgspec
 
 from ...properties.history import Value
-from ...sim.execution import count_unused, find_keys, map_unique, number_in_order, replace_keys
 from ...sim.fault import ANY, Fault, vary_fault
 from ...sim.faults import (
     Cancellation,
@@ -27,6 +26,8 @@ from ...sim.faults import (
 )
 from ...sim.record import Strike
 from ...sim.scenario import OperationSpec, Scenario, Unique
+from ...sim.scenario.placeholders import find_keys, replace_keys
+from ...sim.scenario.unique_values import count_unused, map_unique, number_in_order
 from ...sim.schedule import Action, Call, CollectionNoise, DiskNoise, Inject, MessageNoise, Override, Schedule, TcpNoise
 
 __all__ = [

@@ -12,10 +12,11 @@ from random import Random
 import msgspec
 
 from ...properties.history import Value
-from ...sim.execution import count_unused, fill
 from ...sim.fault import draw_from_mix, vary_fault
 from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario, Unique
+from ...sim.scenario.placeholders import fill
+from ...sim.scenario.unique_values import count_unused
 from ...sim.schedule import Action, Call, Inject, Schedule
 from ..generate import draw_argument
 from .ordering import DIGITS

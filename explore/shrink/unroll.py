@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from ...sim.execution import name_arguments
 from ...sim.record import Record
 from ...sim.scenario import Scenario
+from ...sim.scenario.keys import name_arguments
 from ...sim.schedule import Action, Call, Load, Schedule, find_last_time
 from ...sim.session import LINGER
 from .simplify import time_of

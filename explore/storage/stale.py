@@ -11,8 +11,8 @@ from ...report.formatting import clean, idle_text
 from ...report.text import action_text
 from ...sim import codec
 from ...sim.codec import Filed
+from ...sim.engines.debugging import ignoring_breakpoints
 from ...sim.record import Record
-from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
 from ...sim.schedule import Inject, MessageNoise, TcpNoise
 from ...sim.session import run

@@ -13,7 +13,7 @@ from random import Random
 
 import msgspec
 
-from ...sim.runtime.debugging import ignoring_breakpoints
+from ...sim.engines.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
 from ...sim.schedule import Call, Noise, Place, PreemptNoise, Schedule
 from ...sim.session import run

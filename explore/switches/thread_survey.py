@@ -18,8 +18,8 @@ from typing import TYPE_CHECKING, NamedTuple
 from ...sim.base.thread_observer import ThreadObserver, observe_threads
 from ...sim.cpython.line_accesses import LinePart, split_line
 from ...sim.cpython.switch_points import Switch, find_switch_points
+from ...sim.engines.debugging import ignoring_breakpoints
 from ...sim.record import Record
-from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
 from ...sim.schedule import Place, Schedule
 from ...sim.session import run

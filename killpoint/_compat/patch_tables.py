@@ -10,12 +10,12 @@ from typing import Any
 
 import trio
 
+from ..sim.engines.patches import Patch
 from ..sim.interpose.entropy import randomness
 from ..sim.interpose.filesystem import descriptors, file_locks, listing, metadata, posix
 from ..sim.interpose.native import in_place
 from ..sim.interpose.network import polling
 from ..sim.interpose.process import credentials, finalize_callbacks, host_signals, logs, mutexes, unsupported
-from ..sim.runtime.patches import Patch
 from ..sim.trio_engine import waiters
 
 

@@ -22,8 +22,8 @@ from ..explore.campaign.sampling_timer import sample_main_thread
 from ..explore.support.workers import Worker, WorkerDiedError, WorkerError, messages
 from ..properties._support.gc_control import gc_frozen
 from ..properties._support.interruption import check_watcher
+from ..sim.activation.patching import rebind_imported_names
 from ..sim.base.user_errors import AuthorError
-from ..sim.control.patching import rebind_imported_names
 from ..sim.scenario import ScenarioError
 from .plan import Plan, Rows
 

@@ -12,8 +12,8 @@ from ..explore.catalog import find_scenario, reference_to, with_faults
 from ..explore.generate import check_nemesis
 from ..explore.nemeses.base import NemesisLike
 from ..report.formatting import clean
-from ..sim.execution import first_scenario_problem
 from ..sim.scenario import Scenario, ScenarioError
+from ..sim.scenario.validation import first_scenario_problem
 from ..sim.schedule import QUORUM_SAFE, UNLIMITED
 from .execution import can_fork, execute
 from .frames import require

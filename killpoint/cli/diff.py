@@ -6,7 +6,7 @@ from argparse import Namespace
 
 from ..debugging.diff import Difference
 from ..run import Run, load
-from ..sim.runtime.debugging import ignoring_breakpoints
+from ..sim.engines.debugging import ignoring_breakpoints
 from .arguments import UsageError
 from .console import print_json, show, verdict_to_dict
 from .replay import asks_for_variant, load_variant

@@ -57,9 +57,9 @@ from ..report.campaigns.summary import short_summary, summary_table
 from ..report.doubts import make_stale_doubt
 from ..report.formatting import clean, format_count, format_speed
 from ..sim.base.user_errors import AuthorError
+from ..sim.engines.debugging import is_traced
 from ..sim.processes import PROCESS_YIELDS
 from ..sim.record import Record
-from ..sim.runtime.debugging import is_traced
 from ..sim.scenario import Scenario
 from .arguments import FAILED, INTERRUPTED, UsageError
 from .batches import tallies_of

@@ -13,7 +13,7 @@ from ..report.failures.fitting import wrap_lines
 from ..report.formatting import instant
 from ..report.text import conditions_text, run_lines, state_lines, states_at, timeline_lines, verdict_summary_lines
 from ..run import Run, end_of, parse_time, read, reference_from
-from ..sim.runtime.debugging import DebuggerQuit, ignoring_breakpoints
+from ..sim.engines.debugging import DebuggerQuit, ignoring_breakpoints
 from ..sim.session import run as simulate
 from .arguments import UsageError
 from .console import exit_code_for, print_json, refuse_unwritable, show, verdict_to_dict

@@ -11,7 +11,7 @@ __all__ = ["required_hash_seed", "restart_with_hash_seed"]
 
 def required_hash_seed(error: BaseException | None) -> int | None:
     """Return the seed if `error` was caused by a wrong hash seed and a restart can correct that.  Otherwise return None."""
-    module = sys.modules.get("killpoint.sim.execution.hash_seed")  # importing the simulator is slow, and fails on Windows
+    module = sys.modules.get("killpoint.sim.scenario.hash_seed")  # importing the simulator is slow, and fails on Windows
     while module is not None and error is not None:
         if isinstance(error, module.HashSeedError):
             seed: int = error.seed

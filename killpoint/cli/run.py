@@ -23,11 +23,11 @@ from ..report.text import run_lines, verdict_summary_lines
 from ..run import Timeline, reference_from, scenario_of
 from ..sim import codec
 from ..sim.base.doubts import list_waived
-from ..sim.execution import ClientSendTrace
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from ..sim.schedule import Schedule, find_last_time
 from ..sim.session import run as run_simulated
+from ..sim.workload.call_targets import ClientSendTrace
 from .arguments import INTERRUPTED, UsageError
 from .console import ProgressLog, exit_code_for, print_json, progress_bar, refuse_unwritable, show, verdict_to_dict
 from .interrupt import Interruptible

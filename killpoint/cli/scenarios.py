@@ -5,8 +5,9 @@ from __future__ import annotations
 from argparse import Namespace
 
 from ..explore.catalog import UnknownScenarioError, find_scenario, scenario_names
-from ..sim.execution import first_scenario_problem, require_hash_seed
 from ..sim.scenario import Scenario, ScenarioError
+from ..sim.scenario.hash_seed import require_hash_seed
+from ..sim.scenario.validation import first_scenario_problem
 from .arguments import VALID
 from .console import print_json, show
 

@@ -23,14 +23,14 @@ from ..report.formatting import clean, event_text, instant
 from ..report.segments import is_bare, segment_of
 from ..sim.base.frames import is_program
 from ..sim.cpython.opcodes import is_suspending
+from ..sim.engines.debugging import call_as_debugger, ignoring_breakpoints, instrument
+from ..sim.engines.stacks import TaskStack, exception_stack, running_stack, task_stacks
 from ..sim.interpose import current as running
 from ..sim.machine import Machine
 from ..sim.processes import find_process_hosts
 from ..sim.record import Record
 from ..sim.recording.trace import TraceEvent
 from ..sim.rerun import Observer, rerun
-from ..sim.runtime.debugging import call_as_debugger, ignoring_breakpoints, instrument
-from ..sim.runtime.stacks import TaskStack, exception_stack, running_stack, task_stacks
 from ..sim.scenario import Scenario
 from ..sim.threaded import RealCarrier
 from ..sim.world import World

@@ -15,11 +15,11 @@ import msgspec
 from ..report.difference import WINDOW, Change, first_difference, later_changes, operation_changes, schedule_changes
 from ..report.formatting import clean, event_text, format_count, instant
 from ..report.verdicts import columns, indent_lines
+from ..sim.engines.debugging import ignoring_breakpoints
+from ..sim.engines.stacks import running_stack
 from ..sim.record import Record
 from ..sim.recording.trace import TraceEvent
 from ..sim.rerun import Observer, rerun
-from ..sim.runtime.debugging import ignoring_breakpoints
-from ..sim.runtime.stacks import running_stack
 from ..sim.scenario import Scenario
 from ..sim.world import World
 from .moment import FrameState, TaskState, capture_task

@@ -24,8 +24,8 @@ from ..properties.history import Value, render
 from ..report.formatting import clean, instant
 from ..sim.base.frames import is_program
 from ..sim.disk import DiskImage
+from ..sim.engines.stacks import StackEntry, TaskStack, task_stacks
 from ..sim.machine import Machine
-from ..sim.runtime.stacks import StackEntry, TaskStack, task_stacks
 from ..sim.world import World
 
 __all__ = ["FileState", "FrameState", "HostState", "Moment", "TaskState", "UnknownHostError", "capture", "capture_task", "short_path"]

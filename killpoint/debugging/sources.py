@@ -8,11 +8,11 @@ from functools import cached_property
 from msgspec.structs import astuple
 
 from ..report.failures.story import SourceLine
+from ..sim.engines.debugging import ignoring_breakpoints
+from ..sim.engines.stacks import running_stack
 from ..sim.record import Record
 from ..sim.recording.trace import TraceEvent
 from ..sim.rerun import Observer, rerun
-from ..sim.runtime.debugging import ignoring_breakpoints
-from ..sim.runtime.stacks import running_stack
 from ..sim.scenario import Scenario
 from ..sim.world import World
 

@@ -26,8 +26,8 @@ from ..explore.storage.schedule_files import sanitize_name
 from ..explore.support.options import ExploreOptions, current, use
 from ..sim.apps.entry import App
 from ..sim.base.frames import is_installed
-from ..sim.execution import MARKER_SETTINGS, describe_place
 from ..sim.processes import ProcessProgram
+from ..sim.scenario.settings import MARKER_SETTINGS, describe_place
 from ..testing.errors import PropertyFailedError
 from ..testing.marked import MarkedSearch, NotExploredError
 from .django_databases import copy_databases

@@ -66,7 +66,7 @@ class _HostPostMortem:
             return False
         from ..debugging.debugger import NoStopError, stop_at_failure  # noqa: PLC0415  # heavy, like the next two
         from ..run import load  # noqa: PLC0415
-        from ..sim.runtime.debugging import ignoring_breakpoints  # noqa: PLC0415
+        from ..sim.engines.debugging import ignoring_breakpoints  # noqa: PLC0415
 
         def interact(stop: Stop) -> None:
             in_host = copy(call)

@@ -40,8 +40,8 @@ from ..report.text import run_lines, verdict_lines
 from ..report.wire import build_statement_report, label_server_traffic
 from ..sim import codec
 from ..sim.codec import Failure, Filed
+from ..sim.engines.debugging import ignoring_breakpoints
 from ..sim.record import Record
-from ..sim.runtime.debugging import ignoring_breakpoints
 from ..sim.scenario import Scenario
 from ..sim.schedule import Schedule
 from ..sim.session import Session, run

@@ -13,11 +13,11 @@ from msgspec.structs import replace
 from ..properties.history import Value
 from ..properties.verdict import Status
 from ..report.text import cut_short
-from ..sim.execution import find_unknown_names
+from ..sim.engines.debugging import ignoring_breakpoints
 from ..sim.fault import Fault
 from ..sim.record import Record, Strike
-from ..sim.runtime.debugging import ignoring_breakpoints
 from ..sim.scenario import Scenario
+from ..sim.scenario.schedule_validation import find_unknown_names
 from ..sim.schedule import Inject, Schedule, find_last_time
 from ..sim.session import LINGER, run
 from ..tables import Table

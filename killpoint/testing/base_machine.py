@@ -18,9 +18,9 @@ from ..explore.nemeses.base import NemesisLike
 from ..explore.nemeses.default import LONG
 from ..explore.support.catch_up import has_silent_break, repeat_with_catch_up
 from ..report.campaigns.stats import Tally
-from ..sim.execution import first_scenario_problem
 from ..sim.record import Record
 from ..sim.scenario import Scenario, ScenarioError
+from ..sim.scenario.validation import first_scenario_problem
 from ..sim.schedule import QUORUM_SAFE, UNLIMITED, Schedule
 from ..sim.session import run as run_schedule
 from .case import MachineTestCase

@@ -28,15 +28,18 @@ from ..properties.history import Complete, History, Invoke, Outcome, Value
 from ..properties.verdict import Status
 from ..report.text import strike_text
 from ..run import Run
+from ..sim.apps.reloading import may_start_apps
 from ..sim.base.doubts import list_waived
-from ..sim.execution import count_unused, fill, find_unknown_names, find_unknown_names_in, may_start_apps
+from ..sim.engines import NO_REFUSAL
+from ..sim.engines.debugging import ignoring_breakpoints
 from ..sim.fault import Fault
 from ..sim.faults import CompromiseKey, Heal, Kill, NoticeTheft, Partition, Pause, PowerLoss, Restart, Resume, Split
 from ..sim.record import Record, Strike
 from ..sim.recovery import list_promises
-from ..sim.runtime import NO_REFUSAL
-from ..sim.runtime.debugging import ignoring_breakpoints
 from ..sim.scenario import Failed, Scenario, ScenarioError, Unique, Unknown
+from ..sim.scenario.placeholders import fill
+from ..sim.scenario.schedule_validation import find_unknown_names, find_unknown_names_in
+from ..sim.scenario.unique_values import count_unused
 from ..sim.schedule import MODELS, QUORUM_SAFE, UNLIMITED, Action, Boundary, Call, Inject, Noise, Schedule, Trigger
 from ..sim.session import LINGER, Session, run
 from .errors import ClusterError, PropertyFailedError, UndecidedError, is_failure

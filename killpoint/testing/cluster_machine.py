@@ -30,10 +30,12 @@ from ..explore.support.options import current
 from ..properties.history import Value
 from ..report.campaigns.stats import Tally
 from ..sim import faults
-from ..sim.execution import find_layout, is_pool, restrict_noise
 from ..sim.fault import ANY, Fault, FaultMix, draw_from_mix
+from ..sim.faults.message_noise import restrict_noise
 from ..sim.recovery import list_promises
 from ..sim.scenario import Failed, OperationSpec, Scenario, ScenarioError, Unique, Unknown, any_key
+from ..sim.scenario.keys import is_pool
+from ..sim.scenario.placeholders import find_layout
 from ..sim.schedule import BUDGETS, QUORUM_SAFE, Action, Boundary, Inject, Load, Noise, Schedule
 from .base_machine import BaseMachine
 from .cluster import Cluster

@@ -20,9 +20,9 @@ from ..explore.nemeses.keys import KeyDrawer
 from ..explore.nemeses.kinds import Kind
 from ..explore.nemeses.poisson import poisson
 from ..properties.history import Value
-from ..sim.execution import fill_keys
 from ..sim.fault import Fault
 from ..sim.scenario import OperationSpec, Scenario
+from ..sim.scenario.placeholders import fill_keys
 from ..sim.schedule import Boundary, Inject, Schedule
 from .hypothesis_adapter import ForcedInteger, WeightedStrategy, draw_now
 from .stateful import MachineRun

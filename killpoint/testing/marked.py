@@ -33,11 +33,11 @@ from ..sim import codec
 from ..sim.base.doubts import Doubt, Severity, list_waived
 from ..sim.base.frames import is_program
 from ..sim.base.user_errors import SimulatorError
+from ..sim.engines import NO_REFUSAL, locate
+from ..sim.engines.debugging import ignoring_breakpoints
+from ..sim.engines.watchdog import watchdog
 from ..sim.processes import prepare_process_hosts
 from ..sim.record import Handling, Record
-from ..sim.runtime import NO_REFUSAL, locate
-from ..sim.runtime.debugging import ignoring_breakpoints
-from ..sim.runtime.watchdog import watchdog
 from ..sim.schedule import Noise, Schedule
 from ..sim.session import Session
 from .doubts import list_failing, make_doubt_error, note_doubts

@@ -20,7 +20,7 @@ from hypothesis.stateful import run_state_machine_as_test
 
 from ..explore.findings.finding import read_shrink_limit
 from ..properties._support.gc_control import gc_frozen
-from ..sim.control.patching import rebind_imported_names
+from ..sim.activation.patching import rebind_imported_names
 from ..sim.noise import keyed_integer
 from ..sim.record import Record
 from ..sim.schedule import Schedule

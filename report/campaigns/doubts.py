@@ -12,8 +12,8 @@ import msgspec
 
 from ...properties.judged import FAILURE_LIMIT
 from ...sim.base.doubts import Doubt, Severity
+from ...sim.engines import NO_REFUSAL
 from ...sim.record import Record
-from ...sim.runtime import NO_REFUSAL
 from ..failures.shared_state import find_shared_state_doubts
 from ..formatting import clean, format_count
 from ..handled import find_error_doubts

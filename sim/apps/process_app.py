@@ -1,6 +1,6 @@
 """The program that `killpoint.app(..., process=True)` returns.
 
-Before the first run, the app reports what it imports, and its zygote then imports those modules in advance.  `execution/learning.py` has
+Before the first run, the app reports what it imports, and its zygote then imports those modules in advance.  `trials/learning.py` has
 the run for that.  Without operations, and as a spare or a later version, the app starts alone in a setup world beside the scenario's
 servers.  That run has a fixed seed, so every process gets the same zygote.  Its result is kept on disk.
 """

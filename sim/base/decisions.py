@@ -281,7 +281,7 @@ class DelayNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="delay", om
 
     Attributes:
         what: `timer` for a late timer, `job` for the duration of an executor's job, `timeout` for a stall that lets a timeout expire.
-            `runtime/delays.py` lists the others.
+            `engines/delays.py` lists the others.
         time: The virtual time at which the delay is decided.
         ordinal: Counts the host's decisions of this kind at that `time`.
         where: The source line concerned, as `file:line`, for reports.  It is not part of the decision's identity.

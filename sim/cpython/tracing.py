@@ -4,7 +4,7 @@ A debugger runs on top of the program's stack, in one of two ways:
 
 - Inside a callback of `sys.settrace`, `sys.setprofile` or `sys.monitoring`.  This covers prompts, conditional breakpoints and an IDE's
   evaluation of expressions.  CPython counts the nested callbacks of each thread, and that counter is read here.
-- Inside a call that the program made, such as `breakpoint()`.  `sim/runtime/debugging.py` marks the frame of that call.
+- Inside a call that the program made, such as `breakpoint()`.  `sim/engines/debugging.py` marks the frame of that call.
 
 Cost: one integer comparison while no debugger is active.
 """

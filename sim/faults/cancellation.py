@@ -1,4 +1,4 @@
-"""The fault that cancels a client's operation or a host's handler.  `sim/execution/cancelling.py` counts the awaits and delivers it."""
+"""The fault that cancels a client's operation or a host's handler.  `sim/workload/cancelling.py` counts the awaits and delivers it."""
 
 from __future__ import annotations
 

@@ -6,7 +6,7 @@ program.  For any other caller, such as the simulator or another thread, it call
 
 The attributes are replaced when driving starts and restored when it ends.  A host that does not use them pays nothing more.
 
-Each module lists its replacements in `PATCHES`, whose form `runtime/patches.py` describes.  `control/patching.py` installs them.
+Each module lists its replacements in `PATCHES`, whose form `engines/patches.py` describes.  `activation/patching.py` installs them.
 """
 
 from ..base.platform import require_platform

@@ -17,7 +17,7 @@ from typing import Any
 
 from ..base.frames import is_simulator
 from ..cpython.builtin_functions import Redirection, can_redirect
-from ..runtime.patches import Patch, Toggle
+from ..engines.patches import Patch, Toggle
 from . import current as running
 
 __all__ = ["redirect_captured"]

@@ -1,12 +1,12 @@
-"""The functions of `runtime/driving.py`, with the types that code above `Machine` needs."""
+"""The functions of `engines/driving.py`, with the types that code above `Machine` needs."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Protocol, cast
 
-from ..runtime import driving
-from ..runtime.driving import begin, driven, end, find_world, in_debugger, in_main_thread, in_thread, nested, outside, stopped_by_debugger
+from ..engines import driving
+from ..engines.driving import begin, driven, end, find_world, in_debugger, in_main_thread, in_thread, nested, outside, stopped_by_debugger
 
 if TYPE_CHECKING:
     from ..cpython.tracing import Probe

@@ -18,8 +18,8 @@ import traceback
 from typing import TYPE_CHECKING, Any
 
 from ..base.frames import is_installed, is_program, locate_own_code, locate_program, walk_host_frames
+from ..engines import debugging
 from ..recording.outcomes import Handling
-from ..runtime import debugging
 from . import current as running
 from .filesystem.files import FIRST_DESCRIPTOR, is_code
 from .process.signals import UNTRACED_EVENT

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import Any
 
 from ..cpython.builtin_functions import Redirection, takes_arguments
-from ..runtime.patches import Toggle
+from ..engines.patches import Toggle
 from . import current as running
 
 __all__ = ["Native", "in_place"]

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, TypeAlias
 
 from trio.lowlevel import checkpoint
 
-from ..runtime import driving as running
+from ..engines import driving as running
 from ..threaded import blocking as threads
 from .errors import raise_errno
 from .tcp import would_block

@@ -9,7 +9,7 @@ from math import isnan
 from operator import index
 from typing import Any, NoReturn
 
-from ..runtime.refused_calls import note_refusal
+from ..engines.refused_calls import note_refusal
 
 __all__ = ["INT_MAX", "check_int", "check_seconds", "check_socket_timeout", "raise_errno", "refuse"]
 

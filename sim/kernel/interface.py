@@ -7,7 +7,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
-from ..runtime.engine import EngineHost, EngineWorld
+from ..engines.engine import EngineHost, EngineWorld
 
 if TYPE_CHECKING:
     from ..disk import DiskImage

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import trio
 
 if TYPE_CHECKING:
-    from ..runtime.engine import Waiter, Watch
+    from ..engines.engine import Waiter, Watch
     from .interface import KernelHost
 
 __all__ = ["SocketWaiters"]

@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, NamedTuple
 import msgspec
 
 from ..base.frames import is_installed, is_program
+from ..engines.host_errors import UNREACHABLE, Crash
 from ..recording.outcomes import Handling
-from ..runtime.host_errors import UNREACHABLE, Crash
 from .protocol import HOME
 
 if TYPE_CHECKING:

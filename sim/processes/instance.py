@@ -7,7 +7,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Collection
 
-from ..runtime.driving import outside
+from ..engines.driving import outside
 from ..threaded.context import as_real_thread
 from .folders import Snapshot, acquire_folder
 from .shadow import Shadow

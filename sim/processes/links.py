@@ -15,10 +15,10 @@ from errno import EAGAIN, EDESTADDRREQ, ENOTCONN, EPIPE
 from select import POLLERR, POLLHUP, POLLIN, POLLOUT
 from typing import TYPE_CHECKING, Any
 
+from ..engines.engine import Watch
 from ..kernel.datagram_socket import DatagramSocket
 from ..kernel.socket import SimSocket
 from ..kernel.stream_socket import StreamSocket
-from ..runtime.engine import Watch
 from .errors import HostKilledError
 from .protocol import FILLER, HAS_TOKEN, IS_ESTABLISHED
 

@@ -10,8 +10,8 @@ from math import inf
 from typing import TYPE_CHECKING, ClassVar
 
 from ...properties._support.renamed import keep_old_names
+from ..engines.watchdog import watchdog
 from ..machine import SimHost
-from ..runtime.watchdog import watchdog
 from .engine import LockstepEngine
 from .errors import ServerError
 

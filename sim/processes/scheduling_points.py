@@ -20,10 +20,10 @@ from typing import TYPE_CHECKING
 
 from ...properties.history import Value
 from ..base.decisions import StepNoise
+from ..engines.delays import Allowance
 from ..injecting.targeting import CHILD_POINT
 from ..recording.digest import Tag
 from ..recording.trace import TraceEvent
-from ..runtime.delays import Allowance
 from .errors import HostKilledError
 from .protocol import CHANGES, KILL_SELF, POINT_KINDS, Message
 

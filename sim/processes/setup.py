@@ -14,7 +14,7 @@ from ...properties.history import Incident
 from ..base.frames import is_installed, is_program
 from ..base.user_errors import describe_user_error
 from ..devices.clock import EPOCH
-from ..runtime.debugging import ignoring_breakpoints
+from ..engines.debugging import ignoring_breakpoints
 from ..world import World
 from .errors import ServerError
 

@@ -20,10 +20,10 @@ from msgspec.structs import asdict
 from ...properties.history import FAIL, OK, History
 from ...properties.verdict import SERVICE_INCIDENT, Service, ServiceDemand, ServiceFinding, Status, Verdict
 from ..budget import impaired
-from ..execution.unique_values import has_unique
 from ..machine import Machine
 from ..record import Doubt, Severity, Strike
 from ..scenario import Effect, OperationSpec, Scenario, Unique, any_key
+from ..scenario.unique_values import has_unique
 from ..world import World
 from .caller import MOST_WORK, Caller, Result
 from .glances import limit_wait

@@ -10,10 +10,10 @@ from typing import NamedTuple, Protocol
 
 from ...properties.history import FAIL, INFO, OK, Complete, Event, Outcome, Value, render
 from ..base.thread_observer import observe_threads
-from ..execution.clients import Clients
-from ..execution.unique_values import count_unused, renew_unique
-from ..runtime.debugging import ignoring_breakpoints
+from ..engines.debugging import ignoring_breakpoints
+from ..scenario.unique_values import count_unused, renew_unique
 from ..schedule import Action, Call
+from ..workload.clients import Clients
 from ..world import MAX_EVENTS, World
 
 __all__ = ["MOST_WORK", "Caller", "Probe", "Result"]

@@ -12,11 +12,11 @@ from dataclasses import dataclass, field
 from math import inf
 
 from ...properties.history import FAIL, OK, Operation, Value
-from ..execution.keys import name_arguments, takes_keys
-from ..execution.nested_values import list_leaves
 from ..faults import CompromiseKey
 from ..record import Record
 from ..scenario import OperationSpec
+from ..scenario.keys import name_arguments, takes_keys
+from ..scenario.nested_values import list_leaves
 from ..schedule import Action, Call, Inject, Noise, Schedule
 from .caller import Caller, Probe, Result
 from .probes import Probes

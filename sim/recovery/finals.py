@@ -6,9 +6,9 @@ from collections.abc import Iterator, Mapping
 from itertools import count, product
 
 from ...properties.history import INFO
-from ..execution.keys import list_finals, list_values
-from ..execution.placeholders import fill
 from ..scenario import OperationSpec
+from ..scenario.keys import list_finals, list_values
+from ..scenario.placeholders import fill
 from .caller import Caller, Probe
 from .read_back import ATTEMPTS, PAUSE
 

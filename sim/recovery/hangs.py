@@ -18,10 +18,10 @@ from typing import NamedTuple
 
 from ...properties.history import FAIL, Event, Incident, Operation, Value
 from ...properties.verdict import Evidence, Status, Verdict
-from ..execution.clients import Overdue
-from ..execution.stuck import describe_waits
 from ..record import Doubt, Record, Severity
 from ..schedule import Schedule
+from ..workload.clients import Overdue
+from ..workload.stuck import describe_waits
 from .caller import Caller, Result
 from .control import Excuses, call_control_rounds, call_suspects, list_due_keys, make_control
 from .glances import is_glance, limit_wait

@@ -7,10 +7,10 @@ from itertools import count
 from random import Random
 
 from ...properties.history import Operation, Value
-from ..execution.keys import is_pool, list_values, name_arguments
-from ..execution.placeholders import fill
-from ..execution.unique_values import renew_unique
 from ..scenario import OperationSpec
+from ..scenario.keys import is_pool, list_values, name_arguments
+from ..scenario.placeholders import fill
+from ..scenario.unique_values import renew_unique
 from .caller import Probe
 
 __all__ = ["Probes"]

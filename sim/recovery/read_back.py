@@ -15,12 +15,12 @@ from itertools import product
 from typing import NamedTuple
 
 from ...properties.history import INFO, OK, Observe, Value
-from ..execution.keys import list_read_back, list_values
-from ..execution.placeholders import fill_keys
-from ..execution.written_keys import WrittenKey, list_written_keys
 from ..noise import keyed_integer
 from ..scenario import OperationSpec, any_key
+from ..scenario.keys import list_read_back, list_values
+from ..scenario.placeholders import fill_keys
 from ..schedule import Call
+from ..workload.written_keys import WrittenKey, list_written_keys
 from .caller import Caller, Probe, Result
 
 __all__ = ["ATTEMPTS", "PAUSE", "ReadBack", "Unread", "await_keys", "list_unreadable", "read_key", "read_keys_back"]

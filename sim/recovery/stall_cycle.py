@@ -6,7 +6,7 @@ from collections.abc import Hashable, Iterable
 from dataclasses import dataclass, field
 
 from ...properties.history import Event, Observe, render
-from ..execution.message_kinds import classify_message
+from ..net.message_kinds import classify_message
 from ..world import World
 
 __all__ = ["StallCycle"]

@@ -6,7 +6,7 @@ from random import Random
 from typing import Any
 
 from ...properties.history import Value
-from ..base.http_client import HttpClient
+from ..http.client import HttpClient
 from ..machine import SimHost
 from ..noise import keyed_integer
 

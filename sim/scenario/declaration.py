@@ -1,6 +1,6 @@
 """The class `Scenario`, with its settings and their defaults.
 
-The annotated attributes are the one table of settings.  `execution/settings.py` derives the arguments of the pytest marker from it.
+The annotated attributes are the one table of settings.  `scenario/settings.py` derives the arguments of the pytest marker from it.
 """
 
 from __future__ import annotations
@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from ...properties.history import Value
 from ...properties.verdict import Property
+from ..engines.host_errors import NETWORK_ERRORS
 from ..fault import Cast, FaultMix
 from ..fs.models import POSIX
-from ..runtime.host_errors import NETWORK_ERRORS
 from .errors import ScenarioError
 from .hooks import ScenarioHooks
 from .operations import OperationSpec, collect_operations

@@ -1,4 +1,4 @@
-"""Declare the set-ups of a scenario, and collect them from its class.  `execution/set_ups.py` runs them."""
+"""Declare the set-ups of a scenario, and collect them from its class.  `workload/set_ups.py` runs them."""
 
 from __future__ import annotations
 

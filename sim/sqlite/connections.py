@@ -19,8 +19,8 @@ from types import MethodDescriptorType
 from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qsl, quote
 
+from ..engines.refused_calls import note_refusal
 from ..interpose.filesystem.host_files import files_of
-from ..runtime.refused_calls import note_refusal
 from ..threaded import blocking as threads
 from ..threaded.context import here
 from .native_vfs import HostVfs, calls

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
+from ..engines.patches import Patch
 from ..interpose import current as running
 from ..interpose.native import in_place
-from ..runtime.patches import Patch
 
 __all__ = ["PATCHES"]
 

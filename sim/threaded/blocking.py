@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ..runtime import host_threads
-from ..runtime.host_threads import HostThread
+from ..engines import host_threads
+from ..engines.host_threads import HostThread
 from .context import here
 
 if TYPE_CHECKING:
-    from ..runtime.engine import EngineHost
+    from ..engines.engine import EngineHost
     from .thread import SimThread
 
 __all__ = ["HostThread", "block", "current", "in_main_thread"]

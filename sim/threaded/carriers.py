@@ -20,8 +20,8 @@ from typing import Any, ClassVar, Protocol
 
 from ..cpython.thread_state import find_slots, release, state_words
 from ..cpython.tracing import Probe
-from ..runtime import driving as running
-from ..runtime.watchdog import NeverYieldsError, interrupt_thread, watchdog
+from ..engines import driving as running
+from ..engines.watchdog import NeverYieldsError, interrupt_thread, watchdog
 
 __all__ = ["VARIABLE", "Carrier", "GreenletCarrier", "RealCarrier", "choose_carrier"]
 

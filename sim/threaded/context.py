@@ -9,7 +9,7 @@ from functools import wraps
 from types import BuiltinFunctionType
 from typing import TYPE_CHECKING, Any
 
-from ..runtime.driving import in_debugger
+from ..engines.driving import in_debugger
 
 if TYPE_CHECKING:
     from .thread import SimThread

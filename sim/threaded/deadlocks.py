@@ -18,9 +18,9 @@ from types import FrameType
 from typing import TYPE_CHECKING
 
 from ..base.frames import walk_frames
-from ..runtime.wait_cycles import find_deadlocked, is_plain_lock, report_cycle
-from ..runtime.waits import Wait, has_signal_handlers
-from ..runtime.watchdog import watchdog
+from ..engines.wait_cycles import find_deadlocked, is_plain_lock, report_cycle
+from ..engines.waits import Wait, has_signal_handlers
+from ..engines.watchdog import watchdog
 from .context import here
 from .future_owners import FutureOwners
 from .task_waits import describe_tasks

@@ -16,11 +16,11 @@ from typing import TYPE_CHECKING, Any
 from weakref import WeakSet, WeakValueDictionary
 
 from ..base.frames import is_program, list_frames
-from ..runtime.coroutines import close_coroutine
-from ..runtime.engine import AppState, LivelockError, TimeLimiter
-from ..runtime.process_state import state_of
-from ..runtime.stacks import TaskStack, list_program_entries, list_running_frames
-from ..runtime.waits import Wait
+from ..engines.coroutines import close_coroutine
+from ..engines.engine import AppState, LivelockError, TimeLimiter
+from ..engines.process_state import state_of
+from ..engines.stacks import TaskStack, list_program_entries, list_running_frames
+from ..engines.waits import Wait
 from .carriers import GreenletCarrier, choose_carrier
 from .context import here
 from .deadlocks import check_at_end, list_waits
@@ -31,7 +31,7 @@ from .waiter import DONE, RequestTimeoutError, ThreadWaiter, calling_thread, run
 from .wrappers import advise_async_def
 
 if TYPE_CHECKING:
-    from ..runtime.engine import EngineHost
+    from ..engines.engine import EngineHost
     from .locks import Hold
 
 __all__ = ["ThreadEngine"]

@@ -14,7 +14,7 @@ from functools import cached_property
 from types import FrameType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ..runtime.waits import Wait, identify_frame
+from ..engines.waits import Wait, identify_frame
 
 if TYPE_CHECKING:
     from .thread import SimThread

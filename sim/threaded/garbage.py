@@ -22,9 +22,9 @@ from types import AsyncGeneratorType, CoroutineType, FunctionType, GeneratorType
 from typing import TYPE_CHECKING, Any
 
 from ..cpython.objects import clear_weak_reference
+from ..engines.finalizers import abandon
+from ..engines.process_state import state_of
 from ..recording.outcomes import Handling
-from ..runtime.finalizers import abandon
-from ..runtime.process_state import state_of
 from .code_files import classify
 
 if TYPE_CHECKING:

@@ -14,7 +14,7 @@ from collections.abc import Iterable
 from types import CodeType, FrameType, FunctionType, MethodType
 from typing import TYPE_CHECKING, Any, ClassVar, Protocol
 
-from ..runtime.watchdog import watchdog
+from ..engines.watchdog import watchdog
 from .code_files import CodeFile, classify
 from .context import here
 

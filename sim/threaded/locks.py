@@ -14,7 +14,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any
 
-from ..runtime.patches import Patch, patch_each
+from ..engines.patches import Patch, patch_each
 from .context import for_threads
 from .thread import SimThread
 from .timeouts import check_timeout

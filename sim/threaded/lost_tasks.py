@@ -20,7 +20,7 @@ from collections import Counter
 from types import FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any
 
-from ..runtime.process_state import state_of
+from ..engines.process_state import state_of
 
 if TYPE_CHECKING:
     from .engine import ThreadEngine

@@ -34,7 +34,7 @@ from ..base.decisions import CodeUse, CollectionNoise, Place, PreemptNoise
 from ..cpython.operands import write_back_locals
 from ..cpython.switch_points import InnerPoint, find_switch_points
 from ..cpython.tracing import callback_depth
-from ..runtime.stacks import list_running_frames
+from ..engines.stacks import list_running_frames
 from .code_files import CodeFile, can_suspend
 from .context import here
 from .garbage import Collector

@@ -9,9 +9,9 @@ from types import FrameType
 from typing import TYPE_CHECKING, Any
 
 from ..base.frames import list_frames
-from ..runtime.patches import Patch
-from ..runtime.wait_cycles import calls_release
-from ..runtime.waits import FUTURE, FUTURES, JOIN, RUNNABLE, Goal, Wait, find_call, identify_frame
+from ..engines.patches import Patch
+from ..engines.wait_cycles import calls_release
+from ..engines.waits import FUTURE, FUTURES, JOIN, RUNNABLE, Goal, Wait, find_call, identify_frame
 from .context import here
 from .future_owners import FutureOwners, Owners, find_running_loop, is_in_callback
 

@@ -11,8 +11,8 @@ from types import FrameType
 from typing import TYPE_CHECKING
 
 from ..base.frames import walk_frames
-from ..runtime.deadlines import describe_deadline
-from ..runtime.engine import Watch, Watched
+from ..engines.deadlines import describe_deadline
+from ..engines.engine import Watch, Watched
 from .context import here
 from .deadlocks import check_new_wait
 

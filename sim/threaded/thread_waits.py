@@ -15,8 +15,8 @@ from types import FrameType
 from typing import TYPE_CHECKING, Any
 
 from ..base.frames import is_program
-from ..runtime.wait_cycles import calls_release, is_plain_lock
-from ..runtime.waits import (
+from ..engines.wait_cycles import calls_release, is_plain_lock
+from ..engines.waits import (
     FUTURE,
     FUTURES,
     JOIN,

@@ -12,7 +12,7 @@ from typing import Any
 
 import trio
 
-from ..runtime.engine import TIMED_OUT
+from ..engines.engine import TIMED_OUT
 from .context import here
 from .thread import SimThread
 

@@ -14,9 +14,9 @@ import trio
 from trio.lowlevel import ParkingLot, Task
 
 from ..base.frames import is_program
-from ..runtime.host_threads import frames_awaited_by
-from ..runtime.wait_cycles import find_deadlocked
-from ..runtime.waits import JOIN, RUNNABLE, Goal, Wait, find_call, identify_frame
+from ..engines.host_threads import frames_awaited_by
+from ..engines.wait_cycles import find_deadlocked
+from ..engines.waits import JOIN, RUNNABLE, Goal, Wait, find_call, identify_frame
 
 __all__ = ["find_task_cycle", "list_task_waits"]
 

@@ -1,4 +1,4 @@
-"""Stall a trio loop before its ticks, and let the calls in its worker threads take time.  `runtime/delays.py` makes the decisions."""
+"""Stall a trio loop before its ticks, and let the calls in its worker threads take time.  `engines/delays.py` makes the decisions."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from typing import Any
 import trio
 from trio._core._run import GLOBAL_RUN_CONTEXT, Runner
 
-from ..runtime.deadlines import MAX_PENDING, Deadline, Kind, describe_deadline, locate_caller
-from ..runtime.delays import DelaySource
-from ..runtime.host_threads import HostThread, current
+from ..engines.deadlines import MAX_PENDING, Deadline, Kind, describe_deadline, locate_caller
+from ..engines.delays import DelaySource
+from ..engines.host_threads import HostThread, current
 from .timers import OrderedDeadlines, Timer
 from .waiters import SleepTimer, TimeLimit
 

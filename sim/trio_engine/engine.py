@@ -23,11 +23,11 @@ from trio._core._traps import CancelShieldedCheckpoint, PermanentlyDetachCorouti
 from trio.lowlevel import RunVar
 
 from ..base.frames import innermost_location
-from ..runtime.engine import AppState, EngineHost, LivelockError
-from ..runtime.finalizers import abandon
-from ..runtime.stacks import TaskStack
-from ..runtime.wait_cycles import report_cycle
-from ..runtime.waits import Wait
+from ..engines.engine import AppState, EngineHost, LivelockError
+from ..engines.finalizers import abandon
+from ..engines.stacks import TaskStack
+from ..engines.wait_cycles import report_cycle
+from ..engines.waits import Wait
 from .batches import BY_AGE, TaskTrap, draw_unused_order
 from .clock import HostClock
 from .deadlocks import find_task_cycle, list_task_waits

@@ -18,15 +18,8 @@ from trio._core._run import GLOBAL_RUN_CONTEXT, CancelStatus, Task
 from trio._highlevel_serve_listeners import _run_handler
 
 from ..base.frames import list_frames
-from ..runtime.cancellations import (
-    Countdown,
-    HandlerCancellations,
-    find_connection,
-    is_accept_loop,
-    locate_await,
-    waits_for_connection,
-)
-from ..runtime.engine import EngineHost
+from ..engines.cancellations import Countdown, HandlerCancellations, find_connection, is_accept_loop, locate_await, waits_for_connection
+from ..engines.engine import EngineHost
 from .runner import HostRunner
 from .timers import OrderedDeadlines, Timer
 

@@ -13,7 +13,7 @@ from trio import Cancelled, CancelScope
 from trio._core._run import GLOBAL_RUN_CONTEXT, CancelStatus, Task
 from trio.lowlevel import enable_ki_protection
 
-from ..runtime.patches import Patch
+from ..engines.patches import Patch
 from .runner import HostRunner
 
 __all__ = ["PATCHES"]

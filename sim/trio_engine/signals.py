@@ -14,7 +14,7 @@ import outcome
 import trio
 from trio.lowlevel import Task
 
-from ..runtime.engine import Engine
+from ..engines.engine import Engine
 from .runner import HostRunner
 
 __all__ = ["interrupt_main_task"]

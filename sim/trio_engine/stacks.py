@@ -7,8 +7,8 @@ from types import FrameType
 
 from trio._core._run import Task
 
-from ..runtime.host_threads import frames_awaited_by
-from ..runtime.stacks import TaskStack, list_program_entries, list_running_frames
+from ..engines.host_threads import frames_awaited_by
+from ..engines.stacks import TaskStack, list_program_entries, list_running_frames
 
 __all__ = ["list_task_stacks"]
 

@@ -13,8 +13,8 @@ from trio._core._parking_lot import GLOBAL_PARKING_LOT_BREAKER
 from trio._core._run import GLOBAL_RUN_CONTEXT, Task
 
 from ..base.frames import await_chain
-from ..runtime.coroutines import close_coroutine
-from ..runtime.finalizers import abandon
+from ..engines.coroutines import close_coroutine
+from ..engines.finalizers import abandon
 from .batches import BY_AGE
 from .runner import HostRunner
 

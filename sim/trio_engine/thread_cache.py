@@ -14,15 +14,15 @@ from trio import _file_io, _path, _threads
 from trio._core import _thread_cache
 from trio._core._run import GLOBAL_RUN_CONTEXT
 
-from ..runtime import driving as running
-from ..runtime import host_threads as threads
+from ..engines import driving as running
+from ..engines import host_threads as threads
 from .timers import get_deadlines
 
 __all__ = ["from_thread_run", "from_thread_run_sync", "host_threads"]
 
 
 class HostThreads:
-    """A replacement for trio's thread cache.  See `sim/runtime/host_threads.py`."""
+    """A replacement for trio's thread cache.  See `sim/engines/host_threads.py`."""
 
     _idle_workers: ClassVar[dict[object, object]] = {}  # trio clears this after a fork
     thread = 0

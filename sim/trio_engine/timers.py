@@ -17,7 +17,7 @@ import trio
 from trio._core._run import DEADLINE_HEAP_MIN_PRUNE_THRESHOLD, CancelReason, Deadlines, Runner, Task
 from trio.lowlevel import Abort
 
-from ..runtime.deadlines import Deadline
+from ..engines.deadlines import Deadline
 
 __all__ = ["DEADLINE_REASON", "OrderedDeadlines", "Timer", "get_deadlines"]
 

@@ -17,8 +17,8 @@ from trio._core._run import GLOBAL_RUN_CONTEXT, Runner, Task
 from trio._core._traps import WaitTaskRescheduled
 from trio.lowlevel import Abort
 
-from ..runtime.engine import TIMED_OUT
-from ..runtime.patches import Patch, for_hosts_with_real
+from ..engines.engine import TIMED_OUT
+from ..engines.patches import Patch, for_hosts_with_real
 from .thread_cache import host_threads
 from .timers import DEADLINE_REASON, Timer, get_deadlines
 

@@ -260,7 +260,7 @@ def test_an_exit_in_the_scenarios_module_is_not_a_verdict(killpoint, code):
     "command", ["explore --examples 2 --jobs 2", "explore --examples 2 --results r.db", "crashes --operations 1", "determinism --seeds 2"]
 )
 def test_an_error_in_a_worker_does_not_exit_with_1(command):
-    Path("systems.py").write_text(f"{SYSTEMS}\nfrom killpoint.sim.lifecycle import records\nrecords.Statistics = None\n")
+    Path("systems.py").write_text(f"{SYSTEMS}\nfrom killpoint.sim.session import records\nrecords.Statistics = None\n")
     name, *options = command.split()
     ended = subprocess.run(
         [sys.executable, "-m", "killpoint", name, "systems.py:Echo", *options], capture_output=True, text=True, check=False

@@ -18,9 +18,9 @@ from killpoint.properties.history import Incident
 from killpoint.report.campaigns.stats import Tally
 from killpoint.report.text import run_lines
 from killpoint.sim import codec
-from killpoint.sim.execution.keys import list_readers
 from killpoint.sim.faults import Kill
 from killpoint.sim.record import Record
+from killpoint.sim.scenario.keys import list_readers
 from killpoint.sim.session import run
 
 

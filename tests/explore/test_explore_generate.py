@@ -15,8 +15,8 @@ from killpoint import faults
 from killpoint.explore.generate import MAX_ACTIONS, Draft, generate
 from killpoint.explore.inspection.arguments import argument_pool
 from killpoint.model.civictrust.scenario import CivicTrust
-from killpoint.sim.execution.schedule_validation import find_unknown_names
 from killpoint.sim.scenario import Scenario, ScenarioError
+from killpoint.sim.scenario.schedule_validation import find_unknown_names
 from killpoint.sim.schedule import Call, Inject
 
 MANY = 300

@@ -13,9 +13,9 @@ import trio
 from killpoint import Scenario, faults, operation
 from killpoint.debugging.diff import _Checksums, _StackAt
 from killpoint.explore.explain.observer import CrashObserver
+from killpoint.sim.engines.driving import stopped_by_debugger
 from killpoint.sim.faults import Kill, PowerLoss
 from killpoint.sim.rerun import Observer, rerun
-from killpoint.sim.runtime.driving import stopped_by_debugger
 from killpoint.sim.schedule import Inject, Schedule
 from killpoint.sim.session import run
 

@@ -28,7 +28,9 @@ from killpoint.explore.generate import generate
 from killpoint.explore.shrink.passes.arguments import shorten_arguments
 from killpoint.explore.shrink.shrinker import Shrinker
 from killpoint.properties import Isolation
-from killpoint.sim.execution import argument_pool, fill, find_keys, number_in_order, renew_unique
+from killpoint.sim.scenario.argument_pools import argument_pool
+from killpoint.sim.scenario.placeholders import fill, find_keys
+from killpoint.sim.scenario.unique_values import number_in_order, renew_unique
 from killpoint.sim.schedule import Load
 from killpoint.sim.session import Session, run
 

@@ -7,8 +7,8 @@ import trio
 
 from killpoint import Call, Inject, Scenario, Schedule, Trigger, any_key, faults, operation, unique
 from killpoint.sim import codec
-from killpoint.sim.execution import classify_message
 from killpoint.sim.faults import Kill, Pause
+from killpoint.sim.net.message_kinds import classify_message
 from killpoint.sim.session import run
 
 

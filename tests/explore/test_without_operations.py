@@ -18,11 +18,11 @@ from killpoint.properties.history import Incident
 from killpoint.properties.verdict import Status
 from killpoint.report.text import failing_lines
 from killpoint.sim import codec
-from killpoint.sim.execution import duration
-from killpoint.sim.execution.validation import first_scenario_problem
 from killpoint.sim.scenario import ScenarioError
+from killpoint.sim.scenario.validation import first_scenario_problem
 from killpoint.sim.schedule import Call, Inject, Schedule
 from killpoint.sim.session import run
+from killpoint.sim.workload import duration
 
 
 @pytest.fixture(autouse=True)

@@ -3,7 +3,7 @@
 import pytest
 
 from killpoint import Scenario
-from killpoint.sim.execution.settings import MARKER_SETTINGS
+from killpoint.sim.scenario.settings import MARKER_SETTINGS
 
 pytest_plugins = ["pytester"]
 

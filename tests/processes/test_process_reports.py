@@ -11,7 +11,7 @@ from killpoint.properties import Progress
 from killpoint.report.campaigns.stats import Tally
 from killpoint.report.failures.notes import logged_error_lines
 from killpoint.report.failures.sections import fit_violation
-from killpoint.sim.runtime.watchdog import watchdog
+from killpoint.sim.engines.watchdog import watchdog
 from killpoint.sim.session import run
 
 pytestmark = pytest.mark.slow

@@ -14,10 +14,10 @@ import pytest
 from killpoint.explore import generate
 from killpoint.explore.campaign.loop import search
 from killpoint.explore.nemeses.director import live_run
-from killpoint.sim.execution import measurements
 from killpoint.sim.processes import read_cache
 from killpoint.sim.schedule import Inject
 from killpoint.sim.session import run
+from killpoint.sim.trials import measurements
 from killpoint.sim.world import World
 
 pytestmark = pytest.mark.medium
@@ -175,7 +175,7 @@ def test_a_damaged_entry_is_replaced(project, measure):
 
 def test_a_run_that_the_watchdog_has_ended_is_not_stored(project, measure, monkeypatch):
     (project / "server.py").write_text("while True: pass")
-    monkeypatch.setattr("killpoint.sim.runtime.watchdog.watchdog.limit", 0.2)
+    monkeypatch.setattr("killpoint.sim.engines.watchdog.watchdog.limit", 0.2)
     measure(process=False)
     assert not list(project.with_name("cache").iterdir())
 

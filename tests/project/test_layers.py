@@ -1,7 +1,7 @@
 """Each part of `sim/` and of `explore/` imports only from earlier parts, so the parts have no import cycle.
 
 The order is read from the docstring of the package's `__init__.py`.  The parts of `killpoint/`, `properties/` and `report/` may be in any
-order that has no cycle.  So may the files of `sim/runtime/` and `sim/trio_engine/`.
+order that has no cycle.  So may the files of `sim/engines/` and `sim/trio_engine/`.
 """
 
 import ast
@@ -81,7 +81,7 @@ def sort_files(trees: dict[str, ast.Module]) -> list[str]:
     return list(sorter.static_order())
 
 
-@pytest.mark.parametrize(("package", "lower"), [("runtime", "delays"), ("trio_engine", "timers")])
+@pytest.mark.parametrize(("package", "lower"), [("engines", "delays"), ("trio_engine", "timers")])
 def test_the_files_have_no_import_cycle(package, lower):
     trees = {path: tree for path, tree in modules("sim").items() if part_of(path) == package}
     order = sort_files(trees)

@@ -9,7 +9,7 @@ import sys
 import pytest
 from project_files import ROOT
 
-from killpoint.sim.execution.settings import MARKER_SETTINGS, SCENARIO_SETTINGS
+from killpoint.sim.scenario.settings import MARKER_SETTINGS, SCENARIO_SETTINGS
 
 
 def read_section(page, heading):

@@ -102,7 +102,7 @@ def test_the_world_sees_the_vocabulary_of_properties_and_no_checkers() -> None:
     vocabulary |= {"properties._secrets.masking", "properties._support.plugins", "properties._support.renamed", "properties.judged"}
     for name, target in arrows("sim"):
         if ours(target) and not is_in(target, "sim"):
-            crash = name == "sim/lifecycle/startup.py" and target == "properties.invariants.safety"
+            crash = name == "sim/session/startup.py" and target == "properties.invariants.safety"
             assert target in vocabulary or crash, f"{name} imports {target}"
 
 
@@ -197,7 +197,7 @@ def test_private_names_and_messages_of_hypothesis_are_used_in_one_module() -> No
     )
     using = {name for name in modules(*LINKED, "killpoint") if private.search((ROOT / name).read_text("utf-8"))}
     # The other two must not import Hypothesis.  They only set or look for an attribute, so a renamed one cannot make them raise.
-    assert using == {"killpoint/testing/hypothesis_adapter.py", "killpoint/pytest_plugin/__init__.py", "sim/execution/validation.py"}
+    assert using == {"killpoint/testing/hypothesis_adapter.py", "killpoint/pytest_plugin/__init__.py", "sim/scenario/validation.py"}
 
 
 def test_bytecode_and_the_c_api_of_cpython_are_used_in_one_package() -> None:
@@ -257,12 +257,12 @@ ALLOWED = {
     ("sim/processes/guest/killpoint_errors.py", "threading"): "reports the exceptions of an app's threads, and starts none",
     ("sim/processes/guest/killpoint_preloader.py", "random"): "counts the draws of imports",
     ("sim/processes/guest/zygote.py", "random"): "seeds it from the host's entropy at each start",
-    ("sim/runtime/driving.py", "threading"): "asks which thread is calling",
+    ("sim/engines/driving.py", "threading"): "asks which thread is calling",
     **{
         (f"explore/{name}.py", "threading"): "recognizes the functions of simulated threads and locks"
         for name in ("marked/overlap", "marked/unfinished", "switches/lock_orders")
     },
-    ("sim/runtime/watchdog.py", "threading"): "interrupts a host that never yields",
+    ("sim/engines/watchdog.py", "threading"): "interrupts a host that never yields",
     **{
         (f"sim/interpose/{name}.py", module): "replaces the module's functions inside hosts only"
         for name, modules in (
@@ -287,12 +287,12 @@ ALLOWED = {
     ("sim/processes/guest/sitecustomize.py", "time"): "runs in a host, whose clocks are virtual",
     **{
         (f"sim/{name}.py", "time"): "compares a command's start with the files that it read"
-        for name in ("apps/process_app", "apps/zygotes", "execution/learning", "execution/measurements", "servers/schemas")
+        for name in ("apps/process_app", "apps/zygotes", "trials/learning", "trials/measurements", "servers/schemas")
     },
     ("sim/state/memos.py", "datetime"): "recognizes a time zone by its type",
     **{(f"sim/servers/{name}.py", "time"): "compares the server's clock with a simulated client's" for name in ("postgres", "redis")},
     ("sim/cpython/tracing.py", "threading"): "keeps a view of each real thread's state",
-    ("sim/runtime/host_threads.py", "threading"): "runs the calls of trio.to_thread, one at a time",
+    ("sim/engines/host_threads.py", "threading"): "runs the calls of trio.to_thread, one at a time",
     ("sim/interpose/threaded/asyncio_iterations.py", "time"): "the clock of event loops outside hosts",
     ("sim/interpose/process/interpreter.py", "threading"): "replaces its stack size for hosts",
     ("sim/interpose/process/unsupported.py", "time"): "refuses to set a clock",

@@ -11,7 +11,7 @@ from server_clients import open_cluster
 
 from killpoint import Call, Inject, Noise, Scenario, Schedule, app, faults, operation, servers
 from killpoint.properties import Status
-from killpoint.sim.runtime.watchdog import watchdog
+from killpoint.sim.engines.watchdog import watchdog
 from killpoint.sim.servers import postgres
 from killpoint.sim.session import run
 

@@ -11,7 +11,7 @@ import httpx
 import pytest
 
 from killpoint import Scenario, operation
-from killpoint.sim.execution import shared_state_of
+from killpoint.sim.apps.shared_state import shared_state_of
 from killpoint.sim.schedule import Call, Schedule
 from killpoint.sim.session import run
 

@@ -12,10 +12,10 @@ from killpoint.explore.shrink.unroll import unroll_all
 from killpoint.explore.storage.stale import stale_warning, strike_notes
 from killpoint.report.text import run_lines
 from killpoint.sim import codec
-from killpoint.sim.execution.loads import list_turns
 from killpoint.sim.faults import Pause
 from killpoint.sim.scenario import ScenarioError
 from killpoint.sim.session import Session, run
+from killpoint.sim.workload.loads import list_turns
 
 
 async def serve(host):

@@ -6,8 +6,8 @@ import pytest
 
 from killpoint import Scenario, any_key, operation, unique
 from killpoint.explore.nemeses.keys import KeyDrawer
-from killpoint.sim.execution.keys import is_known_write, is_read, list_readers, may_remove
 from killpoint.sim.scenario import ScenarioError
+from killpoint.sim.scenario.keys import is_known_write, is_read, list_readers, may_remove
 
 
 def declare(name, **keywords):

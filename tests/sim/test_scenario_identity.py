@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 import killpoint
 from killpoint import Scenario, operation
-from killpoint.sim.execution.identity import digest_value
+from killpoint.sim.trials.identity import digest_value
 
 
 class Slotted:

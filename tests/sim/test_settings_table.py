@@ -3,8 +3,8 @@
 import re
 
 from killpoint import Scenario
-from killpoint.sim.execution import settings
-from killpoint.sim.execution.settings import MARKER_SETTINGS, SCENARIO_SETTINGS
+from killpoint.sim.scenario import settings
+from killpoint.sim.scenario.settings import MARKER_SETTINGS, SCENARIO_SETTINGS
 
 
 def test_every_public_value_of_scenario_is_in_the_table():

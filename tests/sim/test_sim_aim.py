@@ -8,10 +8,10 @@ import pytest
 import trio
 
 from killpoint import Client, Host, Scenario, faults, operation
-from killpoint.sim.execution.schedule_validation import find_unknown_names
 from killpoint.sim.faults import PowerLoss
 from killpoint.sim.injecting.targeting import UNSYNCED
 from killpoint.sim.record import Strike
+from killpoint.sim.scenario.schedule_validation import find_unknown_names
 from killpoint.sim.schedule import Boundary, Inject, Schedule
 from killpoint.sim.session import run
 

@@ -6,11 +6,11 @@ from typing import ClassVar
 
 import trio
 
-from killpoint.sim.execution.call_targets import ClientSendTrace
 from killpoint.sim.record import Record
 from killpoint.sim.scenario import Client, Scenario, operation
 from killpoint.sim.schedule import Call, Schedule
 from killpoint.sim.session import run
+from killpoint.sim.workload.call_targets import ClientSendTrace
 
 
 async def listen(host):

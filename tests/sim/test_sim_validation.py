@@ -8,8 +8,8 @@ from killpoint import Client, Host, Scenario, faults, operation, planted
 from killpoint.explore.catalog import find_scenario, scenario_names
 from killpoint.explore.generate import generate
 from killpoint.properties import Linearizable, Register
-from killpoint.sim.execution.validation import scenario_problems
 from killpoint.sim.scenario import ScenarioError
+from killpoint.sim.scenario.validation import scenario_problems
 from killpoint.sim.schedule import Schedule
 from killpoint.sim.session import run
 

@@ -5,8 +5,8 @@ import sys
 
 import pytest
 
-from killpoint.sim.execution import list_spelling_warnings
 from killpoint.sim.scenario import ScenarioError
+from killpoint.sim.scenario.validation import list_spelling_warnings
 
 PRELUDE = """
 import random

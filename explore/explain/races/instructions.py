@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from types import CodeType, FrameType
 from typing import Any, Protocol
 
-from ....sim.runtime import HostThread
+from ....sim.engines import HostThread
 from ....sim.threaded import RealCarrier
 from .files import is_observed
 

@@ -15,10 +15,10 @@ from ....sim.base.frames import is_simulator
 from ....sim.base.thread_observer import ThreadObserver
 from ....sim.cpython.bytecode import Instruction, describe_code
 from ....sim.cpython.switch_points import find_point_after
+from ....sim.engines.debugging import call_as_debugger
 from ....sim.interpose.inspection import creates_thread_or_task, handles_job
 from ....sim.recording.trace import TraceEvent
 from ....sim.rerun import Observer
-from ....sim.runtime.debugging import call_as_debugger
 from ....sim.schedule import CollectionNoise, DelayNoise, Override, Place, PreemptNoise
 from ..recording import get_type_name
 from .actors import Actors

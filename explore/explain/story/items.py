@@ -17,9 +17,9 @@ from ....properties.history import Operation, Value
 from ....properties.verdict import flatten_items
 from ....report.formatting import value_text
 from ....report.segments import segment_of
-from ....sim.execution import map_unique
 from ....sim.record import Record
 from ....sim.scenario import Scenario
+from ....sim.scenario.unique_values import map_unique
 from ....sim.schedule import Call, Schedule
 from ...shrink.unroll import unroll_all
 from ..changes.places import Layouts

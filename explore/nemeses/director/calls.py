@@ -11,8 +11,9 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
 from ....properties.history import OK, Outcome, Value
-from ....sim.execution import has_unique, is_pool, is_read, list_chosen_keys, list_readers
 from ....sim.scenario import Effect, OperationSpec
+from ....sim.scenario.keys import is_pool, is_read, list_chosen_keys, list_readers
+from ....sim.scenario.unique_values import has_unique
 from ....sim.schedule import Call
 from ..context import Context
 from .live_run import LiveRun

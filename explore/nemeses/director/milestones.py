@@ -13,8 +13,8 @@ from collections import Counter
 from collections.abc import Callable, Collection, Hashable
 from dataclasses import dataclass, field
 
-from ....sim.execution import classify_message
 from ....sim.machine import Machine
+from ....sim.net.message_kinds import classify_message
 from ....sim.schedule import Boundary
 from ....sim.world import World
 

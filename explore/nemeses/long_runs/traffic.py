@@ -14,8 +14,8 @@ from statistics import median
 from msgspec.structs import replace
 
 from ....properties.history import INFO, OK, Complete, Invoke
-from ....sim.execution import is_pool, is_read, list_chosen_keys, may_remove
 from ....sim.scenario import OperationSpec
+from ....sim.scenario.keys import is_pool, is_read, list_chosen_keys, may_remove
 from ....sim.schedule import MAX_COUNT, Call, Load
 from ..context import Context
 from ..director.calls import divide_operations

@@ -11,10 +11,10 @@ from math import inf
 from random import Random
 from typing import NamedTuple
 
-from ....sim.execution import classify_message
 from ....sim.fault import Cast, Fault, draw_from_mix
 from ....sim.faults import Partition
 from ....sim.machine import Machine
+from ....sim.net.message_kinds import classify_message
 from ....sim.processes import find_process_hosts
 from ....sim.scenario import OperationSpec
 from ....sim.schedule import Boundary

@@ -8,8 +8,11 @@ from itertools import combinations
 from msgspec.structs import replace
 
 from ....properties.history import Value
-from ....sim.execution import argument_pool, find_layout, is_pool, list_parts, matches, replace_parts
 from ....sim.scenario import OperationSpec
+from ....sim.scenario.argument_pools import argument_pool
+from ....sim.scenario.keys import is_pool
+from ....sim.scenario.nested_values import list_parts, replace_parts
+from ....sim.scenario.placeholders import find_layout, matches
 from ....sim.schedule import Call, Load, Schedule
 from ..runner import CandidateRunner
 from ..simplify import replace_action

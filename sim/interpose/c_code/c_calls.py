@@ -25,7 +25,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ...base.doubts import Doubt, Severity
 from ...cpython.objects import keep_forever
-from ...runtime.patches import Patch, Toggle
+from ...engines.patches import Patch, Toggle
 from .. import current as running
 from .. import escapes
 from ..filesystem.host_files import files_of

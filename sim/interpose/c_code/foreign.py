@@ -10,7 +10,7 @@ import ctypes
 from collections.abc import Iterable
 from typing import Any
 
-from ...runtime.patches import Patch
+from ...engines.patches import Patch
 from .. import escapes
 
 __all__ = ["PATCHES", "guard_all"]

@@ -20,8 +20,8 @@ from functools import cache, partial
 from typing import Any
 
 from ...cpython.objects import TypeMethods, find_hash_slot, keep_forever
+from ...engines.process_state import state_of
 from ...noise import keyed_integer
-from ...runtime.process_state import state_of
 from .. import current as running
 from ..escapes import raise_after_c_call
 

@@ -17,9 +17,9 @@ from functools import cache, wraps
 from typing import TYPE_CHECKING
 
 from ...base.frames import is_program
+from ...engines.patches import Patch
+from ...engines.process_state import state_of
 from ...noise import keyed_integer
-from ...runtime.patches import Patch
-from ...runtime.process_state import state_of
 from .. import current as running
 
 if TYPE_CHECKING:

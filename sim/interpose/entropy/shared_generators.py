@@ -17,9 +17,9 @@ from types import BuiltinMethodType
 from typing import TYPE_CHECKING, Any
 
 from ...base.subclasses import list_subclasses
+from ...engines.patches import Toggle
+from ...engines.process_state import state_of
 from ...noise import keyed_integer
-from ...runtime.patches import Toggle
-from ...runtime.process_state import state_of
 from .. import current as running
 from ..native import Native
 

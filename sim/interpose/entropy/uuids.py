@@ -12,8 +12,8 @@ from functools import partial
 from types import FunctionType
 from typing import TYPE_CHECKING, Any
 
-from ...runtime.patches import Real, Toggle, for_hosts_with_real
-from ...runtime.process_state import state_of
+from ...engines.patches import Real, Toggle, for_hosts_with_real
+from ...engines.process_state import state_of
 
 if TYPE_CHECKING:
     from ...machine import Machine

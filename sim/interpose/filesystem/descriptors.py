@@ -8,8 +8,8 @@ import sys
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any
 
+from ...engines.patches import Real, for_hosts_with_real, patch_each
 from ...fs.paths import fail
-from ...runtime.patches import Real, for_hosts_with_real, patch_each
 from .. import escapes
 from .files import as_bytes, is_real
 from .host_files import FIRST_DESCRIPTOR, files_of

@@ -11,8 +11,8 @@ import sys
 from math import inf
 from typing import TYPE_CHECKING, Any
 
+from ...engines.patches import Real, for_hosts_with_real, patch_each
 from ...fs.paths import fail
-from ...runtime.patches import Real, for_hosts_with_real, patch_each
 from .descriptors import file_of, number_of
 from .lock_table import RecordLock
 from .open_file import OpenFile

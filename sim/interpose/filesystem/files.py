@@ -18,10 +18,10 @@ from functools import partial
 from operator import index
 from typing import TYPE_CHECKING, Any
 
+from ...engines.patches import Patch, Real, Toggle, for_hosts_class, for_hosts_with_real
 from ...fs.filesystem import PRESENT
 from ...fs.nodes import BLOCK, Directory
 from ...fs.paths import fail
-from ...runtime.patches import Patch, Real, Toggle, for_hosts_class, for_hosts_with_real
 from ..packages.numpy_files import adapt_numpy, restore_numpy
 from .host_files import FIRST_DESCRIPTOR, HostFiles, files_of
 from .open_file import OpenFile

@@ -10,12 +10,12 @@ from operator import index
 from stat import S_ISGID
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from ...engines.process_state import state_of
 from ...fs.generated import GeneratedDirectory
 from ...fs.nodes import Directory, Inode, Node, Symlink
 from ...fs.paths import Location, decode, fail, locate
 from ...kernel.descriptors import check_room
 from ...noise import keyed_integer
-from ...runtime.process_state import state_of
 from ...threaded import blocking as threads
 from ..packages.psutil_calls import adapt_psutil
 from .lock_table import FileLocks

@@ -6,9 +6,9 @@ import errno
 import os
 from typing import TYPE_CHECKING, Any, Self
 
+from ...engines.patches import Real, for_hosts_with_real, patch_each
 from ...fs.nodes import Directory, Inode, Node, Symlink
 from ...fs.paths import fail
-from ...runtime.patches import Real, for_hosts_with_real, patch_each
 from ...threaded.context import as_real_thread
 from .. import current as running
 from ..packages.metadata_backport import is_metadata_search

@@ -13,10 +13,10 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Self
 
+from ...engines.patches import Patch, for_hosts_class
 from ...fs.mappings import Mapping
 from ...fs.nodes import BLOCK, Inode
 from ...fs.paths import fail
-from ...runtime.patches import Patch, for_hosts_class
 from .descriptors import file_of
 from .open_file import OpenFile
 

@@ -14,10 +14,10 @@ from operator import index
 from typing import TYPE_CHECKING, Any
 
 from ... import disk
+from ...engines.patches import Real, for_hosts_with_real, patch_each
 from ...fs.holes import list_holes
 from ...fs.nodes import BLOCK, Directory, Inode, Node, Symlink
 from ...fs.paths import NAME_MAX, PATH_MAX, decode, fail
-from ...runtime.patches import Real, for_hosts_with_real, patch_each
 from .descriptors import file_of
 from .files import is_real
 from .host_files import files_of

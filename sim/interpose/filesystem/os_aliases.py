@@ -8,7 +8,7 @@ import tempfile
 from collections.abc import Iterable, Iterator
 from types import FunctionType
 
-from ...runtime.patches import Patch
+from ...engines.patches import Patch
 
 __all__ = ["list_aliases"]
 

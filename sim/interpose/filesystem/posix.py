@@ -14,9 +14,9 @@ from functools import partial, wraps
 from operator import index
 from typing import TYPE_CHECKING, Any
 
+from ...engines.patches import Real, for_hosts_with_real, patch_each
 from ...fs.nodes import Device, Directory, Inode, Node
 from ...fs.paths import PATH_MAX, Location, decode, fail
-from ...runtime.patches import Real, for_hosts_with_real, patch_each
 from . import descriptors, listing
 from .host_files import HostFiles, files_of
 from .project_overlay import note_changed

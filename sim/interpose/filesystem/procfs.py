@@ -13,10 +13,10 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from ...engines.patches import Patch
+from ...engines.process_state import state_of
 from ...fs.generated import GeneratedDirectory, Tree
 from ...fs.nodes import BLOCK
-from ...runtime.patches import Patch
-from ...runtime.process_state import state_of
 from ...threaded.context import here
 from ..native import in_place
 

@@ -18,7 +18,7 @@ from contextlib import suppress
 from functools import wraps
 from typing import Any
 
-from ...runtime.patches import Patch
+from ...engines.patches import Patch
 from .. import current as running
 from .. import escapes
 

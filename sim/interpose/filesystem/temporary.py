@@ -6,7 +6,7 @@ import os
 import tempfile
 from typing import Any
 
-from ...runtime.patches import Patch
+from ...engines.patches import Patch
 from .. import current as running
 from .files import temporary_folder, temporary_names
 

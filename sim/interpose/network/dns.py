@@ -5,8 +5,8 @@ from __future__ import annotations
 import socket
 from typing import TYPE_CHECKING, Any
 
+from ...engines.patches import Patch, for_hosts
 from ...kernel.address import addresses_of, canonical, machine_at, parse_numeric, resolve
-from ...runtime.patches import Patch, for_hosts
 
 if TYPE_CHECKING:
     from ...machine import Machine

@@ -16,13 +16,13 @@ from functools import partial
 from operator import index
 from typing import Any, Self, TypeVar
 
+from ...engines.refused_calls import note_refusal
 from ...kernel.datagram_socket import DatagramSocket
 from ...kernel.description import AT_ONCE, PEEK, WAIT_ALL, Bytes, Deadline, Hold
 from ...kernel.errors import check_int, check_socket_timeout, raise_errno, refuse
 from ...kernel.socket import TRUNCATE, Message, SimSocket
 from ...kernel.stack import NetworkStack
 from ...kernel.stream_socket import StreamSocket
-from ...runtime.refused_calls import note_refusal
 from ...threaded.buffered import SharedPair, SharedReader, SharedWriter
 from .. import current as running
 

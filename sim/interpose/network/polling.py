@@ -14,10 +14,10 @@ from errno import EBADF, EEXIST, EINVAL, ENOENT, EPERM
 from operator import index
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
+from ...engines.patches import Patch, for_hosts, patch_each
+from ...engines.refused_calls import note_refusal
 from ...kernel.description import Deadline, Description, Hold
 from ...kernel.errors import INT_MAX, check_int, check_seconds, raise_errno, refuse
-from ...runtime.patches import Patch, for_hosts, patch_each
-from ...runtime.refused_calls import note_refusal
 from ...threaded import blocking as threads
 from ...threaded.context import here
 

@@ -12,8 +12,8 @@ from collections.abc import Callable
 from functools import cache, wraps
 from typing import Any
 
+from ...engines.patches import Patch, for_hosts
 from ...kernel.errors import refuse
-from ...runtime.patches import Patch, for_hosts
 from .. import current as running
 from .host_socket import REAL_SOCKET, HostSocket
 

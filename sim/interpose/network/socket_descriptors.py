@@ -13,9 +13,9 @@ from functools import partial
 from operator import index
 from typing import Any
 
+from ...engines.patches import Patch
 from ...kernel.description import Description
 from ...kernel.errors import raise_errno, refuse
-from ...runtime.patches import Patch
 from .host_socket import as_bytes, writable_view
 
 __all__ = ["extend"]

@@ -5,7 +5,7 @@ from collections.abc import Container
 from queue import Queue
 from typing import Any
 
-from ...runtime.cancellations import find_anyio_handle
+from ...engines.cancellations import find_anyio_handle
 from ...threaded.context import here
 from ..threaded.jobs import slow_job
 

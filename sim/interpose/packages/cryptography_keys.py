@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from cryptography.hazmat.bindings import _rust
 
-from ...runtime.patches import Patch, Real, Toggle, for_hosts_with_real
+from ...engines.patches import Patch, Real, Toggle, for_hosts_with_real
 from ..native import in_place
 from . import seeded_keys
 from .seeded_keys import OPENSSL

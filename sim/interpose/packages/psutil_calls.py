@@ -9,8 +9,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from ...runtime.patches import Toggle
-from ...runtime.refused_calls import note_refusal
+from ...engines.patches import Toggle
+from ...engines.refused_calls import note_refusal
 from .. import current as running
 
 __all__ = ["PATCHES", "adapt_psutil"]

@@ -16,7 +16,7 @@ from typing import Any
 from cryptography.hazmat.bindings import _rust
 from cryptography.hazmat.primitives.asymmetric.utils import Prehashed, encode_dss_signature
 
-from ...runtime.patches import Real
+from ...engines.patches import Real
 
 __all__ = ["OPENSSL", "derive_dh", "derive_dsa", "derive_dsa_parameters", "derive_ec", "derive_fernet", "derive_from_bytes"]
 __all__ += ["derive_rsa", "derive_symmetric", "sign_ecdsa"]

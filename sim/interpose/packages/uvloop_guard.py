@@ -17,9 +17,9 @@ from typing import Any, NoReturn
 
 from ...base.decisions import CodeUse
 from ...base.frames import part_of_importlib
-from ...runtime import driving as running
-from ...runtime.patches import Installer, Patch, Toggle
-from ...runtime.refused_calls import note_refusal
+from ...engines import driving as running
+from ...engines.patches import Installer, Patch, Toggle
+from ...engines.refused_calls import note_refusal
 from ...threaded.context import as_real_thread
 from ..process.unsupported import describe_caller
 

@@ -13,9 +13,9 @@ from functools import partial
 from operator import index
 from typing import Any
 
+from ...engines.patches import Real, for_hosts_with_real, patch_each
+from ...engines.process_state import Ids, Incarnation, ProcessState, state_of
 from ...fs.paths import fail
-from ...runtime.patches import Real, for_hosts_with_real, patch_each
-from ...runtime.process_state import Ids, Incarnation, ProcessState, state_of
 
 __all__ = ["PATCHES"]
 

@@ -17,9 +17,9 @@ from typing import TYPE_CHECKING, Any
 import outcome
 import trio
 
-from ...runtime import host_threads
-from ...runtime.patches import Patch, for_hosts
-from ...runtime.refused_calls import note_refusal
+from ...engines import host_threads
+from ...engines.patches import Patch, for_hosts
+from ...engines.refused_calls import note_refusal
 from .mutexes import HostLock
 from .unsupported import describe_caller
 

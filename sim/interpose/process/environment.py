@@ -11,8 +11,8 @@ from collections.abc import MutableMapping
 from typing import Any
 
 from ...base.frames import walk_host_frames
-from ...runtime.patches import Patch, for_hosts, patch_each
-from ...runtime.process_state import ProcessState, state_of
+from ...engines.patches import Patch, for_hosts, patch_each
+from ...engines.process_state import ProcessState, state_of
 from .. import current as running
 from ..escapes import allows_escapes
 

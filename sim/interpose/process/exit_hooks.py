@@ -8,8 +8,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from ...runtime.patches import Patch, for_hosts
-from ...runtime.process_state import Incarnation, state_of
+from ...engines.patches import Patch, for_hosts
+from ...engines.process_state import Incarnation, state_of
 from .. import escapes
 
 __all__ = ["PATCHES"]

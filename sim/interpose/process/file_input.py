@@ -6,8 +6,8 @@ import fileinput
 from types import FunctionType
 from typing import Any
 
-from ...runtime.patches import for_hosts_with_real, patch_each
-from ...runtime.process_state import Incarnation, state_of
+from ...engines.patches import for_hosts_with_real, patch_each
+from ...engines.process_state import Incarnation, state_of
 
 __all__ = ["PATCHES"]
 

@@ -1,4 +1,4 @@
-"""Tie the callbacks of `weakref.finalize` to the world of the host that registers them.  `runtime/finalizers.py` gives the reason."""
+"""Tie the callbacks of `weakref.finalize` to the world of the host that registers them.  `engines/finalizers.py` gives the reason."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ from collections.abc import Callable
 from functools import wraps
 from typing import Any
 
-from ...runtime import driving as running
-from ...runtime.patches import Patch
+from ...engines import driving as running
+from ...engines.patches import Patch
 
 __all__ = ["PATCHES"]
 

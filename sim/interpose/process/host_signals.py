@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 import trio
 
-from ...runtime.patches import Patch, for_hosts, patch_each
+from ...engines.patches import Patch, for_hosts, patch_each
 from ...threaded import blocking as threads
 from ...threaded.context import here, stop_if_halted
 from ..native import in_place

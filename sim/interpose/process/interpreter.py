@@ -19,8 +19,8 @@ from functools import partial
 from operator import index
 from typing import Any, NamedTuple
 
-from ...runtime.patches import Patch, for_hosts
-from ...runtime.process_state import Incarnation, state_of
+from ...engines.patches import Patch, for_hosts
+from ...engines.process_state import Incarnation, state_of
 from .. import escapes
 
 __all__ = ["PATCHES", "SharedSettings"]

@@ -18,11 +18,11 @@ from functools import wraps
 from typing import TYPE_CHECKING, Any
 
 from ...base.frames import is_installed, is_program, locate_own_line, walk_host_frames
+from ...engines.host_errors import find_assertion, is_among, locate, unwrap_group
+from ...engines.patches import Patch
+from ...engines.stacks import list_running_frames
+from ...engines.watchdog import watchdog
 from ...recording.outcomes import Handling
-from ...runtime.host_errors import find_assertion, is_among, locate, unwrap_group
-from ...runtime.patches import Patch
-from ...runtime.stacks import list_running_frames
-from ...runtime.watchdog import watchdog
 from .. import current as running
 
 if TYPE_CHECKING:

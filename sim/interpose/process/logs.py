@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 from weakref import WeakValueDictionary
 from zlib import crc32
 
-from ...runtime.patches import Patch, for_hosts
+from ...engines.patches import Patch, for_hosts
 from ...threaded import blocking as threads
 from .. import current as running
 from . import logged_errors

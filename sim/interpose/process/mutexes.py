@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 import trio
 from trio.lowlevel import checkpoint
 
-from ...runtime.patches import Patch, Real, for_hosts, for_hosts_class, for_hosts_with_real
+from ...engines.patches import Patch, Real, for_hosts, for_hosts_class, for_hosts_with_real
 from ...threaded import blocking as threads
 from ...threaded.context import for_threads, here
 from ...threaded.locks import LOCK_METHODS, RLOCK_METHODS
@@ -27,8 +27,8 @@ from ...threaded.timeouts import check_timeout
 from .. import current as running
 
 if TYPE_CHECKING:
+    from ...engines.engine import Waiter
     from ...machine import Machine
-    from ...runtime.engine import Waiter
 
 __all__ = ["PATCHES", "HostLock", "create_lock"]
 

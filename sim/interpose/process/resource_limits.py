@@ -9,9 +9,9 @@ from errno import EPERM, ESRCH
 from operator import index
 from typing import Any
 
+from ...engines.patches import for_hosts, patch_each
 from ...kernel.errors import raise_errno, refuse
 from ...kernel.stack import NetworkStack
-from ...runtime.patches import for_hosts, patch_each
 
 __all__ = ["PATCHES"]
 

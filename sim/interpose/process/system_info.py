@@ -13,7 +13,7 @@ from collections.abc import Callable
 from functools import cache
 from typing import Any
 
-from ...runtime.patches import Patch, for_hosts
+from ...engines.patches import Patch, for_hosts
 from ...threaded.context import as_real_thread
 from .. import current as running
 

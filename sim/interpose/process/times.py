@@ -24,7 +24,7 @@ from typing import TYPE_CHECKING, Any
 from ...base.frames import is_simulator
 from ...base.subclasses import list_subclasses
 from ...cpython.objects import TypeMethods
-from ...runtime.patches import Patch, Real, Toggle, for_hosts
+from ...engines.patches import Patch, Real, Toggle, for_hosts
 from ...threaded import blocking as threads
 from ...threaded.timeouts import check_timeout
 from .. import current as running

@@ -12,7 +12,7 @@ from functools import partial
 from itertools import count
 from typing import Any
 
-from ...runtime.patches import Toggle
+from ...engines.patches import Toggle
 from ...threaded.context import here
 from .asyncio_delays import adjust_next_poll, describe_timer
 from .asyncio_handlers import note_new_task, run_iteration_and_cancel

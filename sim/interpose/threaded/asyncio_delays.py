@@ -1,4 +1,4 @@
-"""Stall an asyncio loop between its poll and its callbacks.  `runtime/delays.py` makes the decisions."""
+"""Stall an asyncio loop between its poll and its callbacks.  `engines/delays.py` makes the decisions."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from functools import partial
 from itertools import islice
 from typing import Any
 
-from ...runtime.deadlines import MAX_PENDING, Deadline, Kind, describe_deadline
-from ...runtime.delays import DelaySource
+from ...engines.deadlines import MAX_PENDING, Deadline, Kind, describe_deadline
+from ...engines.delays import DelaySource
 from ...threaded.task_waits import is_main_task
 from ...threaded.thread import SimThread
 

@@ -13,9 +13,9 @@ from asyncio.selector_events import BaseSelectorEventLoop
 from collections.abc import Callable
 from typing import Any
 
-from ...runtime.deadlines import locate_caller
-from ...runtime.delays import DelaySource
-from ...runtime.patches import Patch
+from ...engines.deadlines import locate_caller
+from ...engines.delays import DelaySource
+from ...engines.patches import Patch
 from ...threaded.context import here
 from ...threaded.thread import SimThread
 from ..network import dns

@@ -17,7 +17,7 @@ from functools import partial
 from typing import Any
 
 from ...base.frames import list_frames
-from ...runtime.cancellations import (
+from ...engines.cancellations import (
     Countdown,
     HandlerCancellations,
     find_anyio_handle,
@@ -27,7 +27,7 @@ from ...runtime.cancellations import (
     locate_await,
     waits_for_connection,
 )
-from ...runtime.engine import EngineHost
+from ...engines.engine import EngineHost
 from ..packages.anyio_backend import is_protected_by_anyio
 
 __all__ = ["note_new_task", "run_iteration_and_cancel"]

@@ -15,11 +15,11 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from ...base.frames import defined_at
+from ...engines.error_log import describe_crash
+from ...engines.host_errors import Crash, find_assertion, is_among, locate
+from ...engines.patches import Patch
+from ...engines.watchdog import watchdog
 from ...recording.outcomes import Handling
-from ...runtime.error_log import describe_crash
-from ...runtime.host_errors import Crash, find_assertion, is_among, locate
-from ...runtime.patches import Patch
-from ...runtime.watchdog import watchdog
 from ...threaded.context import here
 from .. import current as running
 from ..process.logged_errors import mark_seen

@@ -6,7 +6,7 @@ from functools import partial
 from select import POLLIN
 from typing import Any
 
-from ...runtime.engine import Watch
+from ...engines.engine import Watch
 from ...threaded.context import here
 from ...threaded.thread import SimThread
 from ..current import machine_of

@@ -1,4 +1,4 @@
-"""Let the jobs of `ThreadPoolExecutor` and of anyio's worker threads take virtual time.  `runtime/delays.py` makes the decisions.
+"""Let the jobs of `ThreadPoolExecutor` and of anyio's worker threads take virtual time.  `engines/delays.py` makes the decisions.
 
 A job waits in its own worker thread, so a pool with one worker still runs its jobs in order.
 """
@@ -13,7 +13,7 @@ from functools import partial
 from math import inf
 from typing import Any
 
-from ...runtime.deadlines import Deadline, describe_deadline, locate_caller
+from ...engines.deadlines import Deadline, describe_deadline, locate_caller
 from ...threaded.context import here
 from ...threaded.thread import SimThread
 from .asyncio_delays import list_loop_deadlines, list_main_sleep, wait_out

@@ -11,7 +11,7 @@ import logging.config
 from copy import copy
 from typing import Any
 
-from ...runtime.patches import Patch
+from ...engines.patches import Patch
 from .. import current as running
 from ..process.logs import state_of
 

@@ -1,6 +1,6 @@
 """Redirect the standard library for simulated threads.
 
-These patches go on top of those of `control/patching.py`, and only in a world that has a threaded host.  trio worlds do not pay for them.
+These patches go on top of those of `activation/patching.py`, and only in a world that has a threaded host.  trio worlds do not pay for them.
 Each replacement calls the function that it replaced unless the caller is a simulated thread.
 """
 
@@ -15,7 +15,7 @@ from asyncio.selector_events import BaseSelectorEventLoop
 
 import trio
 
-from ...runtime.patches import Patch, Toggle, patch_each
+from ...engines.patches import Patch, Toggle, patch_each
 from ...threaded import locks, task_waits
 from ...threaded.context import for_threads
 from ..packages import uvloop_guard

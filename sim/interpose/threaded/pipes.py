@@ -12,12 +12,12 @@ from errno import EBADF, ECONNRESET, EINVAL, EISCONN, EPIPE
 from select import PIPE_BUF, POLLERR, POLLHUP, POLLIN, POLLOUT, POLLRDNORM, POLLWRBAND, POLLWRNORM
 from typing import Any, NoReturn
 
+from ...engines.patches import Patch, patch_each
 from ...kernel.description import PEEK, Bytes, Description
 from ...kernel.errors import raise_errno, refuse
 from ...kernel.options import POLLRDHUP
 from ...kernel.socket import SimSocket
 from ...kernel.stack import NetworkStack
-from ...runtime.patches import Patch, patch_each
 from ...threaded.context import for_threads
 from ...threaded.thread import SimThread
 from ..current import machine_of

@@ -12,7 +12,7 @@ import traceback
 from typing import Any
 
 from ...base.frames import is_installed, is_program
-from ...runtime.patches import Patch
+from ...engines.patches import Patch
 from ...threaded.context import for_threads, stop_if_halted
 from ...threaded.thread import SimThread
 from .. import current as running

@@ -14,7 +14,7 @@ from functools import partial
 from queue import SimpleQueue
 from typing import Any
 
-from ...runtime.patches import Patch, patch_each
+from ...engines.patches import Patch, patch_each
 from ...threaded.context import for_threads, here
 from ...threaded.thread import SimThread
 from ...threaded.timeouts import check_timeout

@@ -13,7 +13,7 @@ from typing import Any, NoReturn
 import outcome
 import trio
 
-from ...runtime.refused_calls import note_refusal
+from ...engines.refused_calls import note_refusal
 from ...threaded.thread import SimThread
 from ..process.unsupported import describe_caller
 

@@ -62,7 +62,7 @@ def list_members(error: BaseException) -> list[BaseException]:
 
 
 def is_assertion(error: BaseException) -> bool:
-    """Return True for a failed assertion.  `pytest.fail` and `pytest.raises` count, as they do in `runtime/host_errors.py`."""
+    """Return True for a failed assertion.  `pytest.fail` and `pytest.raises` count, as they do in `engines/host_errors.py`."""
     return isinstance(error, AssertionError) or type(error) is getattr(sys.modules.get("_pytest.outcomes"), "Failed", None)
 
 

@@ -16,9 +16,9 @@ from killpoint import Client, Host, Scenario, faults, operation
 from killpoint.explore.campaign import search
 from killpoint.explore.shrink import Shrinker, Shrunk, shrink
 from killpoint.properties import Event, Evidence, Observe, Status, Verdict
+from killpoint.sim.engines.watchdog import watchdog
 from killpoint.sim.faults import Kill
 from killpoint.sim.record import Record
-from killpoint.sim.runtime.watchdog import watchdog
 from killpoint.sim.schedule import Call, Inject, MessageNoise, Schedule
 from killpoint.sim.session import run
 

@@ -10,7 +10,7 @@ import pytest
 from crash_runs import Written
 
 from killpoint.explore.catalog import find_scenario
-from killpoint.sim.runtime.watchdog import watchdog
+from killpoint.sim.engines.watchdog import watchdog
 from killpoint.sim.scenario import Scenario
 
 

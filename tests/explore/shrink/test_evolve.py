@@ -18,8 +18,8 @@ from killpoint.explore.shrink.runner import _run_until_recovery
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.properties import Linearizable, Register
 from killpoint.sim import codec
-from killpoint.sim.execution.schedule_validation import find_unknown_names
 from killpoint.sim.faults import Kill, Pause
+from killpoint.sim.scenario.schedule_validation import find_unknown_names
 from killpoint.sim.schedule import Boundary, Call, DiskNoise, Inject, Noise, Schedule
 from killpoint.sim.session import run
 

@@ -29,10 +29,10 @@ from killpoint.explore.shrink.resample import (
 )
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.properties import Linearizable, Register
-from killpoint.sim.execution.schedule_validation import find_unknown_names
 from killpoint.sim.fault import ANY
 from killpoint.sim.faults import CompromiseKey, FaultMix, Kill, PowerLoss
 from killpoint.sim.record import Record
+from killpoint.sim.scenario.schedule_validation import find_unknown_names
 from killpoint.sim.schedule import Boundary, Call, Inject, Noise, Schedule
 from killpoint.sim.session import run
 

@@ -21,12 +21,12 @@ from killpoint.explore.shrink.idle_actions import without_idle
 from killpoint.explore.shrink.ordering import load, size
 from killpoint.report.text import run_lines
 from killpoint.sim import codec
-from killpoint.sim.execution.schedule_validation import find_unknown_names
 from killpoint.sim.fault import ANY
 from killpoint.sim.faults import Delay, Kill, Loss, Pause, PowerLoss, SlowDisk
 from killpoint.sim.host import Message
 from killpoint.sim.record import Record
 from killpoint.sim.scenario import Scenario
+from killpoint.sim.scenario.schedule_validation import find_unknown_names
 from killpoint.sim.schedule import Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Schedule, TaskNoise
 from killpoint.sim.session import run
 

@@ -13,11 +13,11 @@ from killpoint.explore.shrink.simplify import (
     without_crash,
 )
 from killpoint.model.civictrust.scenario import CivicTrust
-from killpoint.sim.execution.schedule_validation import find_unknown_names
 from killpoint.sim.fault import ANY
 from killpoint.sim.faults import Kill, Partition, Pause, PowerLoss, SlowDisk
 from killpoint.sim.record import Strike
 from killpoint.sim.recording.trace import TraceEvent
+from killpoint.sim.scenario.schedule_validation import find_unknown_names
 from killpoint.sim.schedule import Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Schedule, TaskNoise
 
 

@@ -9,11 +9,11 @@ import pytest
 
 from killpoint import Client, Scenario, operation
 from killpoint.properties.history import Incident
-from killpoint.sim.execution.validation import first_scenario_problem
 from killpoint.sim.fault import draw_from_mix
 from killpoint.sim.faults import every
 from killpoint.sim.faults.membership import AddHost, RemoveHost, RollingRestart
 from killpoint.sim.noise import keyed_integer
+from killpoint.sim.scenario.validation import first_scenario_problem
 from killpoint.sim.schedule import Call, Inject, Schedule
 from killpoint.sim.session import Session
 

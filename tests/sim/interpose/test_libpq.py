@@ -19,11 +19,11 @@ import trio
 
 import killpoint
 from killpoint.properties.history import Incident
+from killpoint.sim.engines.watchdog import watchdog
 from killpoint.sim.interpose import current
 from killpoint.sim.interpose.c_code import c_calls
 from killpoint.sim.interpose.escapes import VARIABLE
 from killpoint.sim.interpose.packages import libpq
-from killpoint.sim.runtime.watchdog import watchdog
 from killpoint.sim.world import World
 
 pytestmark = pytest.mark.skipif(not c_calls.HOOKS.enabled, reason="the hooks need Linux")

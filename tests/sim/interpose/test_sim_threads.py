@@ -11,8 +11,8 @@ import pytest
 import trio
 from sim_worlds import idle, open_world
 
+from killpoint.sim.engines.watchdog import watchdog
 from killpoint.sim.faults import Pause
-from killpoint.sim.runtime.watchdog import watchdog
 
 
 def crashes(world):

@@ -9,10 +9,10 @@ from types import ModuleType
 import pytest
 
 from killpoint.sim import interpose
-from killpoint.sim.control import patching
+from killpoint.sim.activation import patching
+from killpoint.sim.engines.patches import Installer, Patch, Toggle, for_hosts, patch_each
 from killpoint.sim.interpose.packages import libpq
 from killpoint.sim.interpose.threaded import patches as thread_patches
-from killpoint.sim.runtime.patches import Installer, Patch, Toggle, for_hosts, patch_each
 
 
 @pytest.fixture

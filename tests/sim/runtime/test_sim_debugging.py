@@ -16,8 +16,8 @@ import trio
 
 from killpoint import Call, Scenario, Schedule, operation
 from killpoint.sim.cpython.tracing import callback_depth
-from killpoint.sim.runtime.debugging import DebuggerQuit
-from killpoint.sim.runtime.watchdog import watchdog
+from killpoint.sim.engines.debugging import DebuggerQuit
+from killpoint.sim.engines.watchdog import watchdog
 from killpoint.sim.session import run
 
 SCHEDULE = Schedule("stops", seed=1, actions=(Call(0.1, "c1", "ping"),))

@@ -10,7 +10,7 @@ import pytest
 from killpoint import Scenario, operation
 from killpoint.explore.determinism.confirm import confirm
 from killpoint.run import Run
-from killpoint.sim.runtime.watchdog import watchdog
+from killpoint.sim.engines.watchdog import watchdog
 from killpoint.sim.schedule import Schedule
 from killpoint.sim.session import run
 

@@ -21,7 +21,7 @@ from sim_worlds import gossip, idle, open_world
 import killpoint.sim.world as world_module
 from killpoint.properties.history import Incident
 from killpoint.properties.verdict import Status
-from killpoint.sim.runtime.watchdog import watchdog
+from killpoint.sim.engines.watchdog import watchdog
 from killpoint.sim.scenario import Scenario, operation
 from killpoint.sim.schedule import Call, Schedule
 from killpoint.sim.session import run
@@ -282,7 +282,7 @@ def test_the_time_that_a_property_takes_is_not_the_hosts():
 
 @pytest.mark.parametrize("limit", ["", "soon", "0.5"])
 def test_the_limit_comes_from_the_environment(monkeypatch, limit):
-    from killpoint.sim.runtime.watchdog import Watchdog
+    from killpoint.sim.engines.watchdog import Watchdog
 
     monkeypatch.setenv("KILLPOINT_WATCHDOG", limit)
     assert Watchdog().limit == (0.5 if limit == "0.5" else 10.0)
@@ -334,7 +334,7 @@ def test_ctrl_c_goes_to_the_caller_of_the_world(where):
 
 BROKEN_OFF = """
 import sys
-from killpoint.sim.runtime.watchdog import NeverYieldsError, call_and_interrupt, watchdog
+from killpoint.sim.engines.watchdog import NeverYieldsError, call_and_interrupt, watchdog
 from killpoint.sim.world import World
 
 def spins():

@@ -12,8 +12,8 @@ import trio
 
 from killpoint import Scenario, operation
 from killpoint.report.text import failing_lines
-from killpoint.sim.execution.stuck import CycleWatch, report_busy, report_stuck
 from killpoint.sim.session import Session
+from killpoint.sim.workload.stuck import CycleWatch, report_busy, report_stuck
 
 
 def open_session(program):

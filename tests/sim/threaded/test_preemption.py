@@ -11,7 +11,7 @@ from killpoint import Scenario, faults, operation
 from killpoint.explore.shrink import Shrinker
 from killpoint.report.text import run_lines
 from killpoint.sim.codec import decode, encode
-from killpoint.sim.runtime.watchdog import watchdog
+from killpoint.sim.engines.watchdog import watchdog
 from killpoint.sim.schedule import Inject, Noise, PreemptNoise, Schedule
 from killpoint.sim.session import run
 

@@ -15,8 +15,8 @@ import pytest
 import trio
 
 from killpoint.sim.cpython import thread_state
+from killpoint.sim.engines.watchdog import watchdog
 from killpoint.sim.injecting.targeting import ArmedFault
-from killpoint.sim.runtime.watchdog import watchdog
 from killpoint.sim.threaded import carriers
 from killpoint.sim.world import World
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import ctypes
 
-from ....runtime.refused_calls import note_refusal
+from ....engines.refused_calls import note_refusal
 from ...process import mutexes
 from .hooks import Call, Simulated
 from .state import resources_of

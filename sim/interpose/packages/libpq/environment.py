@@ -13,7 +13,7 @@ from functools import wraps
 from types import FrameType
 from typing import TYPE_CHECKING, Any
 
-from ....runtime.patches import Patch
+from ....engines.patches import Patch
 from ... import current as running
 from .hooks import Call, Simulated
 from .state import keep_string

@@ -8,10 +8,10 @@ import socket
 import struct
 from collections.abc import Callable
 
+from ....engines.refused_calls import note_refusal
 from ....kernel.descriptors import FIRST_DESCRIPTOR
 from ....kernel.errors import raise_errno
 from ....kernel.socket import SimSocket
-from ....runtime.refused_calls import note_refusal
 from ....threaded import blocking as threads
 from ...network import dns, polling, socket_descriptors
 from ...network.host_socket import create_socket, split_type

@@ -6,7 +6,7 @@ from ctypes import Array, addressof, c_char, create_string_buffer
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from ....runtime.process_state import state_of
+from ....engines.process_state import state_of
 
 if TYPE_CHECKING:
     from ....machine import Machine

@@ -9,8 +9,8 @@ import struct
 from collections.abc import Callable
 from pathlib import Path
 
+from ....engines.process_state import state_of
 from ....kernel.errors import raise_errno
-from ....runtime.process_state import state_of
 from ....threaded.context import as_real_thread
 from ... import current as running
 from .hooks import Call, Simulated, write_memory

@@ -1,0 +1,149 @@
+"""Switch the process into simulation mode while a world is driven.
+
+Inside the outermost `with world.drive:` block:
+
+- trio's global state and the standard library are redirected to the world.
+- Automatic garbage collection is off, because it would run `__del__` methods at nondeterministic times.
+- The hosts' output, log records and warnings are captured with their virtual time.
+- The watchdog is active.
+
+Everything is restored on exit, even after an exception.
+"""
+
+from __future__ import annotations
+
+import gc
+import logging
+import sys
+from functools import partial
+from types import TracebackType
+from typing import TYPE_CHECKING, Any
+
+from ..engines import debugging
+from ..engines.watchdog import Alarm, NeverYieldsError, watchdog
+from ..interpose import current as running
+from ..trio_engine.batches import TaskTrap
+from ..trio_engine.global_state import driving
+from .capture import HostLogs, HostOutput, HostWarnings
+from .patching import Interposition
+
+if TYPE_CHECKING:
+    from ..machine import MachineWorld
+
+__all__ = ["Drive"]
+
+
+_STREAMS = {"stdout": "print", "stderr": "stderr", "__stdout__": "print", "__stderr__": "stderr"}
+"""The captured streams of `sys`, with the log level of their lines."""
+
+_BOOTSTRAP: dict[str, Any] = vars(sys.modules["_frozen_importlib"])
+
+
+class Drive:
+    """A reentrant context manager, one per world."""
+
+    def __init__(self, world: MachineWorld, trap: TaskTrap) -> None:
+        self._world = world
+        self._trap = trap
+        self._depth = 0
+        self._alarmed = False
+        self._aborted: BaseException | None = None
+        self.listener = HostLogs(world)
+        self.levels: dict[logging.Logger, int] = {}
+        """The original levels of the loggers that hosts have changed."""
+        self.root_level = logging.WARNING
+        """The level of the root logger outside the simulation.  Hosts begin with INFO, so that reports show those lines."""
+        self._level: int | None = None
+        self.streams = {name: HostOutput(world, level) for name, level in _STREAMS.items()}
+        self._warnings = HostWarnings(world)
+        self._interposition = Interposition(world)
+        self._threaded = False
+
+    def __enter__(self) -> None:
+        self._depth += 1
+        if self._depth > 1:
+            return
+        self._trio = driving(self._trap)
+        self._trio.__enter__()
+        self.collecting = gc.isenabled()
+        gc.disable()
+        root = logging.getLogger()
+        self.root_level = root.level
+        root.setLevel(min(root.level, logging.INFO) if self._level is None else self._level)
+        watchdog.watch(self._world)  # before replacing the streams, because a new thread keeps `sys.stderr`
+        attributes = vars(sys)  # not `setattr`, which `debugging.guard_streams` intercepts at a debugger's prompt
+        for name, stream in self.streams.items():
+            stream.real, attributes[name] = attributes[name], stream
+        if debugging.is_traced():
+            debugging.guard_streams()
+        self._warnings.__enter__()
+        self._interposition.__enter__()
+        self._load = _BOOTSTRAP["_load_unlocked"]
+        if (import_hook := self._world.config.import_hook) is not None:
+            _BOOTSTRAP["_load_unlocked"] = partial(import_hook, self._load)
+        if self._threaded:
+            self.use_threads()
+        if self.collecting:
+            self._world.finalizers.begin()
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> bool:
+        self._depth -= 1
+        if self._depth:
+            return False
+        alarm = watchdog.unwatch(self._world)
+        if alarm is not None:
+            self._report_alarm(alarm)
+        _BOOTSTRAP["_load_unlocked"] = self._load
+        self._interposition.__exit__()
+        self._warnings.__exit__()
+        attributes = vars(sys)
+        for name, stream in self.streams.items():
+            attributes[name] = stream.real
+        if not running.driven():
+            debugging.release_streams()
+        root = logging.getLogger()
+        self._level = root.level  # as the hosts have set it
+        root.setLevel(self.root_level)
+        if self.collecting:
+            self._world.finalizers.note()
+            gc.enable()
+        self._trio.__exit__(kind, error, trace)
+        if self._aborted is not None:
+            aborted, self._aborted = self._aborted, None
+            raise aborted from None
+        # The watchdog's exception may arrive just after its slice has ended.  Suppress it here.
+        return self._alarmed and isinstance(error, NeverYieldsError)
+
+    @property
+    def was_interrupted(self) -> bool:
+        """True once the watchdog has interrupted a host."""
+        return self._alarmed
+
+    @property
+    def is_entered(self) -> bool:
+        """True inside a `with` block."""
+        return self._depth > 0
+
+    def use_threads(self) -> None:
+        """Install the patches for simulated threads, now and whenever this world is driven again."""
+        self._threaded = True
+        self._interposition.add_threads()
+
+    def abort(self, error: BaseException) -> None:
+        """Stop the run, and raise `error` when the outermost `with` block ends.  The running host cannot catch it there."""
+        self._world.stopped = True
+        self._aborted = self._aborted or error
+
+    def check(self) -> bool:
+        """Return True if the watchdog interrupted the last slice.  If so, record a crash of that host and stop the run."""
+        alarm = watchdog.claim(self._world)
+        if alarm is not None:
+            self._report_alarm(alarm)
+        return alarm is not None
+
+    def _report_alarm(self, alarm: Alarm) -> None:
+        self._alarmed = True
+        world = self._world
+        if not world.stopped:
+            world.crash(alarm.machine, "NeverYields", watchdog.complaint(), alarm.where, ())
+            world.stopped = True

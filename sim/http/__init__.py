@@ -1,0 +1,1 @@
+"""`client.http`: the HTTP client of operations, which turns statuses and network errors into outcomes."""

@@ -1,0 +1,205 @@
+"""The recovery phase, which ends every run that no violation has stopped.  Settings and stored files call it **calm**.
+
+While faults are active, a lost write looks like one that is only out of reach, and a stuck system like one that waits for a peer.  So all
+faults end, dead hosts restart and noise stops.  The system then gets `Scenario.calm` virtual seconds before the keys are read back and the
+final operations run.  That time is fixed, because a system with heartbeats never becomes idle.  A long run with `catch_up` also gets
+the deadline of `NoHang`, because a correct host may still wait for its next retry, or copy a backlog.
+
+A silently dropped connection is not repaired.  The deadline allows for TCP to give up on it.  With `catch_up`, so do the read-back and the
+final operations, which may be the first to use it.
+
+The phase is not made of actions.  If it were, the shrinker could delete a restart, and turn a real failure into a run that fails because its
+hosts are down.
+"""
+
+from __future__ import annotations
+
+from math import ceil
+from typing import Any
+
+from ...properties.verdict import Verdict
+from ..budget import impaired
+from ..kernel.tcp import SILENCE
+from ..recording.monitoring import excuse_progress
+from ..recovery.caller import Caller
+from ..recovery.finals import call_final, list_final_calls
+from ..recovery.hangs import Terms
+from ..recovery.promise import Recovery, classify_recovery, find_deadline, measure_longest_outage
+from ..recovery.read_back import Unread, read_keys_back
+from ..scenario import Scenario, ScenarioHooks
+from ..scenario.keys import list_read_back
+from ..schedule import Schedule, follows_read_back
+from ..workload.duration import check_returns, find_finished, is_standalone
+from .injection import has_active_faults
+from .injector import Injector
+
+__all__ = ["LINGER", "RecoveryPhase"]
+
+LINGER = 1.0
+"""The virtual seconds between the last action and the recovery phase.
+
+Without them, the last fault would end as it begins, and an armed fault would never reach its boundary.  Schedules do not store this
+number, so changing it would change the run of every saved schedule.
+"""
+
+_PROCESS_WORK = 200_000
+"""The events and wake-ups that catching up may cost with process hosts or servers, where each takes about ten times as long."""
+
+
+class RecoveryPhase:
+    """Runs the recovery phase of one world, and keeps the facts that the verdicts need.
+
+    Attributes:
+        began: The virtual time at which the phase began.
+        calmed: See `Record.calmed`.
+        promise: Whether the scenario owes recovery from the faults of this run.
+        survived: Whether no more hosts than the system tolerates have lasting damage.  False until all faults have ended.
+        is_hurried: Whether a limit on work has cut the time to catch up short.
+        unfinished: The verdict of a run that ended before its programs returned.
+        unread: The keys that the latest read-back could not read.
+        read_back_ids: The history ids of the calls of all read-backs.
+    """
+
+    def __init__(self, caller: Caller, scenario: Scenario, hooks: ScenarioHooks[Any], injector: Injector) -> None:
+        self._caller = caller
+        self._world = caller.world
+        self._clients = caller.clients
+        self._status = caller.status
+        self._scenario = scenario
+        self._hooks = hooks
+        self._injector = injector
+        self._caught_up = 0.0
+        self._waits_for_tcp = 0
+        """How often the final calls may still wait for TCP to give up on a dropped connection."""
+        self.is_hurried = False
+        self.began = 0.0
+        self.calmed: float | None = None
+        self.promise = Recovery.OWED
+        self.survived = False
+        self.unfinished: Verdict | None = None
+        self.unread = Unread()
+        self.read_back_ids: list[int] = []
+
+    def run(self, header: Schedule) -> None:
+        """End the faults, let the system recover, and read its final state.  The caller holds `world.drive`."""
+        world = self._world
+        failovers = self._list_failovers()
+        self._injector.disarm(keep=failovers)
+        if header.calm_at or (self._injector.has_struck() and has_active_faults(world)):
+            self.calmed = world.now
+        for number in failovers:
+            self._strike_after_read_back(number, header)
+            if self._status.stopped:
+                return
+        self.mark_start()
+        self._let_recover(header)
+        self._check_deadlocks()
+        self.read_back()
+        while self.unread.keys and self._await_tcp():
+            self.read_back()
+        self.call_finals()
+        world.supervisor.check_loops()
+        world.unretrieved.check(world.machines)
+
+    def mark_start(self) -> None:
+        """Record in the history that the phase begins now."""
+        self._world.incident("calm")
+        self.began = self._world.now
+
+    def read_back(self, *, is_last: bool = True) -> None:
+        """Read the written keys, unless the run has stopped.  Only the last read-back of a run has to reach them all."""
+        if not self._status.stopped:
+            first = self._clients.started + 1
+            calm = self._scenario.calm if is_last else 0.0
+            expects_all = is_last and self.promise is Recovery.OWED
+            self.unread = read_keys_back(self._caller, calm, expects_all=expects_all)
+            self.read_back_ids += range(first, self._clients.started + 1)
+
+    def _list_failovers(self) -> list[int]:
+        """Return the positions of the faults that wait for a read-back, if the scenario has one."""
+        numbers = [number for number, action in self._injector.waiting.items() if follows_read_back(action)]
+        if numbers and list_read_back(self._clients.operations):
+            return numbers
+        return []
+
+    def _strike_after_read_back(self, number: int, header: Schedule) -> None:
+        """Let the system recover and read the keys back.  Then inject a waiting fault and let it last."""
+        self._end_faults(header)
+        self._world.advance(self._scenario.calm)
+        self.read_back(is_last=False)
+        if not self._status.stopped:
+            action = self._injector.waiting.pop(number)
+            self._injector.strike(number, action)
+            self._world.advance(action.fault.duration or LINGER)
+
+    def _end_faults(self, header: Schedule) -> None:
+        """Stop the noise, end all faults and restart the dead hosts."""
+        world = self._world
+        world.noise.calm()
+        world.end_faults()
+        world.network.heal_all()
+        finished = find_finished(world, standalone=is_standalone(type(self._scenario), header))
+        for machine in world.machines.values():
+            world.resume(machine)
+            if machine.name not in finished:
+                world.restart(machine)
+        self.promise = classify_recovery(world, type(self._scenario))
+
+    def _let_recover(self, header: Schedule) -> None:
+        """End the faults for good, and give the system its time."""
+        world = self._world
+        world.unretrieved.begin_recovery()
+        self._end_faults(header)
+        self.survived = len(impaired(world)) <= self._scenario.survives()
+        if not self.survived:
+            excuse_progress(world.event_log.monitors)
+        world.advance(self._scenario.calm)
+        if header.catch_up:
+            before = world.now
+            has_processes = any(machine.processes is not None for machine in world.machines.values())
+            self.is_hurried = not self._caller.wait(self._find_deadline(), _PROCESS_WORK if has_processes else None)
+            self._caught_up = world.now - before
+            self._waits_for_tcp = len(world.network.list_dropped_ends())
+        self._hooks.prolong_phase(world)
+        if header.until_return and self._scenario._duration() is None:
+            self.unfinished = check_returns(world, header.servers, check_hangs=self._scenario.check_hangs)
+
+    def _find_deadline(self) -> float:
+        strikes = self._world.fault_ends.annotate(self._injector.strikes)
+        deadline = find_deadline(self._scenario, measure_longest_outage(strikes, self.began))
+        ends = self._world.network.list_dropped_ends()
+        if not ends or self._scenario._declared_deadline():
+            return deadline
+        # A program may try the dead connections of its pool one after another.
+        in_a_row = max(sum(end.is_caller for end in ends), 1)
+        return deadline + in_a_row * ceil(SILENCE)
+
+    def _await_tcp(self) -> bool:
+        """Wait until TCP gives up on the data sent over dropped connections.  Return True if another attempt may succeed now."""
+        if not self._waits_for_tcp or self.is_hurried or self._status.stopped:
+            return False
+        if not any(end.has_undelivered for end in self._world.network.list_dropped_ends()):
+            return False
+        self._waits_for_tcp -= 1
+        self.is_hurried = not self._caller.wait(SILENCE + self._scenario.calm)
+        return not self.is_hurried
+
+    def state_terms(self) -> Terms:
+        """Return the facts that the check `NoHang` needs."""
+        return Terms(self.promise is Recovery.OWED, self._find_deadline(), self.began, self._caught_up, self.unread.keys)
+
+    def call_finals(self) -> None:
+        """Call the final operations on the first client, once it is idle."""
+        for client in self._world.clients[:1]:
+            self._caller.await_idle(client)
+            for probe in list_final_calls(self._clients.operations, client):
+                success = self._clients.last_success
+                call_final(self._caller, probe)
+                while self._clients.last_success is success and self._await_tcp():
+                    call_final(self._caller, probe)
+                self._check_deadlocks()
+
+    def _check_deadlocks(self) -> None:
+        for machine in self._world.machines.values():
+            if machine.engine is not None and not self._status.stopped:
+                machine.engine.check_deadlocks()

@@ -1,0 +1,554 @@
+"""The session, which executes a schedule.
+
+A run is driven in one of two ways.  A `Cluster` or a Hypothesis machine applies one action, looks at the world, and chooses the next.  A
+search, the shrinker and `killpoint replay` pass a whole schedule to `run`.  A failure that is found in the first way must replay in the
+second, so both use `Session`, and one rule: applying an action processes every event before the action's time, then the action, and nothing
+later.  A second executor would have to break every tie between an action and an event in the same way.
+
+`Session` keeps the order of a run, and leaves the work to the other modules of this package:
+
+1. `startup` validates the scenario and builds the world.  `isolation` shields the run from the others in its process.
+2. `dispatcher` executes the actions, and passes the faults to `injector`.
+3. `recovery` ends all faults shortly after the last action, and reads the system's final state.
+4. `verdicts` asks the properties, and `records` assembles the `Record`.
+
+Afterwards, `recovery/hangs.py` probes a system that may have stopped working.
+
+No part keeps the session alive.  Automatic garbage collection is off during runs, and a search makes thousands of them, so a
+finished run should be freed by reference counting alone.  Subclasses may override `linger`, `calm` and `close`, which is why the session
+makes those calls itself.
+
+Several sessions may be open at once, but only one can advance at a time: `world.drive` replaces parts of the standard library for the whole
+interpreter.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager
+from copy import copy
+
+from msgspec.structs import asdict, replace
+
+from ...properties.history import Outcome, Value
+from ...properties.verdict import Monitor, Property, Verdict
+from ..apps.reloading import choose_reload
+from ..base.read_log import active_read_log
+from ..base.thread_observer import observe_threads
+from ..devices.clock import UPTIME
+from ..engines.debugging import ignoring_breakpoints
+from ..fault import Fault
+from ..faults import PowerLoss
+from ..machine import Machine
+from ..record import Record, Strike
+from ..recording.monitoring import start_monitor
+from ..recording.trace import TraceEvent
+from ..recovery.availability import check_availability, is_service_owed
+from ..recovery.caller import Caller
+from ..recovery.hangs import HangCheck, judge_overdue
+from ..recovery.promise import Recovery
+from ..scenario import Scenario
+from ..schedule import QUORUM_SAFE, Action, Call, Inject, Noise, Override, Schedule
+from ..trials.learning import prepare_hosts
+from ..trials.warm_up import warm_up
+from ..workload.clients import Clients
+from ..workload.set_ups import run_set_ups
+from . import startup
+from .dispatcher import Dispatcher
+from .injector import Injector
+from .isolation import Isolation
+from .records import RecordBuilder
+from .recovery_phase import LINGER, RecoveryPhase
+from .status import SessionStatus
+from .verdicts import collect_verdicts
+
+__all__ = ["LINGER", "Session", "run", "run_with"]
+
+_OBSERVED = "observed"
+"""A key in `Machine.armed` that makes the machine report its boundaries."""
+
+
+class Session:
+    """One run in progress.  Callers may inspect and advance `world` between actions.
+
+    Args:
+        scenario: The scenario class.
+        seed: The seed of all random decisions.
+        noise: The levels of background randomness.  The default is none.
+        overrides: Noise decisions that replace the drawn ones.
+        settings: Values for the scenario's settings.  They may also change the number of hosts (see `Scenario.sized`).
+        mutant: The name of a planted bug.
+        budget: `quorum-safe` or `unlimited`.  See `Schedule`.
+        uptime: See `Schedule`.
+        calm_at: See `Schedule`.
+        reference: The scenario's name in the recorded schedule.  The default is its label.
+        trace: Record the full trace.
+        keep_noise: Record the noise decisions as overrides.
+        judge: If false, no property is checked, so a violation does not stop the run.
+        persistence: The disk model.  The default is the scenario's.
+        repeatable: See `Schedule`.
+        until_return: See `Schedule`.
+        servers: See `Schedule`.
+        reload: See `Schedule`.  By default, a run without client calls finds the packages.
+
+    Raises:
+        ScenarioError: The scenario is malformed or has no such mutant.
+        PropertyError: A property cannot start.  Later calls raise it too, if a property raises an exception.
+    """
+
+    _may_lose_power = True
+
+    def __init__(
+        self,
+        scenario: type[Scenario],
+        *,
+        seed: int = 0,
+        noise: Noise | None = None,
+        overrides: Iterable[Override] = (),
+        settings: Mapping[str, Value] | None = None,
+        mutant: str | None = None,
+        budget: str = QUORUM_SAFE,
+        uptime: int = UPTIME,
+        calm_at: float = 0.0,
+        reference: str | None = None,
+        trace: bool = False,
+        keep_noise: bool = False,
+        judge: bool = True,
+        persistence: str | None = None,
+        repeatable: bool = True,
+        until_return: bool = False,
+        servers: tuple[str, ...] = (),
+        reload: tuple[str, ...] | None = None,
+    ) -> None:
+        header = Schedule(
+            scenario=reference or "",
+            seed=seed,
+            noise=noise or Noise(),
+            overrides=tuple(overrides),
+            settings=settings or {},
+            mutant=mutant,
+            budget=budget,
+            uptime=uptime,
+            calm_at=calm_at,
+            persistence=scenario.persistence if persistence is None else persistence,
+            repeatable=repeatable,
+            until_return=until_return,
+            servers=servers,
+        )
+        kind = startup.resolve_scenario(scenario, header)
+        # `choose_reload` and `prepare_hosts` may make trial runs, which must be over before this run's isolation begins.
+        reload = choose_reload(kind, reload, Session)
+        self.scenario = kind()
+        self._hooks = kind._private_hooks()
+        prepare_hosts(self.scenario, Session)
+        self.operations = kind.operations()
+        self._declared = scenario
+        self._header = header = startup.complete_header(header, kind, reload)
+        self._changed = startup.find_changed_settings(header, kind)
+        self._calm = False
+        self._limited: list[Monitor] = []
+        self._lingers_from: float | None = None
+        self._record: Record | None = None
+        self._cut_short: bool | None = None
+        """Whether the run was stopped before teardown, which always sets `world.stopped`.  None until teardown."""
+
+        self._clients = clients = Clients(self.scenario, self.operations, header.scenario)
+        self._isolation = Isolation(kind, holder=clients)  # the world keeps its clients alive, but not its session
+        config = startup.build_config(self.scenario, header, self._isolation.shared, trace=trace, may_lose_power=self._may_lose_power)
+        self.world = world = startup.build_world(self.scenario, header, clients, config, keep_noise=keep_noise)
+        self._injector = Injector(world, clients, header.scenario)
+        status = SessionStatus(self, clients)
+        self._dispatcher = Dispatcher(world, clients, self._injector, status)
+        self._caller = Caller(world, clients, status, self._dispatcher.list_used)
+        self._recovery = RecoveryPhase(self._caller, self.scenario, self._hooks, self._injector)
+
+        self._isolation.begin_run()
+        self.properties = startup.choose_properties(self.scenario, header.budget) if judge else []
+        world.event_log.start_monitors(self.properties)
+        world.boot()
+        self._begin()
+
+    def _begin(self) -> None:
+        """Start the clients and run the set-ups.  `run` and `rerun` postpone this work."""
+        self._clients.start()
+        run_set_ups(self.world, self.scenario)
+
+    @classmethod
+    def under(
+        cls,
+        schedule: Schedule,
+        scenario: type[Scenario],
+        *,
+        trace: bool = False,
+        keep_noise: bool = False,
+        reference: str | None = None,
+        judge: bool = True,
+    ) -> Session:
+        """Create a session with the parameters of `schedule`, without applying its actions."""
+        warm_up(schedule, scenario, run)
+        reference = reference or schedule.scenario
+        keywords = asdict(schedule)
+        del keywords["scenario"], keywords["actions"], keywords["catch_up"], keywords["keeps_fault"]
+        # A subclass may have a constructor with exactly these keywords, so newer fields of a schedule are set by methods.
+        session = cls(scenario, **keywords, reference=reference, trace=trace, keep_noise=keep_noise, judge=judge)
+        if schedule.catch_up:
+            session.allow_catch_up()
+        if schedule.keeps_fault:
+            session.keep_faults()
+        return session
+
+    # -- applying ---------------------------------------------------------------------------------
+
+    @property
+    def now(self) -> float:
+        """The virtual time in seconds."""
+        return self.world.now
+
+    @property
+    def stopped(self) -> bool:
+        """True once the run has stopped, for example at a violation or at the event limit."""
+        return self.world.stopped
+
+    @property
+    def schedule(self) -> Schedule:
+        """The schedule of the actions that have been applied."""
+        return self._header.replace(actions=tuple(self._dispatcher.actions))
+
+    @property
+    def applied(self) -> int:
+        """The number of actions that have been applied."""
+        return len(self._dispatcher.actions)
+
+    @property
+    def last_call(self) -> Call | None:
+        """The latest action as it was executed, if it is a call and the run has not stopped."""
+        action = self._dispatcher.actions[-1] if self._dispatcher.actions and not self.stopped else None
+        return action if isinstance(action, Call) else None
+
+    @property
+    def strikes(self) -> Sequence[Strike]:
+        """The effects of the faults so far, in order."""
+        return self._injector.strikes
+
+    def pin(self, schedule: Schedule) -> Schedule | None:
+        """Return the run's schedule with ordinary actions for the triggered faults that have struck, or None if it has no triggers."""
+        return self._dispatcher.pin(schedule, LINGER)
+
+    def is_idle(self, client: str) -> bool:
+        """Return True if the client can begin an operation now."""
+        state = self._clients.states[client]
+        return state.waiter is not None and not state.machine.paused
+
+    def end_faults_at(self, calm_at: float) -> None:
+        """Set the schedule's `calm_at`, and end the faults when a replay would, although time has passed since the last action."""
+        self._header = self._header.replace(calm_at=calm_at)
+        self._lingers_from = self._dispatcher.actions[-1].at if self._dispatcher.actions else 0.0
+
+    def allow_catch_up(self) -> None:
+        """Set the schedule's `catch_up`."""
+        self._header = self._header.replace(catch_up=True)
+
+    def keep_faults(self) -> None:
+        """Set the schedule's `keeps_fault`."""
+        self._header = self._header.replace(keeps_fault=True)
+
+    def limit_checks(self, steps: int) -> None:
+        """Lower the `budget` of the properties that have one, before the first call.  A check that stays within it is not affected."""
+        log = self.world.event_log
+        for place, prop in enumerate(self.properties):
+            budget = getattr(prop, "budget", 0)
+            is_higher = budget is None or (isinstance(budget, int) and budget > steps)
+            if is_higher and hasattr(log.monitors[place], "was_undecided"):  # a user's own `budget` may mean something else
+                limited = copy(prop)
+                object.__setattr__(limited, "budget", steps)  # properties are frozen
+                log.monitors[place] = start_monitor(limited)
+                self._limited.append(log.monitors[place])
+
+    @property
+    def has_undecided_check(self) -> bool:
+        """True once a property has exceeded the limit of `limit_checks`.  A replay of the run may then differ."""
+        return any(getattr(monitor, "was_undecided", False) for monitor in self._limited)
+
+    def _owes_service(self) -> bool:
+        return is_service_owed(self._caller, self.scenario, self._injector.strikes)
+
+    def advance_to(self, time: float) -> None:
+        """Process every event before `time`."""
+        self.world.advance_before(time)
+
+    def apply(self, action: Action) -> None:
+        """Process every event before the action's time, then execute the action.  After a violation, actions are only recorded.
+
+        Args:
+            action: A `Call`, a `Load` or an `Inject`.
+
+        Raises:
+            ScenarioError: A call names an unknown operation or client, or has the wrong arguments.
+        """
+        with self.world.drive:
+            self._dispatcher.apply(action)
+
+    def end_load(self, number: int) -> None:
+        """End a load now, and lower its count in the schedule to match.
+
+        Args:
+            number: The position of a `Load`.
+        """
+        self._dispatcher.end_load(number)
+
+    @contextmanager
+    def report_events(
+        self,
+        on_boundary: Callable[[Machine, str, str, object], None] | None,
+        on_outcome: Callable[[str, Outcome], None],
+        *,
+        clients: bool = False,
+    ) -> Iterator[None]:
+        """Report events while the block runs.  That does not change the run.
+
+        Args:
+            on_boundary: Gets the machine, the event, the peer and the message of each boundary.
+            on_outcome: Gets the client's name and the outcome of each call that ends.
+            clients: Report the boundaries of client hosts too.
+        """
+        world = self.world
+        machines = [machine for name, machine in world.machines.items() if clients or name not in world.clients]
+        world.targeting.observer = on_boundary
+        self._clients.listeners.append(on_outcome)
+        for machine in machines:
+            machine.armed[_OBSERVED] = []
+        try:
+            with world.drive:
+                yield
+        finally:
+            world.targeting.observer = None
+            self._clients.listeners.remove(on_outcome)
+            for machine in machines:
+                machine.armed.pop(_OBSERVED, None)
+
+    def apply_at_hit(self, action: Inject) -> None:
+        """Inject a fault at the boundary that `report_events` is reporting.
+
+        Args:
+            action: Its time is now, and its boundary counts the hits of this instant, as a replay does.
+        """
+        self._dispatcher.apply_at_hit(action)
+
+    def set_duration(self, number: int, duration: float) -> None:
+        """Change the duration of an active fault, in the run and in its schedule.
+
+        Args:
+            number: The position of an `Inject` without a boundary.  Its fault must use its duration only for `end_later`.
+            duration: Virtual seconds from the injection.  They must not be over yet.
+        """
+        self._dispatcher.set_duration(number, duration)
+
+    # -- ending -----------------------------------------------------------------------------------
+
+    def finish(self) -> Record:
+        """Run the recovery phase and the final operations, collect the verdicts and free the world.
+
+        Returns:
+            The record of the run.  A second call returns the same record.
+        """
+        if self._record is None:
+            try:
+                self.calm()
+                self._record = self._check_hang(self._make_record())
+                if self._cut_short is None and self.stopped:
+                    self._cut_short = True
+                    self._hooks.clean_up(self.world)
+            finally:
+                self.close()
+        return self._record
+
+    def close(self) -> None:
+        """Free the world without a verdict."""
+        self._tear_down()
+        self._isolation.release()
+
+    def _tear_down(self) -> None:
+        if self._cut_short is None:
+            self._cut_short = self.world.stopped
+        reads = active_read_log()
+        if reads is not None and (self.world.drive.was_interrupted or self.world.event_log.inconclusive is not None):
+            reads.is_repeatable = False
+        self._clients.close()
+        self._dispatcher.close()
+        self.world.tear_down()
+
+    def _dissolve(self) -> None:
+        """Break the reference cycles of a closed run, and let go of its world."""
+        self.world.dissolve()
+        self._dispatcher.dissolve()
+        self._injector.dissolve()
+        self._clients.dissolve()
+        del self.world, self._recovery, self._caller
+
+    def calm(self) -> None:
+        """Run the recovery phase and the final operations, like `finish`, but keep the world available for inspection."""
+        if not self._calm:
+            self._calm = True
+            with self.world.drive:
+                self._calm_down()
+
+    def conclude(self) -> Record:
+        """Call `calm` and return the record, without the check for hangs.  The world stays available until `close`."""
+        self.calm()
+        return self._make_record()
+
+    def linger(self) -> None:
+        """Advance from the last action to the start of the recovery phase."""
+        start = self.world.now if self._lingers_from is None else self._lingers_from
+        start = self._dispatcher.drain(start)
+        earliest = max(self._header.calm_at, self.scenario._duration() or 0.0)
+        with self.world.drive:
+            if self._dispatcher.actions or self.world.clients or earliest or self._header.until_return:
+                self.world.run_to(start + max(LINGER, earliest - start), last=True)
+            self._hooks.prolong_phase(self.world)
+            if self._header.keeps_fault:
+                check_availability(self._caller, self.scenario, self._injector.strikes)
+
+    def _calm_down(self) -> None:
+        self.linger()
+        if not self.stopped:
+            self._recovery.run(self._header)
+
+    def _make_record(self) -> Record:
+        world = self.world
+        cut_short = world.stopped if self._cut_short is None else self._cut_short
+        liveness: Sequence[Property] = ()
+        if self.scenario.survives_outages and self._header.budget != QUORUM_SAFE:  # a quorum-safe run has monitored them
+            liveness = self.scenario.liveness
+        verdicts = collect_verdicts(world, self.properties, liveness, self._recovery, cut_short=cut_short)
+        builder = RecordBuilder(world, self._clients, self._injector, self._dispatcher, self._recovery, self._isolation.shared)
+        schedule = self.schedule
+        return builder.build(schedule, verdicts, pinned=self.pin(schedule), changed=self._changed)
+
+    def _is_disturbed(self) -> bool:
+        """Return True if a fault was injected or a message was lost."""
+        return self.world.network.dropped > 0 or self._injector.has_struck()
+
+    def _may_hang(self) -> bool:
+        """Return True if the run has to go on after the verdicts, for the check `NoHang`."""
+        if self.stopped or not self.properties:
+            return False
+        return self._needs_probes() or any(spec.must_end for spec in self.operations.values())
+
+    def _needs_probes(self) -> bool:
+        """Return True if the system could have recovered from its faults, or a call went wrong without any."""
+        if not self.scenario.check_hangs or not self.operations or not self.world.clients:
+            return False
+        if self._is_disturbed():
+            return self._recovery.promise is not Recovery.IMPOSSIBLE
+        return self._clients.last_unanswered >= 0.0 or self._clients.has_open_call()
+
+    def _check_hang(self, record: Record) -> Record:
+        """Add a verdict or a doubt to a record if the system or a client has stopped working for good."""
+        if record.failure is not None or not self._may_hang():
+            return record
+        self._cut_short = False
+        result = None
+        if self._clients.overdue is None and self._needs_probes():
+            check = HangCheck(self._caller, record, self._recovery.state_terms(), self._replay)
+            result = check.check_recovery(self._tear_down) if self._is_disturbed() else check.check_silence()
+        elif self._clients.has_open_call():
+            with self._caller.detach():
+                pass  # the open calls end here, or become overdue
+        if self._clients.overdue is not None:
+            result = judge_overdue(self._clients.overdue, record)
+        if isinstance(result, Verdict):
+            return replace(record, verdicts=(*record.verdicts, self.world.errors.doubt(result)))
+        return record if result is None else replace(record, doubts=(*record.doubts, result))
+
+    @contextmanager
+    def _replay(self, schedule: Schedule, is_control: bool) -> Iterator[Caller]:
+        """Close this run, execute a schedule and its recovery phase without properties, and yield the caller of that run."""
+        self.close()  # the other run needs the modules in their original state
+        with observe_threads(None), ignoring_breakpoints(), closing(Session.under(schedule, self._declared, judge=False)) as other:
+            with other.world.drive:
+                for action in schedule.actions:
+                    if is_control and isinstance(action, Call):  # every call must be made, although its timing differs
+                        other.world.run_to(action.at)
+                        other._caller.await_idle(action.client)
+                    other.apply(action)
+                other.calm()
+            yield other._caller
+
+
+class _BatchSession(Session):
+    """The session of `run`, which starts the clients itself so that the whole run enters `world.drive` only once."""
+
+    def _begin(self) -> None:
+        pass
+
+
+class _PoweredSession(_BatchSession):
+    """A batch session in which no host can lose power, so that servers need not keep copies of their synced data."""
+
+    _may_lose_power = False
+
+
+def _choose_session(faults: Iterable[Fault]) -> type[Session]:
+    """Return the cheapest kind of session that can inject these faults."""
+    return _BatchSession if any(map(_may_cut_power, faults)) else _PoweredSession
+
+
+def _may_cut_power(fault: Fault) -> bool:
+    """Return True for a power loss, and for a fault of the user's, which can do anything."""
+    return isinstance(fault, PowerLoss) or not type(fault).__module__.startswith(f"{__package__}.faults.")
+
+
+def run(
+    schedule: Schedule,
+    scenario: type[Scenario],
+    *,
+    trace: bool = False,
+    keep_noise: bool = False,
+    trace_to: list[TraceEvent] | None = None,
+    judge: bool = True,
+) -> Record:
+    """Execute a whole schedule.
+
+    Args:
+        schedule: The schedule to execute.
+        scenario: The scenario class.
+        trace: Record the full trace.
+        keep_noise: Record the noise decisions as overrides.
+        trace_to: A list that receives the trace events as they happen.
+        judge: If false, no property is checked, so a violation does not stop the run.
+
+    Returns:
+        The record of the run.
+    """
+    faults = [action.fault for action in schedule.actions if isinstance(action, Inject)]
+    session = _choose_session(faults).under(schedule, scenario, trace=trace, keep_noise=keep_noise, judge=judge)
+    if trace_to is not None:
+        session.world.event_log.trace_to(trace_to)
+
+    def apply_all(session: Session) -> None:
+        for action in schedule.actions:
+            session._dispatcher.apply(action)
+
+    return _play_to_end(session, apply_all)
+
+
+def run_with(play: Callable[[Session], None], header: Schedule, scenario: type[Scenario], faults: Iterable[Fault]) -> Record:
+    """Execute a run whose actions the function `play` applies.  `faults` has an example of each kind that it may inject."""
+    session = _choose_session(faults).under(header, scenario)
+    return _play_to_end(session, play)
+
+
+def _play_to_end(session: Session, play: Callable[[Session], None]) -> Record:
+    try:
+        with session.world.drive:  # entering once, not per action, halves the time of a run with many short actions
+            Session._begin(session)
+            play(session)
+            session.calm()
+            if not session._may_hang() and not session.stopped:
+                session._tear_down()  # teardown also needs the drive
+        record = session.finish()
+    finally:
+        session.close()
+    session._dissolve()
+    return record

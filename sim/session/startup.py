@@ -1,0 +1,111 @@
+"""Turn a scenario and the parameters of a schedule into a world.
+
+A **header** is a schedule without its actions.  Its defaults are filled in before the run, and the record keeps the completed header.  A
+saved schedule therefore replays with the same values after the scenario's defaults have changed.
+
+The world is a lower layer than scenarios and schedules.  It gets their options as one frozen `WorldConfig`, which is built here.
+"""
+
+from __future__ import annotations
+
+from ...properties.history import Value
+from ...properties.invariants.safety import add_no_crash
+from ...properties.verdict import Property
+from ..base.decisions import PreemptionScope
+from ..engines.world_config import WorldConfig
+from ..fs.models import LEGACY, MODELS
+from ..noise import NoiseSource
+from ..recording.payload import copy_values
+from ..scenario import Client, Scenario, ScenarioError
+from ..scenario.hash_seed import require_hash_seed
+from ..scenario.validation import first_scenario_problem
+from ..schedule import QUORUM_SAFE, Schedule
+from ..state.shared import SharedState
+from ..workload.clients import Clients
+from ..workload.duration import list_clients
+from ..workload.set_ups import bind_set_ups, find_start_time
+from ..world import World
+
+__all__ = ["build_config", "build_world", "choose_properties", "complete_header", "find_changed_settings", "resolve_scenario"]
+
+
+def resolve_scenario(scenario: type[Scenario], header: Schedule) -> type[Scenario]:
+    """Return the class to run: the scenario with the header's mutant and its numbers of hosts and clients.
+
+    Raises:
+        ScenarioError: The scenario is malformed, or the header does not fit it.
+    """
+    kind = scenario.mutant(header.mutant).fitted(header.settings)
+    problem = first_scenario_problem(kind)
+    if problem is not None:
+        raise ScenarioError(problem)
+    require_hash_seed(kind)
+    if header.persistence not in (*MODELS, LEGACY):
+        raise ScenarioError(f"persistence {header.persistence!r} is neither {' nor '.join(MODELS)}")
+    return kind
+
+
+def complete_header(header: Schedule, kind: type[Scenario], reload: tuple[str, ...]) -> Schedule:
+    """Return the header with a name, a value for every setting, and the packages to reload."""
+    defaults = {name: values[0] for name, values in kind.settings.items()}
+    settings = copy_values(defaults | dict(header.settings))
+    return header.replace(scenario=header.scenario or kind.label(), settings=settings, reload=reload)
+
+
+def find_changed_settings(header: Schedule, kind: type[Scenario]) -> dict[str, Value]:
+    """Return the header's settings that differ from the scenario's defaults."""
+    return {name: value for name, value in header.settings.items() if name not in kind.settings or value != kind.settings[name][0]}
+
+
+def build_config(scenario: Scenario, header: Schedule, shared: SharedState | None, *, trace: bool, may_lose_power: bool) -> WorldConfig:
+    """Collect the options of the world."""
+    kind = type(scenario)
+    hooks = kind._private_hooks()
+    scope = PreemptionScope(kind.preempt_packages, kind.preempt_exclude, hooks.brief_preemptions)
+    return WorldConfig(
+        seed=header.seed,
+        settings=header.settings,
+        uptime=header.uptime,
+        persistence=header.persistence,
+        repeatable=header.repeatable,
+        reload=frozenset(header.reload),
+        loop=kind.loop,
+        repeatable_ids=tuple(kind.repeatable_ids),
+        # A value of another type is a member of the user's own.
+        shared_localhost=kind.shared_localhost if isinstance(kind.shared_localhost, bool) else None,
+        tolerated_errors=scenario.tolerated_errors,
+        tolerated_refusals=kind.tolerated_refusals,
+        exact_timers=hooks.exact_timers,
+        tolerates=kind.survives() if header.budget == QUORUM_SAFE else None,
+        trace=trace,
+        start=find_start_time(kind),
+        preemption=scope if kind.preemption else None,
+        clients_share_host=kind._clients_share_host,
+        may_lose_power=may_lose_power,
+        import_hook=None if shared is None else shared.execute,
+    )
+
+
+def build_world(scenario: Scenario, header: Schedule, clients: Clients, config: WorldConfig, *, keep_noise: bool) -> World:
+    """Create the world and attach the clients to it.  It is not booted, so that monitors can start before its first event."""
+    world = World(
+        scenario.hosts,
+        clients=dict.fromkeys(list_clients(type(scenario), header), clients.create_program()),
+        outsiders=scenario.outsiders,
+        spares={**scenario.spares, **bind_set_ups(scenario)},
+        noise=NoiseSource(header.seed, header.noise, header.overrides, keep=keep_noise),
+        scenario=scenario,
+        client_type=Client,
+        on_death=clients.record_death,
+        config=config,
+    )
+    clients.attach(world)
+    return world
+
+
+def choose_properties(scenario: Scenario, budget: str) -> list[Property]:
+    """Return the properties to monitor from the start.  Only a quorum-safe run is known in advance to owe liveness."""
+    properties = add_no_crash(scenario.properties)
+    if budget == QUORUM_SAFE:
+        properties += scenario.liveness
+    return properties

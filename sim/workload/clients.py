@@ -1,0 +1,277 @@
+"""The clients of a run: their program, and the events that their calls add to the history."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import NamedTuple
+
+from ...properties.history import FAIL, INFO, OK, Complete, Invoke, Outcome, Value
+from ..base.frames import defined_at
+from ..engines.engine import Waiter
+from ..http.client import HttpCalls
+from ..machine import Machine
+from ..recording.digest import Tag
+from ..recording.payload import copy_values, encode_recorded
+from ..scenario import Client, OperationSpec, Scenario, ScenarioError
+from ..schedule import Call
+from ..world import World
+from .cancelling import Canceller
+from .operations import execute_in_thread, execute_operation, revise_outcome
+from .shared_clients import serve_together
+from .stuck import describe_call, is_answered
+
+__all__ = ["Clients"]
+
+_ENDED = {outcome: str(outcome) for outcome in Outcome}
+
+_JUST_BEFORE = 1e-4
+"""The virtual seconds before a call's timeout at which its stack is still intact."""
+
+
+class Overdue(NamedTuple):
+    """A call of a `must_end` operation that was still open at its timeout, and the stack of its client at that time."""
+
+    invoke: Invoke
+    timeout: float
+    stack: list[str]
+
+
+class _ClientState:
+    """The state of one client: its waiter, its open operation and its process name in the history."""
+
+    def __init__(self, name: str, machine: Machine) -> None:
+        self.name = name
+        self.machine = machine
+        self.processes = 1
+        self.process = name
+        self.waiter: Waiter | None = None  # set while the client waits for a call
+        self.open: Invoke | None = None
+        self.ended: Complete | None = None
+        self.has_reply = False
+        """Whether the latest call has ended on a reply from another host."""
+
+
+class Clients:
+    """Starts calls on the client hosts of one world, and records their outcomes.  Error messages name the scenario as `label`.
+
+    Attributes:
+        operations: The scenario's operations, by name.
+        started: The number of calls that have started, which is also the id of the latest.
+        skipped: The number of calls whose client was busy, paused or down.
+        last_unanswered: The virtual time at which a call last ended without success, or -1.
+        first_success: The end of the first call for which another host reported success.
+        last_success: The end of the latest such call.
+        refused: The ids of the calls that another host has refused.
+        overdue: The first call that had to end by itself, and did not.
+        listeners: Each gets the client's name and the outcome of every call that ends.
+    """
+
+    def __init__(self, scenario: Scenario, operations: Mapping[str, OperationSpec], label: str) -> None:
+        self._scenario = scenario
+        self.operations = operations
+        self._label = label
+        self._blocking = {name for name, spec in operations.items() if not inspect.iscoroutinefunction(spec.function)}
+        self.states: dict[str, _ClientState] = {}
+        self.canceller = Canceller()
+        self.started = self.skipped = 0
+        self.last_unanswered = -1.0
+        self.first_success: Complete | None = None
+        self.last_success: Complete | None = None
+        self.refused: set[int] = set()
+        self.overdue: Overdue | None = None
+        self.listeners: list[Callable[[str, Outcome], None]] = []
+
+    def attach(self, world: World) -> None:
+        """Use the client hosts of `world`, which must run the result of `create_program`."""
+        self._world = world
+        for name in world.clients:
+            host = world.clients[0] if world.config.clients_share_host else name
+            self.states[name] = _ClientState(name, world.machines[host])
+
+    def start(self) -> None:
+        """Let clients start, so that a call at time 0 finds its client ready."""
+        with self._world.drive:
+            for client in self.states.values():
+                self._world.run_now(client.machine)
+
+    def close(self) -> None:
+        """Take no more calls."""
+        for client in self.states.values():
+            client.waiter = None  # the task would keep its whole host alive
+
+    def dissolve(self) -> None:
+        """Break the reference cycles through the clients' program.  See `World.dissolve`."""
+        self.states.clear()
+        self.listeners.clear()
+        del self._world
+
+    def list_open(self) -> list[Invoke]:
+        """Return the calls that have not ended."""
+        return [client.open for client in self.states.values() if client.open is not None]
+
+    def has_open_call(self) -> bool:
+        """Return True if a call has not ended."""
+        return any(client.open is not None for client in self.states.values())
+
+    def list_idle(self) -> list[str]:
+        """Return the clients that can start an operation."""
+        return [name for name, client in self.states.items() if client.waiter is not None and not client.machine.paused]
+
+    def resolve(self, action: Call) -> tuple[OperationSpec, _ClientState]:
+        """Return the operation and the client of a call.  Raise ScenarioError if the call does not fit the scenario."""
+        spec = self.operations.get(action.operation)
+        client = self.states.get(action.client)
+        if spec is None or client is None:
+            what = f"operation {action.operation!r}" if spec is None else f"client {action.client!r}"
+            have = ", ".join(self.operations if spec is None else self.states)
+            raise ScenarioError(f"{self._label} has no {what}; it has {have or 'none'}")
+        arguments = action.arguments
+        if (arguments or spec.arguments) and arguments.keys() != spec.arguments.keys():
+            raise ScenarioError(f"operation {spec.name} takes {', '.join(spec.arguments) or 'no arguments'}, not {arguments}")
+        return spec, client
+
+    def call(self, action: Call) -> bool:
+        """Start an operation on a client.  Return False if the client is busy, paused or down."""
+        spec, client = self.resolve(action)
+        arguments, machine = action.arguments, client.machine
+        if client.waiter is None or machine.paused:
+            self.skipped += 1
+            return False
+        world = self._world
+        argument: Value = None
+        if arguments:
+            argument = tuple([arguments[name] for name in spec.arguments]) if len(arguments) > 1 else next(iter(arguments.values()))
+        self.started += 1
+        log = world.event_log
+        log.index = index = log.index + 1
+        invoke = client.open = Invoke(index, world.now, client.process, self.started, spec.name, argument)
+        try:
+            code = encode_recorded(argument, "operation %s is called with", "draw a tuple (of a strategy: .map(tuple))", spec.name)
+        except TypeError as error:
+            raise ScenarioError(f"{self._label}: {error}") from None
+        world.note((Tag.INVOKE, world.now, client.process, spec.name, code))
+        if log.trace is not None:
+            detail = {"process": client.process, "operation": invoke.operation, "function": spec.name, "argument": argument}
+            log.traced(index, "invoke", machine.name, None, detail)
+        log.record(invoke)
+        if spec.must_end:
+            world.look_at(world.now + spec.timeout - _JUST_BEFORE, partial(self._check_end, client, invoke, spec.timeout))
+        if self.canceller.waiting:
+            spec = self.canceller.wrap(spec, self._scenario.loop)
+        waiter, client.waiter = client.waiter, None
+        waiter.give((spec, action, invoke))
+        world.run(machine)
+        return True
+
+    def _check_end(self, client: _ClientState, invoke: Invoke, timeout: float) -> None:
+        if client.open is invoke and not client.machine.paused and self.overdue is None:
+            self.overdue = Overdue(invoke, timeout, describe_call(client.machine, invoke.function))
+
+    def explain_skip(self, name: str) -> str:
+        """Return the reason why a client cannot start an operation now."""
+        client = self.states[name]
+        machine = client.machine
+        if not machine.alive:
+            return f"{machine.name} was down"
+        if machine.paused:
+            return f"{machine.name} was paused"
+        if client.open is not None:
+            return f"{client.name} was busy"
+        return f"{machine.name} was starting"
+
+    async def _serve(self, host: Client) -> None:
+        """Run a client host: wait for a call, execute it and record its outcome, forever.
+
+        One event loop serves all calls, so connection pools last.
+        """
+        client, engine = self.states[host.name], host.engine
+        handle = client.machine.handle
+        limit = engine.create_limiter()
+        while True:
+            client.waiter = engine.create_waiter()
+            spec, action, invoke = await client.waiter.wait()
+            host.begin(invoke.time)
+            calls = HttpCalls(spec.name, spec.timeout, client.machine.watch_stream)
+            host.http.begin(calls, client.machine.login)
+            arguments = copy_values(action.arguments)
+            is_abandoned = partial(self.canceller.has_abandoned, invoke.index)
+            if spec.name in self._blocking:
+                ended = await execute_in_thread(self._scenario, spec, host, arguments, is_abandoned)
+            else:
+                ended = await execute_operation(self._scenario, spec, host, arguments, limit, engine.timeout_type, is_abandoned)
+            if client.machine.handle is not handle:  # the client was killed
+                return
+            for doubt in calls.doubts.values():
+                self._world.event_log.add_doubt(doubt)
+            if not self._finish_call(client, spec, invoke, *revise_outcome(ended, calls)):
+                await engine.create_waiter().wait()
+
+    async def _serve_all(self, host: Client) -> None:
+        """Serve all clients on the first client's host."""
+        first, *guests = self.states
+        if host.name == first:
+            await serve_together(host, guests, self._serve)
+        else:
+            await host.engine.create_waiter().wait()
+
+    def create_program(self) -> Callable[[Client], object]:
+        """Return the clients' program.  Blocking operations without asyncio need a plain function, which gets the thread engine."""
+        serve = self._serve_all if self._scenario._clients_share_host else self._serve
+        if self._blocking and self._scenario.loop == "trio":
+            return lambda host: host.engine.call(serve(host))
+        return serve
+
+    def _finish_call(
+        self, client: _ClientState, spec: OperationSpec, invoke: Invoke, ended: Outcome, result: Value, error: str | None
+    ) -> bool:
+        """Record the outcome of an operation.  Return False if its result cannot be recorded, which ends the run."""
+        try:
+            code = encode_recorded(result, "operation %s returned", "return a tuple", spec.name)
+        except TypeError as unfit:
+            # The operation has returned, so a traceback would not show it.  Report a crash at its definition.
+            self._world.crash(client.machine, "TypeError", str(unfit), defined_at(spec.function), ())
+            return False
+        self._complete(client, invoke, ended, result, error, code)
+        return True
+
+    def _complete(self, client: _ClientState, invoke: Invoke, ended: Outcome, result: Value, error: str | None, code: bytes) -> None:
+        world = self._world
+        log = world.event_log
+        log.index = index = log.index + 1
+        client.open = None
+        world.note((Tag.COMPLETE, world.now, invoke.operation, _ENDED[ended], code))
+        if log.trace is not None:
+            detail = {"process": invoke.process, "operation": invoke.operation, "outcome": str(ended), "result": result, "error": error}
+            log.traced(index, "complete", client.machine.name, invoke.index, detail)
+        if ended is not OK:
+            self.last_unanswered = world.now
+        for listener in self.listeners:
+            listener(client.name, ended)
+        if ended is INFO:
+            client.processes += 1
+            client.process = f"{client.name}.{client.processes}"
+        client.ended = end = Complete(index, world.now, invoke.process, invoke.operation, ended, result, error)
+        self._note_reply(client, invoke, end)
+        log.record(end)
+
+    def _note_reply(self, client: _ClientState, invoke: Invoke, end: Complete) -> None:
+        if end.outcome is OK:
+            client.has_reply = client.machine.heard_at > invoke.time
+            if client.has_reply:
+                self.first_success = self.first_success or end
+                self.last_success = end
+            return
+        client.has_reply = is_answered(client.machine, invoke.time)
+        if client.has_reply and end.outcome is FAIL:
+            self.refused.add(end.operation)
+
+    def record_death(self, machine: Machine) -> None:
+        """Complete the open operation of a killed client as `info`."""
+        for client in self.states.values():
+            if client.machine is not machine:
+                continue
+            client.waiter = None
+            if client.open is not None:
+                self._complete(client, client.open, Outcome.INFO, None, "the client died", encode_recorded(None, "", ""))

@@ -1,0 +1,136 @@
+"""Run a client operation and classify its outcome as `ok`, `fail` or `info` (see `scenario.py`)."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable, Mapping
+from contextlib import asynccontextmanager
+from typing import Any
+
+import trio
+
+from ...properties.history import FAIL, INFO, OK, Outcome, Value
+from ..base.frames import ADVICE
+from ..engines.engine import TIMED_OUT, TimeLimiter
+from ..engines.host_errors import NETWORK_ERRORS, is_among, unwrap_group
+from ..http.client import HttpCalls, NotSent
+from ..scenario import Failed, OperationSpec, Scenario, Unknown
+from ..threaded.waiter import calling_thread
+
+__all__ = ["Ended", "call_operation", "execute_in_thread", "execute_operation", "revise_outcome"]
+
+Ended = tuple[Outcome, Value, str | None]
+"""The outcome of an operation, its result, and the reason if it is not `ok`."""
+
+_ABANDONED: Ended = (INFO, None, "a handler was cancelled")
+
+_CONNECTION_ERRORS = (*NETWORK_ERRORS, "gaierror", "IncompleteRead", "OperationalError", "InterfaceError", "RpcError")
+"""The exceptions with which clients report a lost connection, including those of database drivers and gRPC."""
+_OUTCOME_ADVICE = "if a fault can cause this, catch it in the operation and raise `Unknown`, or `Failed` if the call had no effect"
+
+
+@asynccontextmanager
+async def _fail_after(seconds: float) -> AsyncIterator[None]:
+    with trio.fail_after(seconds):
+        yield
+
+
+async def execute_operation(
+    scenario: Scenario,
+    spec: OperationSpec,
+    client: Any,
+    arguments: Mapping[str, Value],
+    within: TimeLimiter = _fail_after,
+    timeout_type: type[Exception] = trio.TooSlowError,
+    is_abandoned: Callable[[], bool] = bool,
+) -> Ended:
+    """Run an `async def` operation on a client.  `within` cancels it at its timeout, and raises `timeout_type`.
+
+    If `is_abandoned()` is true at its end, the outcome is `info`, whatever it returned or raised.
+
+    Raises:
+        Exception: Any unexpected exception of the operation, which is a bug in the operation.
+    """
+    try:
+        async with within(spec.timeout):
+            result = await spec.function(scenario, client, **arguments)
+    except Exception as error:
+        if is_abandoned():
+            return _ABANDONED
+        if _is_outcome(error, timeout_type):
+            return _classify(error)
+        _advise_outcome(error)
+        raise
+    return _ABANDONED if is_abandoned() else (OK, result, None)
+
+
+async def execute_in_thread(
+    scenario: Scenario, spec: OperationSpec, client: Any, arguments: Mapping[str, Value], is_abandoned: Callable[[], bool] = bool
+) -> Ended:
+    """Run a plain operation in a new thread.  A thread cannot be cancelled, so after the timeout it runs on and its result is dropped."""
+    engine = calling_thread().engine
+    waiter = engine.create_waiter()
+
+    def call() -> None:
+        try:
+            waiter.give(call_operation(scenario, spec, client, arguments))
+        except Exception:
+            if not is_abandoned():
+                raise
+            waiter.give(_ABANDONED)
+
+    engine.spawn(call)
+    ended: Ended = await waiter.wait(spec.timeout)
+    if ended is TIMED_OUT:
+        return INFO, None, "timed out"
+    return _ABANDONED if is_abandoned() else ended
+
+
+def call_operation(scenario: Scenario, spec: OperationSpec, client: Any, arguments: Mapping[str, Value]) -> Ended:
+    """Run a plain operation in this thread, without a timeout.  An unexpected exception propagates."""
+    try:
+        return OK, spec.function(scenario, client, **arguments), None
+    except Exception as error:
+        if _is_outcome(error, TimeoutError):
+            return _classify(error)
+        _advise_outcome(error)
+        raise
+
+
+def revise_outcome(ended: Ended, calls: HttpCalls) -> Ended:
+    """Return `info` instead of an outcome that the operation's HTTP requests do not support."""
+    outcome, _, reason = ended
+    if outcome is FAIL and (effect := calls.describe_possible_effect()):
+        return INFO, None, f"{reason}, {effect}"
+    if outcome is OK and (redirect := calls.describe_unfollowed_write()):
+        return INFO, None, redirect
+    return ended
+
+
+def _is_outcome(error: Exception, timeout_type: type[Exception]) -> bool:
+    if isinstance(error, ExceptionGroup):
+        return all(_is_outcome(member, timeout_type) for member in error.exceptions)
+    return isinstance(error, (Failed, Unknown, timeout_type))
+
+
+def _advise_outcome(escaped: Exception) -> None:
+    """Attach advice to a connection error that escapes an operation, or to a library's wrapper of one."""
+    error = unwrap_group(escaped)
+    candidates = [error, error.__cause__]
+    if type(error).__module__ != "builtins":  # a built-in exception in an `except` block is a bug of that block
+        candidates.append(error.__context__)
+    if any(is_among(candidate, _CONNECTION_ERRORS) for candidate in candidates if candidate is not None):
+        vars(error).setdefault(ADVICE, _OUTCOME_ADVICE)
+
+
+def _classify(error: Exception) -> Ended:
+    if isinstance(error, ExceptionGroup):
+        # Even `Failed` speaks only for its own task.  A group does not show the tasks that succeeded or were cancelled.
+        _, _, reason = _classify(error.exceptions[0])
+        return INFO, None, reason
+    if isinstance(error, NotSent) and error.others:  # the operation made another request while it handled the error
+        return INFO, None, str(error)
+    if isinstance(error, Failed):
+        return FAIL, None, str(error) or "failed"
+    if isinstance(error, Unknown):
+        return INFO, None, str(error) or "unknown"
+    return INFO, None, "timed out"

@@ -1,0 +1,138 @@
+"""Report a program that was to return and does not.
+
+| function       | when                                                    | kind of crash              |
+| -------------- | ------------------------------------------------------- | -------------------------- |
+| `report_stuck` | nothing is left that could wake the program             | `Deadlock` or `Hang`       |
+| `CycleWatch`   | other threads or tasks still run, beside a cycle        | `Deadlock`                 |
+| `report_busy`  | the program still runs at a limit that its caller chose | `Deadlock` or `Unfinished` |
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Any
+
+from ...properties.history import INFO, Operation
+from ..engines.wait_cycles import find_deadlocked, report_cycle
+from ..engines.wait_text import WaitText
+
+if TYPE_CHECKING:
+    from ..machine import Machine
+
+__all__ = ["CycleWatch", "describe_call", "describe_unanswered", "describe_waits", "is_answered", "report_busy", "report_stuck"]
+
+PATIENCE = 60.0
+"""The virtual seconds for which a cycle must last if a third party could end it, for example by cancelling a task."""
+
+
+def describe_waits(machines: Iterable[Machine], *, fold_idle: bool = False) -> list[str]:
+    """Return lines that say what each thread and task of the hosts' programs waits for, with its stack.
+
+    With `fold_idle`, all that sleep or wait for work at the same place share one line at the end.
+    """
+    lines = []
+    idle: dict[str, list[str]] = {}
+    for machine in machines:
+        if machine.engine is not None and machine.processes is not None:
+            lines += machine.processes.describe_stacks()
+        elif machine.engine is not None:
+            text = WaitText(machine.engine.list_waits())
+            busy = []
+            for wait in text.select_relevant():
+                if fold_idle and (summary := text.summarize_idle(wait)):
+                    idle.setdefault(summary, []).append(machine.name)
+                else:
+                    busy.append(wait)
+            lines += text.describe(busy, prefix=f"{machine.name}: ")
+    return lines + [f"{', '.join(dict.fromkeys(hosts))}: {summary}" for summary, hosts in idle.items()]
+
+
+def is_answered(client: Machine, invoked_at: float) -> bool:
+    """Return True if the unsuccessful call that a client ends now has had a reply.
+
+    A call that got a greeting or a handshake, and then waited for most of its time, has had none.
+    """
+    return 2 * (client.heard_at - invoked_at) > client.world.now - invoked_at
+
+
+def describe_call(client: Machine, function: str) -> list[str]:
+    """Return the stack of a client's call of the operation `function`, and those of the tasks and threads that it waits for."""
+    if client.engine is None:
+        return []
+    text = WaitText(client.engine.list_waits())
+    # A decorated or assigned operation runs under another name.
+    waits = text.select_call(function) or text.select_relevant()[::-1]
+    return text.describe(waits, prefix=f"{client.name}: ")
+
+
+def describe_unanswered(client: Machine, call: Operation) -> list[str]:
+    """Return the waits of an open call in a traced run: its own, and those of the hosts that a chain of messages has reached since."""
+    machines = client.world.machines
+    reached = {client.name: client}
+    for event in client.world.event_log.trace or ():
+        if event.kind == "send" and event.index > call.invoked and event.host in reached:
+            target = machines.get(str(event.detail["to"]))
+            if target is not None and target.role != "client":
+                reached[target.name] = target
+    del reached[client.name]
+    # A refused call does not wait, but the stacks of its host show why that host does not listen.
+    own = describe_call(client, call.function) if call.outcome is INFO else []
+    return own + describe_waits(reached.values(), fold_idle=True)
+
+
+def report_stuck(machine: Machine, *others: Machine, advice: str = "") -> None:
+    """Record that the program of a host can never return, because nothing is left that could wake its threads and tasks.
+
+    The report also shows the waits of the hosts in `others`.  It ends with `advice`, unless a cycle of waits is the cause.
+    """
+    _report(machine, "Hang", [], describe_waits(others), advice)
+
+
+def report_busy(machine: Machine, reason: str) -> None:
+    """Record that the program of a host still runs at a limit.  `reason` is the first line of the report."""
+    _report(machine, "Unfinished", [reason], [])
+
+
+def _report(machine: Machine, kind: str, heading: list[str], footer: list[str], advice: str = "") -> None:
+    assert machine.engine is not None
+    waits = machine.engine.list_waits()
+    if machine.processes is not None:
+        heading = [*heading, *machine.processes.describe_stacks()]
+    text = WaitText(waits)
+    relevant = text.select_relevant()
+    deadlocked = find_deadlocked(waits)
+    if deadlocked:
+        kind = "Deadlock"
+        order = {wait.waiter: place for place, wait in enumerate(deadlocked)}
+        relevant.sort(key=lambda wait: order.get(wait.waiter, len(order)))
+    elif advice:
+        footer = [*footer, advice]
+    machine.world.crash(machine, kind, "\n".join([*heading, *text.describe(relevant or waits), *footer]), "", ())
+
+
+class CycleWatch:
+    """Finds a cycle of waits in a host whose other threads or tasks keep running."""
+
+    def __init__(self, machine: Machine) -> None:
+        self._machine = machine
+        self._since: dict[tuple[Any, ...], float] = {}
+        """When each wait of a cycle was first seen, by its waiter and the position of its frames."""
+
+    def check(self) -> bool:
+        """Report a cycle that nothing can end, or one that has lasted for `PATIENCE`.  Return True if one was reported.
+
+        Call it between events.  Cost: a look at the stacks of all threads and tasks of the host.
+        """
+        machine = self._machine
+        if machine.engine is None:
+            return False
+        now = machine.world.now
+        deadlocked = find_deadlocked(machine.engine.list_waits())
+        keys = [(wait.waiter, *((frame, frame.f_lasti) for frame in wait.frames)) for wait in deadlocked]
+        self._since = {key: self._since.get(key, now) for key in keys}
+        lasting = [wait for wait, key in zip(deadlocked, keys, strict=True) if wait.is_certain or now - self._since[key] >= PATIENCE]
+        if not find_deadlocked(lasting):
+            return False
+        self._since.clear()
+        report_cycle(machine, deadlocked)
+        return True
