@@ -7,7 +7,7 @@ The package has these parts, lowest first.  A part imports only from earlier one
 1. Basics: `base`, `cpython`, `host`, `http`, `noise`, `state`.
 2. Devices and bookkeeping: `devices`, `fs`, `disk`, `recording`, `injecting`.
 3. One host: `engines`, `trio_engine`, `threaded`, `kernel`, `host_disk`, `machine`.
-4. The world: `net`, `interpose`, `sqlite`, `activation`, `world`.
+4. The world: `cpu`, `net`, `interpose`, `sqlite`, `activation`, `world`.
 5. Declarations, and the hosts that they name: `fault`, `budget`, `schedule`, `record`, `faults`, `scenario`, `processes`, `apps`, `servers`.
 6. A run: `workload`, `trials`, `recovery`, `codec`, `session`, `rerun`.
 
@@ -16,13 +16,19 @@ A part below `world` declares what it needs from a world as a protocol, such as 
 Other packages import only the following modules, and from each only the names that it exports.  The name of a package means its
 `__init__.py` alone.
 
-- To declare a system: `host`, `scenario`, `transactions`, `fault`, `faults`, `faults.contract`, `faults.disk`, `budget`, `apps.entry`,
+- To declare a system: `host`, `scenario`, `scenario.transactions`, `fault`, `faults`, `faults.contract`, `faults.disk`, `budget`, `apps.entry`,
   `sqlite.connecting`, `servers`, `servers.pgbouncer`, `servers.postgres`, `servers.redis`.
-- To describe a run: `schedule`, `base.budgets`, `noise`, `record`, `recording`, `recording.trace`, `codec`.
-- To execute it: `session`, `rerun`, `execution`, `recovery`, `world`, `machine`, `processes`, `activation.patching`, `engines.watchdog`.
+- To validate it: `scenario.validation`, `scenario.settings`, `scenario.hash_seed`, `scenario.schedule_validation`.
+- To choose the arguments of its calls: `scenario.argument_pools`, `scenario.keys`, `scenario.nested_values`, `scenario.placeholders`,
+  `scenario.unique_values`, `workload.shared_arguments`.
+- To prepare its apps: `apps.app_hosts`, `apps.reloading`, `apps.shared_state`, `trials.learning`, `trials.measurements`.
+- To describe a run: `schedule`, `base.budgets`, `noise`, `record`, `recording`, `recording.trace`, `codec`, `faults.message_noise`,
+  `net.message_kinds`.
+- To execute it: `session`, `rerun`, `recovery`, `world`, `machine`, `processes`, `activation.patching`, `engines.watchdog`,
+  `workload.call_targets`, `workload.duration`, `workload.stuck`.
 - To report errors: `base.doubts`, `base.frames`, `base.platform`, `base.user_errors`, `interpose.escapes`.
 - To reach a host's data: `disk`, `disk.digest`, `disk.states`, `interpose.filesystem.host_files`, `servers.contents`, `state`.
-- To follow its threads and tasks: `runtime`, `engines.debugging`, `engines.stacks`, `trio_engine`, `threaded`, `base.thread_observer`,
+- To follow its threads and tasks: `engines`, `engines.debugging`, `engines.stacks`, `trio_engine`, `threaded`, `base.thread_observer`,
   `interpose.current`, `interpose.inspection`, `interpose.process.signals`.
 - To find its source files: `apps.sources`.
 - To read its bytecode and frames: `cpython.bytecode`, `cpython.line_accesses`, `cpython.opcodes`, `cpython.operands`,
@@ -30,10 +36,10 @@ Other packages import only the following modules, and from each only the names t
 
 A real run must treat a scenario as a simulated run does, so `real/` also shares these modules:
 
-- For clients: `http.client`, `workload.call_targets`, `workload.duration`, `workload.loads`, `workload.operations`,
-  `workload.set_ups`, `workload.shared_clients`, `workload.written_keys`, `recovery.finals`, `recovery.read_back`.
+- For clients: `http.client`, `workload.loads`, `workload.operations`, `workload.set_ups`, `workload.shared_clients`,
+  `workload.written_keys`, `recovery.finals`, `recovery.read_back`.
 - For faults: `devices.memory`, `disk.errors`, `session.injection`, `injecting.fault_ends`, `injecting.membership`, `injecting.targeting`.
-- For hosts: `base.exit_status`, `apps.app_hosts`, `interpose.process.times`, `recording.payload`, `threaded.waiter`,
+- For hosts: `base.exit_status`, `interpose.process.times`, `recording.payload`, `threaded.waiter`,
   `threaded.wrappers`.
 - For the files of apps: `apps.imports`, `cpython.objects`, `fs.filesystem`, `fs.paths`, `interpose.filesystem.files`,
   `interpose.filesystem.project_files`, `sqlite.library`.

@@ -49,13 +49,13 @@ from .activation.drive import Drive
 from .activation.teardown import collect, open_worlds, tear_down_programs
 from .base.decisions import Noise
 from .base.exit_status import ABORT_STATUSES, CLEAN_STATUSES, is_success
-from .engines.cpu import stall_machine
+from .cpu.task_order import arrange
+from .cpu.timing import stall_machine
 from .engines.engine import Engine, LivelockError
 from .engines.error_log import ErrorLog
 from .engines.finalizers import FinalizerTracker
 from .engines.host_errors import Crash, is_restartable, unwrap_group
 from .engines.supervisor import Supervisor
-from .engines.task_order import arrange
 from .engines.watchdog import NeverYieldsError, watchdog
 from .engines.world_config import WorldConfig
 from .injecting.fault_ends import Described, FaultEnds, bind_end

@@ -792,7 +792,7 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
         },
     ),
     "sim.network": ("sim.net.network", {}),
-    "sim.pace": ("sim.engines.cpu", {"drift": "set_clock_rate", "stand_still": "stall_machine"}),
+    "sim.pace": ("sim.cpu.timing", {"drift": "set_clock_rate", "stand_still": "stall_machine"}),
     "sim.packets": ("sim.faults.packet", {}),
     "sim.partition_faults": ("sim.faults.partition", {}),
     "sim.payload": ("sim.recording.payload", {"unshared": "copy_values"}),
@@ -814,7 +814,7 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     ),
     "sim.runtime": ("sim.engines", {}),
     "sim.transactions": ("sim.scenario.transactions", {}),
-    "sim.task_order": ("sim.engines.task_order", {}),
+    "sim.task_order": ("sim.cpu.task_order", {}),
     "sim.trace": ("sim.recording.trace", {}),
     "sim.trio_driver": (
         "sim.trio_engine.engine",

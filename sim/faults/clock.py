@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, ClassVar, Self
 import msgspec
 
 from ..base.limits import Hosts, Limits
-from ..engines.cpu import set_clock_rate
+from ..cpu.timing import set_clock_rate
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, log_uniform, target_of
 from .effects import watch_count
 from .parameters import check_interval

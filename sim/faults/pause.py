@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, ClassVar
 
 from ..base.limits import Hosts
 from ..budget import strike_hosts
-from ..engines.cpu import resume_incarnation
+from ..cpu.timing import resume_incarnation
 from ..fault import Fault, FaultMix, FaultOutcome
 from .effects import watch_machine
 

@@ -9,7 +9,7 @@ later.  A second executor would have to break every tie between an action and an
 
 1. `startup` validates the scenario and builds the world.  `isolation` shields the run from the others in its process.
 2. `dispatcher` executes the actions, and passes the faults to `injector`.
-3. `recovery` ends all faults shortly after the last action, and reads the system's final state.
+3. `recovery_phase` ends all faults shortly after the last action, and reads the system's final state.
 4. `verdicts` asks the properties, and `records` assembles the `Record`.
 
 Afterwards, `recovery/hangs.py` probes a system that may have stopped working.
