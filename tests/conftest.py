@@ -106,11 +106,12 @@ def without_director(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture(autouse=True)
 def only_slow_tests_run_long(request: pytest.FixtureRequest) -> Iterator[None]:
-    """Keep long runs out of the default searches of quick and medium tests.  One takes up to several seconds."""
+    """Keep long runs out of the default searches of quick and medium tests without the marker `long_runs`.  One can take seconds."""
     from killpoint.explore.nemeses.default import LONG, find_share
 
     with pytest.MonkeyPatch.context() as patch:
-        if request.node.get_closest_marker("medium") or not request.node.get_closest_marker("slow"):
+        is_quick = request.node.get_closest_marker("medium") or not request.node.get_closest_marker("slow")
+        if is_quick and not request.node.get_closest_marker("long_runs"):
             patch.setattr(find_share(LONG), "one_in", 0)
         yield
 
@@ -126,27 +127,34 @@ def pytest_collection() -> Generator[None, object, object]:
 
 
 @pytest.hookimpl(tryfirst=True)  # before `-m` selects by marker
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Add the implied markers.  Run the explorations first, so that no worker is left with a long test at the end."""
+    if not any("[" in argument for argument in config.args):  # a command may select other parameters
+        _check_smoke_ids(items)
     for item in items:
         if item.get_closest_marker("real_processes") is not None:
             item.add_marker(pytest.mark.slow)
-    _mark_nightly(items)
-    for item in items:
+        if item.get_closest_marker("slow") is not None and not _is_smoke_test(item):
+            item.add_marker(pytest.mark.nightly)
         if item.get_closest_marker("medium") is not None:  # last, because these tests are never left to the nightly run
             item.add_marker(pytest.mark.slow)
     items.sort(key=lambda item: "invariants" not in item.nodeid.lower())
 
 
-def _mark_nightly(items: list[pytest.Item]) -> None:
-    """Mark all slow tests but the first of each file as `nightly`.  A file tests one feature, so every run of CI covers each feature."""
-    covered = set()
-    for item in items:
-        if item.get_closest_marker("slow") is None or item.get_closest_marker("nightly") is not None:
-            continue
-        if item.path in covered:
-            item.add_marker(pytest.mark.nightly)
-        covered.add(item.path)
+def _is_smoke_test(item: pytest.Item) -> bool:
+    """Return True if a test has the marker `smoke`, without arguments or with the id of its parameters."""
+    mark = item.get_closest_marker("smoke")
+    if mark is None:
+        return False
+    return not mark.args or item.name.partition("[")[2].removesuffix("]") in mark.args
+
+
+def _check_smoke_ids(items: list[pytest.Item]) -> None:
+    """Fail if the id in a `smoke` marker names no parameters, because the test would silently run only every night."""
+    marked = {item.nodeid.partition("[")[0] for item in items if item.get_closest_marker("smoke")}
+    chosen = {item.nodeid.partition("[")[0] for item in items if _is_smoke_test(item)}
+    if marked - chosen:
+        raise pytest.UsageError(f"the id in the marker `smoke` matches no parameters of {', '.join(sorted(marked - chosen))}")
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)  # around the plugin's hook, which adds the notes

@@ -31,6 +31,7 @@ class Graphed(Volatile):
     properties: ClassVar = [writes_stay]
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_graph_property_is_searched_and_shrunk() -> None:
     record = search(Graphed, seed=0, examples=50)
@@ -147,6 +148,7 @@ def report(record, folder: Path, monkeypatch: pytest.MonkeyPatch) -> str:
     return "\n".join(finding.shrink_and_save(Volatile, Shrinker(Volatile, record), folder=folder, name="test").lines())
 
 
+@pytest.mark.medium
 def test_a_report_says_that_the_graph_confirmed_the_failure(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     line = "\nGraph:    confirmed as the cycle c1 write(1) -> c1 read()=None -> c1 write(1)\n"
     assert line in report(lost_write().record, tmp_path, monkeypatch)

@@ -2,8 +2,11 @@
 
 from collections.abc import Iterator
 
-import numpy as np
 import pytest
+
+pytest.importorskip("matplotlib")
+
+import numpy as np
 from analysis_scenarios import Standby, Volatile, lost_write, scripted
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
@@ -64,6 +67,7 @@ def test_availability_counts_skipped_and_slow_calls_as_not_served(outage: Run, a
     assert ": 0.0% of" in plots.availability(outage, within=1e-6, ax=ax).get_title("left")
 
 
+@pytest.mark.medium
 def test_the_availability_of_a_sample_drops_when_a_fault_starts(loaded: Sample, ax: Axes) -> None:
     plots.availability(loaded, window=0.25, ax=ax)
     kinds = [text.get_text().split()[0] for text in ax.get_yticklabels()]
@@ -71,6 +75,7 @@ def test_the_availability_of_a_sample_drops_when_a_fault_starts(loaded: Sample, 
     assert kills[2] < kills[0]
 
 
+@pytest.mark.medium
 def test_failover_draws_every_finished_failover(ax: Axes) -> None:
     sampled = sample(Standby, runs=6, progress=False)
     plots.failover(sampled, ax=ax)

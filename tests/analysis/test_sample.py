@@ -5,9 +5,12 @@ import signal
 from itertools import count
 from typing import ClassVar
 
+import pytest
+
+pytest.importorskip("pandas")
+
 import msgspec
 import pandas as pd
-import pytest
 from analysis_scenarios import Volatile
 
 import killpoint
@@ -28,6 +31,7 @@ def sampled() -> Sample:
     return sample(Volatile, runs=20, seed=3, progress=False)
 
 
+@pytest.mark.medium
 def test_a_sample_runs_the_numbered_schedules_and_continues_after_failures(sampled: Sample) -> None:
     records = [run(generate(Volatile, 3, number), Volatile) for number in range(20)]
     assert sampled.runs["digest"].tolist() == [record.digest for record in records]
@@ -91,6 +95,7 @@ def test_a_nemesis_can_be_chosen_and_each_run_names_its_own(sampled: Sample) -> 
     assert chosen.run(4).schedule.actions == generate(Volatile, 0, 4, nemesis="poisson").actions
 
 
+@pytest.mark.medium
 def test_a_run_that_does_not_repeat_gives_a_warning() -> None:
     answers = count()
 
@@ -105,6 +110,7 @@ def test_a_run_that_does_not_repeat_gives_a_warning() -> None:
         sample(Leaky, runs=1, load=10, progress=False).run(0)
 
 
+@pytest.mark.medium
 def test_a_load_is_steady_and_keeps_the_faults() -> None:
     class Unchecked(Volatile):
         properties: ClassVar = []
@@ -119,6 +125,7 @@ def test_a_load_is_steady_and_keeps_the_faults() -> None:
     assert set(loaded.operations["process"].str[:2]) == {"c1", "c2"}
 
 
+@pytest.mark.smoke("1-1")
 @pytest.mark.slow
 @pytest.mark.parametrize("jobs", [1, 2])
 @pytest.mark.parametrize("presses", [1, 2])
@@ -146,6 +153,7 @@ def test_an_interrupt_returns_the_finished_runs(
     assert_all_ended(forked, jobs if jobs > 1 else 0)
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("jobs", [1, 2])
 def test_an_error_in_a_property_names_the_run(jobs: int) -> None:
     class Broken(Volatile):
@@ -155,6 +163,7 @@ def test_an_error_in_a_property_names_the_run(jobs: int) -> None:
         sample(Broken, runs=4, jobs=jobs, progress=False)
 
 
+@pytest.mark.medium
 def test_a_dead_worker_is_an_error_and_not_a_shorter_table() -> None:
     class Fatal(Volatile):
         properties: ClassVar = [graph_property(lambda graph: os._exit(7))]
@@ -163,6 +172,7 @@ def test_a_dead_worker_is_an_error_and_not_a_shorter_table() -> None:
         sample(Fatal, runs=4, jobs=2, progress=False)
 
 
+@pytest.mark.medium
 def test_results_that_cannot_leave_a_worker_say_why() -> None:
     class Answer(msgspec.Struct, frozen=True):
         value: int

@@ -5,8 +5,11 @@ import re
 from base64 import b64decode
 from xml.etree import ElementTree as ET
 
-import numpy as np
 import pytest
+
+pytest.importorskip("matplotlib")
+
+import numpy as np
 import trio
 from matplotlib.figure import Figure
 from msgspec.structs import replace
@@ -60,6 +63,7 @@ def run():
     return play(PAUSE, WRITE, KILL, READ)
 
 
+@pytest.mark.medium
 def test_a_failure_needs_one_fault_and_not_the_other(run):
     assert run.what_if(without="kill").comparison == "passes now"
     assert run.what_if(without=0).comparison == "same failure"
@@ -158,6 +162,7 @@ def read_still(view):
     return [element.text for element in ET.fromstring(b64decode(source[1])) if element.tag.endswith("text")]
 
 
+@pytest.mark.medium
 def test_a_static_picture_of_a_long_run_keeps_the_fault_and_the_evidence_as_text():
     write = Call(1.0, "c1", "write", {"value": "<b>&\0"})
     long = play(PAUSE, write, *[Call(1.1 + step / 100, "c2", "read") for step in range(50)], KILL, READ)

@@ -71,6 +71,7 @@ def test_a_wrong_case_or_option_is_refused(arguments, parse):
     assert parse(f"histories.checkers {arguments}") == 2
 
 
+@pytest.mark.smoke("True-0")
 @pytest.mark.slow
 @pytest.mark.parametrize(("valid", "exit_code"), [(True, 0), (False, 1)])
 def test_only_a_wrong_verdict_fails_the_benchmark_of_checkers(valid, exit_code, run_command, monkeypatch):

@@ -22,6 +22,7 @@ def test_the_last_faulty_call_is_not_a_harmless_call_before_or_after_it() -> Non
     assert call == (pytest.approx(0.4, abs=0.01), "p1", "recover", "run")
 
 
+@pytest.mark.medium
 def test_a_kept_failure_is_scored_without_a_search(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -89,6 +89,7 @@ def test_a_schedule_that_cannot_be_run_is_refused_with_the_line(killpoint: Killp
     assert expected in complaint(killpoint, "replay", "bad.json", "--html", "folder/run.html")
 
 
+@pytest.mark.medium
 def test_every_truncation_of_a_schedule_is_refused(killpoint: Killpoint) -> None:
     text = codec.encode(GOOD).rstrip()
     for end in range(1, len(text), 13):
@@ -193,6 +194,7 @@ def test_a_malformed_time_is_refused(killpoint: Killpoint) -> None:
     assert "--until: 'soon' is not a time: write 3.2s, 350ms or a" in complaint(killpoint, "replay", "bad.json", "--until", "soon")
 
 
+@pytest.mark.medium
 def test_a_page_that_cannot_be_written_is_refused(killpoint: Killpoint) -> None:
     Path("bad.json").write_text(codec.encode(GOOD))
     place = "replicated_register.py/run.html"
@@ -339,6 +341,7 @@ class Misjudged(Sound):
 """
 
 
+@pytest.mark.medium
 def test_a_property_that_fails_while_shrinking_is_named_with_the_schedule_that_was_shrunk(killpoint: Killpoint) -> None:
     Path("broken.py").write_text(SHORT_OF_BREATH)
     ended = killpoint("explore", "broken.py:Misjudged", "--seed", 0)

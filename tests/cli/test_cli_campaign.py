@@ -20,6 +20,7 @@ from killpoint.explore.campaign.results import Results
 pytestmark = pytest.mark.real_processes
 
 
+@pytest.mark.smoke
 def test_a_campaign_continues_after_failures_and_groups_them(killpoint: Killpoint, folder: Path) -> None:
     ended = killpoint("explore", REGISTER, "--seed", 3, "--examples", 60, "--results", "found.db")
     assert ended.code == 1

@@ -178,6 +178,7 @@ def test_a_broken_custom_specification_gets_a_short_error(killpoint: Killpoint, 
     assert len(ended.err.splitlines()) == 1
 
 
+@pytest.mark.smoke("Sleeps")
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["Sleeps", "Stubborn", "Once", "SleepsBefore", "SleepsReducing"])
 def test_the_timeout_stops_any_custom_specification(killpoint: Killpoint, name: str) -> None:
@@ -258,6 +259,7 @@ def test_models_that_time_out_leave_the_next_one_its_time() -> None:
     assert code == 1, out
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(
     ("death", "how"), [("os._exit(0)", "ended with exit code 0"), ("os.kill(os.getpid(), 9)", "was ended by signal 9")]
 )

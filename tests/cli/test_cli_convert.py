@@ -38,6 +38,7 @@ def test_a_history_goes_from_format_to_format(killpoint: Killpoint, folder: Path
         assert read_history(folder / "out") == read_history(folder / "h.edn")
 
 
+@pytest.mark.medium
 def test_a_history_goes_through_pipes(folder: Path) -> None:
     killpoint = (sys.executable, "-m", "killpoint")
     there = subprocess.run([*killpoint, "convert", "-", "-", "--to", "edn"], check=True, input=HISTORY.encode(), capture_output=True)
@@ -45,6 +46,7 @@ def test_a_history_goes_through_pipes(folder: Path) -> None:
     assert back.stderr == b""
 
 
+@pytest.mark.smoke
 @pytest.mark.real_processes
 def test_writing_to_a_pipe_or_a_link_does_not_replace_it(killpoint: Killpoint, folder: Path) -> None:
     (folder / "h.edn").write_text(HISTORY)
@@ -137,6 +139,7 @@ def test_reading_can_be_interrupted(killpoint: Killpoint, folder: Path, monkeypa
     assert not (folder / "out").exists()
 
 
+@pytest.mark.medium
 def test_a_progress_bar_appears_on_a_terminal_and_is_removed(folder: Path) -> None:
     code = (
         "import sys, killpoint.cli.read_progress as reading\n"

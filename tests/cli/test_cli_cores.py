@@ -57,6 +57,7 @@ def without_times(output: str) -> str:
     return re.sub(r'"(wall|shrinking)_seconds": [\d.]+', "", output)
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_moving_to_workers_changes_no_count(killpoint: Killpoint, handovers: list[int]) -> None:
     alone = killpoint("explore", ONE_SERVER, "--examples", 30, "--json", "--jobs", 1)
@@ -87,6 +88,7 @@ def test_a_scenario_that_workers_cannot_load_continues_in_one_process(killpoint:
     assert re.search("continues in one process, because a worker failed: .*in use", ended.err)
 
 
+@pytest.mark.medium
 def test_workers_are_not_given_code_that_was_edited_meanwhile(killpoint: Killpoint, handovers: list[int]) -> None:
     later = time.time() + 3600
     os.utime("explore_scenarios.py", (later, later))

@@ -87,6 +87,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[str, Pat
         gc.collect()  # run the clients' finalizers here, not in another test
 
 
+@pytest.mark.smoke
 def test_a_second_campaign_on_a_cluster_runs_the_edited_helper(killpoint: Killpoint, cluster: tuple[str, Path]) -> None:
     assert killpoint(*EXPLORE, "--dask", cluster[0]).code == 0
     Path("cell_late.py").write_text("STORES = False\n")

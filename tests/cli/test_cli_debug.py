@@ -143,6 +143,7 @@ def test_pdb_stops_in_the_frames_of_a_crash(debug: Killpoint) -> None:
     assert ended.code == 1
 
 
+@pytest.mark.medium
 def test_pdb_stops_in_the_chosen_host_and_refuses_unknown_tasks(debug: Killpoint) -> None:
     ended = debug("task n9; task n1 7; tasks n1; continue", saved(*LOST), "--pdb", "--host", "c1")
     assert '-> return await client.request("n1", "read"' in ended.out
@@ -314,6 +315,7 @@ def test_a_missing_fault_is_shown_with_what_follows(killpoint: Killpoint) -> Non
     assert "more)" in killpoint("diff", "s.json", "b.json", "--limit", "1").out
 
 
+@pytest.mark.medium
 def test_a_saved_variant_replays_from_another_folder(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
     Path("project").mkdir()
     Path("kept.py").rename("project/kept.py")

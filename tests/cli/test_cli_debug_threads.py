@@ -94,6 +94,7 @@ def test_a_moment_has_threads_and_tasks_with_their_variables():
     assert "thread Served.write" in str(moment.hosts["c1"])
 
 
+@pytest.mark.medium
 def test_pdb_stops_in_the_handler_that_sends_the_wrong_answer(debug):
     out = debug("p answer * 3; tasks srv; task srv 4; p ticks + 1000; continue", save(), "--pdb")
     assert all(part in out for part in ("b'000'", "thread timer", "1005", "identical run"))
@@ -108,6 +109,7 @@ def test_pdb_stops_at_the_rows_of_threads_and_tasks(debug):
         assert all(part in out for part in (f"\nsrv at {row.time:.6f} s", f"served.py({row.stack[0].line})", "identical run")), out
 
 
+@pytest.mark.medium
 def test_break_at_stops_in_a_thread_that_was_waiting(debug):
     out = debug("next; p answer * 3; continue", save(), "--break-at", "0.11", "--host", "srv")
     assert all(part in out for part in ("srv at 0.113", "b'111'", "identical run"))

@@ -23,6 +23,7 @@ def without_heartbeats(errors: str) -> list[str]:
     return [line for line in errors.splitlines() if " s, now in " not in line]
 
 
+@pytest.mark.medium
 def test_a_correct_system_gives_a_summary_and_exit_code_0(killpoint: Killpoint) -> None:
     ended = killpoint("explore", "explore_scenarios.py:OneServer", "--examples", 20, "--verbose")
     assert ended.code == 0
@@ -33,6 +34,7 @@ def test_a_correct_system_gives_a_summary_and_exit_code_0(killpoint: Killpoint) 
     assert not Path(".killpoint").exists()
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_bug_gives_reason_shrunk_schedule_and_the_lines_to_paste(killpoint: Killpoint) -> None:
     ended = killpoint("explore", REGISTER, "--seed", 3)
@@ -186,6 +188,7 @@ def test_all_sources_of_progress_share_one_limit(capsys: pytest.CaptureFixture[s
     assert capsys.readouterr().err == "schedule 0 for 5 s\n"
 
 
+@pytest.mark.medium
 def test_a_pass_takes_three_lines_and_its_doubts(killpoint: Killpoint) -> None:
     out = killpoint("explore", "explore_scenarios.py:OneServer", "--examples", 10).out
     size, activity, verdict = [line for line in out.splitlines() if not line.startswith(("warning [", "note ["))]

@@ -35,6 +35,7 @@ def explored(capsys: pytest.CaptureFixture[str], *arguments: str) -> tuple[int, 
         return explore.run(options), capsys.readouterr().out
 
 
+@pytest.mark.smoke("1")
 @pytest.mark.slow
 @pytest.mark.usefixtures("minute")
 @pytest.mark.parametrize("jobs", [1, 2])
@@ -78,6 +79,7 @@ def saved(name: str = "ReplicatedRegister-1.json", **changes: object) -> Path:
     return path
 
 
+@pytest.mark.medium
 def test_saved_failures_run_first(capsys: pytest.CaptureFixture[str]) -> None:
     path = saved()
     code, out = explored(capsys, REGISTER, "--seed", "8")
@@ -108,6 +110,7 @@ def test_the_examples_option_ignores_saved_failures(killpoint: Killpoint) -> Non
     assert summary["schedules"] == 1
 
 
+@pytest.mark.medium
 @pytest.mark.usefixtures("minute")
 def test_fixed_failures_are_counted_and_the_campaign_continues(capsys: pytest.CaptureFixture[str]) -> None:
     saved("a.json", scenario=ONE_SERVER, actions=STALE.actions[1:3])

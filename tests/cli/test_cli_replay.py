@@ -47,6 +47,7 @@ def test_a_replay_prints_story_schedule_verdict_and_comparison(killpoint: Killpo
     assert re.fullmatch(r"Fails; digest [0-9a-f]{32}\.", lines[-1])
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_saved_failure_is_the_same_and_the_identical_run(killpoint: Killpoint, found: Path) -> None:
     ended = killpoint("replay", found)
@@ -87,6 +88,7 @@ def test_a_row_that_cannot_be_stopped_at_is_a_usage_error(killpoint: Killpoint, 
     assert said in killpoint("replay", "lost.json", "--row", *options).err
 
 
+@pytest.mark.medium
 def test_all_lists_messages_too(killpoint: Killpoint) -> None:
     codec.write(Path("lost.json"), LOST)
     assert " deliver " not in killpoint("replay", "lost.json").out
@@ -125,6 +127,7 @@ def test_a_replay_works_from_another_folder(killpoint: Killpoint, found: Path, m
     assert "Same failure, the identical run" in killpoint("replay", path).out
 
 
+@pytest.mark.medium
 def test_a_time_copied_from_the_listing_includes_its_event(killpoint: Killpoint) -> None:
     """Times under noise have more digits than are shown."""
     codec.write(Path("lost.json"), LOST.replace(noise=Noise(latency=1.0)))
@@ -143,6 +146,7 @@ def test_a_time_copied_from_the_listing_includes_its_event(killpoint: Killpoint)
         assert f"At {shown} s:" in told
 
 
+@pytest.mark.medium
 def test_listing_explanation_and_moments_give_times_alike(killpoint: Killpoint) -> None:
     codec.write(Path("lost.json"), LOST.replace(noise=Noise(latency=1.0)))
     listing = {line.split()[1] for line in killpoint("replay", "lost.json", "--all").out.splitlines() if " s  " in line}
@@ -209,6 +213,7 @@ def test_a_fault_that_the_scenario_defines_is_known_before_its_schedule_is_read(
         assert (ended.returncode, ended.stderr) == (1, ""), ended.stderr
 
 
+@pytest.mark.medium
 def test_a_schedule_is_run_from_another_folder_than_its_scenario_is_in(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
     codec.write(Path("schedules/lost.json"), LOST)
     Path("elsewhere").mkdir()

@@ -111,6 +111,7 @@ def fail_as_test(scenario, **options):
     return str(caught.value)
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_all_ways_to_meet_a_failure_give_the_same_causes(killpoint):
     first = killpoint("explore", "systems.py:Shared", "--out", "my out").out
@@ -210,12 +211,14 @@ def test_a_stopped_search_does_not_count_the_batches_after_a_missing_one(monkeyp
     assert list(batches.tallies_of(None, None, 0, 100)) == []
 
 
+@pytest.mark.medium
 def test_a_test_that_tested_nothing_shows_the_messages_and_one_call():
     report = fail_as_test(find_scenario("systems.py:Refused"))
     assert "ping ended with Failed: status 403" in report
     assert "To see one call: killpoint replay .killpoint/calls/Refused-ping.json --all" in report
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(
     ("options", "warning"),
     [(("--budget", "quorum-safe"), "kill was always over budget ("), ((), "kill was always over budget in quorum-safe runs")],
@@ -225,6 +228,7 @@ def test_a_fault_kind_that_was_always_over_budget_gets_a_warning(killpoint, opti
     assert any(line.startswith(warning) for line in summary["warnings"])
 
 
+@pytest.mark.medium
 def test_a_fault_kind_within_the_budget_gets_no_warning(killpoint, monkeypatch):
     monkeypatch.setattr(find_scenario("systems.py:Fragile"), "tolerates", 1)
     assert "budget" not in killpoint("explore", "systems.py:Fragile", "--examples", 6).out

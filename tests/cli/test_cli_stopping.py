@@ -94,6 +94,7 @@ def interrupt(number: signal.Signals, *arguments: str) -> tuple[int, str, str]:
     return process.returncode, output, before
 
 
+@pytest.mark.smoke("2-Ticking-1")
 @pytest.mark.slow
 @pytest.mark.real_processes
 @pytest.mark.parametrize(

@@ -28,6 +28,7 @@ def shell(folder: Path, command: str, **environment: str) -> tuple[int, str]:
     return done.returncode, done.stderr
 
 
+@pytest.mark.smoke("check h.jsonl --model register")
 @pytest.mark.slow
 @pytest.mark.parametrize("command", COMMANDS)
 def test_unwritable_output_gets_a_short_error(command: str, tmp_path: Path) -> None:

@@ -31,6 +31,7 @@ def run_in_host(program, persistence="posix"):
         return host.run(program)
 
 
+@pytest.mark.smoke("position_in_each_mode")
 @pytest.mark.slow
 @pytest.mark.parametrize("name", SAME)
 def test_a_program_behaves_as_on_linux(name, tmp_path):

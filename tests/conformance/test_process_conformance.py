@@ -8,6 +8,9 @@ from pathlib import Path
 
 import pytest
 
+pytest.importorskip("psutil")
+
+
 if sys.platform != "linux":
     pytest.skip("hosts imitate Linux", allow_module_level=True)
 
@@ -29,6 +32,7 @@ BY_FILE_SYSTEM = DIFFERENT.keys() - {*NAMED, *AS_SIMULATED, "socket_wait_in_even
 """The programs whose results depend on the real file system, which may be another one for a host."""
 
 
+@pytest.mark.smoke
 def test_programs_behave_as_on_linux_or_the_summary_names_the_difference():
     names = [name for name in PROGRAMS if name not in BY_FILE_SYSTEM]
     with tempfile.TemporaryDirectory() as folder:  # the path of `tmp_path` is too long for a Unix socket

@@ -92,7 +92,6 @@ def pair_bugs_with_runtimes():
             yield pytest.param(row, runtime, id=f"{row.bug}-{runtime}", marks=marks)
 
 
-@pytest.mark.medium
 @pytest.mark.parametrize(("row", "runtime"), list(pair_bugs_with_runtimes()))
 def test_pytest_finds_the_bug(row: Row, runtime: str) -> None:
     with use(ExploreOptions(examples=SEARCH_LIMIT)), pytest.raises(PropertyFailedError) as raised:

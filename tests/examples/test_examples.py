@@ -74,6 +74,7 @@ def old_packages():
     return str(Path(folder).resolve())
 
 
+@pytest.mark.smoke
 def test_the_correct_cluster_passes(tmp_path):
     code, output = run_killpoint("explore", "examples/pysyncobj_cluster.py:Cluster", "--examples=2", f"--out={tmp_path}")
     assert code == 0, output

@@ -257,6 +257,7 @@ def test_readers_are_chosen_by_name_and_a_missing_one_is_reported(names: list[st
     assert ("No key was read back" in warnings_of(run_actions(scenario, *puts(1)))) == (not readers)
 
 
+@pytest.mark.medium
 def test_a_lost_write_is_found_without_a_read_in_the_schedule_and_shrinks_to_the_first_key() -> None:
     record = run_actions(Forgetful, *puts(9)[4:], Inject(1.0, Kill(target="db", duration=0.1)))
     assert record.failure is not None

@@ -149,6 +149,7 @@ def rely_on_the_gil_in_a_package(_guard: Guard) -> None:
     assert seen["count"] == 1
 
 
+@pytest.mark.medium
 def test_a_package_that_relies_on_the_gil_fails_only_without_that_assumption() -> None:
     assert not fails(mark(rely_on_the_gil_in_a_package), 0, 100)
     assert fails(mark(rely_on_the_gil_in_a_package, assume_gil=False), 0, 10)
@@ -187,6 +188,7 @@ class ExcludedPool(SharedPool):
     preempt_exclude = ("pools",)
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(("scenario", "is_found"), [(SharedPool, True), (ExcludedPool, False)])
 def test_a_scenario_is_preempted_inside_the_packages_that_it_includes(scenario: type[Scenario], is_found: bool) -> None:
     assert any(run(generate(scenario, 0, number), scenario).failure is not None for number in range(30)) == is_found

@@ -113,6 +113,7 @@ MISSING = {
 }
 
 
+@pytest.mark.smoke("pathlib")
 @pytest.mark.slow
 @pytest.mark.parametrize(("main", "holds", "expected"), MISSING.values(), ids=MISSING)
 def test_the_missing_sync_is_named_and_adding_it_removes_the_failure(reports, main, holds, expected):

@@ -71,6 +71,7 @@ def test_rare_situations_are_chosen_as_often_as_common_ones() -> None:
     assert all(chosen[f"k{number}"] > 30 for number in range(20))
 
 
+@pytest.mark.medium
 @pytest.mark.usefixtures("without_director")
 def test_schedules_target_roles_phases_and_any_host() -> None:
     aims: Counter[str] = Counter()

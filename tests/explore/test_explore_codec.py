@@ -101,6 +101,7 @@ def _broken_value(random: Random, text: str) -> bytes:
     return json.dumps(document).encode()
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_any_input_gives_a_schedule_or_a_one_sentence_error() -> None:
     random = Random(20261)

@@ -13,6 +13,7 @@ from killpoint.explore.determinism.report import divergence_lines
 PLANTED = Path(__file__).parent / "planted"
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_runs_that_depend_on_their_schedules_alone_do_not_differ() -> None:
     heard: list[int] = []

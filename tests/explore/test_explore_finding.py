@@ -32,6 +32,7 @@ def failing() -> Record:
     return record
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_failure_is_saved_before_during_and_after_shrinking(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(finding, "SAVE_EVERY", 0.0)

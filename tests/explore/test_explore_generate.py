@@ -22,6 +22,7 @@ from killpoint.sim.schedule import Call, Inject
 MANY = 300
 
 
+@pytest.mark.medium
 def test_a_schedule_depends_on_its_seed_and_number_only() -> None:
     backwards = [generate(Rough, 7, number) for number in reversed(range(20))]
     assert backwards[::-1] == [generate(Rough, 7, number) for number in range(20)]
@@ -36,6 +37,7 @@ def test_schedules_use_only_what_the_scenario_declares(scenario: type[Scenario])
         assert list(find_unknown_names(schedule, scenario)) == []
 
 
+@pytest.mark.medium
 def test_times_rise_and_actions_are_bounded() -> None:
     for schedule in draw_many(Rough, 2, MANY):
         times = [action.at for action in schedule.actions]
@@ -69,6 +71,7 @@ def test_faults_wait_for_times_in_some_schedules_and_for_boundaries_in_others() 
     assert {"before-answer", "deliver", "send"} <= {a.boundary.event for a in waiting if a.boundary is not None}
 
 
+@pytest.mark.medium
 def test_unique_arguments_never_repeat_within_a_schedule() -> None:
     for number in range(50):
         calls = [a for a in generate(ReplicatedRegister, 6, number).actions if isinstance(a, Call)]
@@ -80,6 +83,7 @@ def test_settings_take_each_of_their_values() -> None:
     assert {generate(Rough, 9, number).settings["batch"] for number in range(40)} == {64, 1}
 
 
+@pytest.mark.medium
 def test_budget_and_mutant_are_stored_in_the_schedule() -> None:
     assert generate(Rough, 0, 0, budget="unlimited").budget == "unlimited"
     assert generate(CivicTrust, 0, 0, mutant="ack-before-fsync").mutant == "ack-before-fsync"

@@ -70,6 +70,7 @@ def stale_read() -> Record:
     return next(record for record in runs if record.failure is not None)
 
 
+@pytest.mark.medium
 def test_a_correct_system_passes_with_as_many_schedules_as_asked_for() -> None:
     options = ExploreOptions(examples=12)
     result = outcome(machine(OneServer), options)
@@ -87,6 +88,7 @@ def test_background_faults_are_noted(nemesis: str, *, is_noted: bool) -> None:
     assert options.notes.get("background", "").endswith("set `extra_faults = False`.") is is_noted
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_planted_bug_fails_the_test_with_the_shrunk_schedule_only() -> None:
     failed = failure(machine(ReplicatedRegister), ExploreOptions(seed=1))
@@ -175,6 +177,7 @@ def test_a_replay_of_another_scenarios_schedule_is_refused() -> None:
         machine(OneServer).TestCase("runTest").runTest()
 
 
+@pytest.mark.medium
 def test_the_corpus_is_replayed_before_anything_is_explored() -> None:
     record = stale_read()
     path = save(record, ReplicatedRegister, Path("corpus"), "found-in-march")
@@ -239,6 +242,7 @@ def test_an_unknown_mutant_is_refused_when_the_machine_is_made() -> None:
         machine(OneServer, mutant="nonsense")
 
 
+@pytest.mark.medium
 def test_a_test_in_which_nothing_succeeded_fails_and_says_so() -> None:
     options = ExploreOptions(examples=5)
     ((_, told),) = outcome(machine(Silent), options).failures
@@ -263,6 +267,7 @@ def test_arguments_come_from_their_strategies() -> None:
     assert all(a.arguments["value"] in range(1, 10) for a in calls)
 
 
+@pytest.mark.medium
 def test_budget_holds_for_every_run() -> None:
     kind = machine(OneServer, budget="unlimited", examples=3)
     budgets: list[str] = []

@@ -15,6 +15,7 @@ from killpoint.explore.support.workers import Worker, WorkerDiedError, WorkerErr
 starts = pytest.mark.parametrize("start", [Worker.fork, pytest.param(Worker.spawn, marks=pytest.mark.slow)])
 
 
+@pytest.mark.smoke("spawn")
 @starts
 def test_a_worker_outlives_an_exception_and_ctrl_c_and_reports_its_death(start) -> None:
     with start(answer_calls) as worker:

@@ -44,16 +44,19 @@ def make_scenario(folder, start="", serves="True", **options):
     return Service
 
 
+@pytest.mark.medium
 def test_a_wrong_setting_stops_the_search_with_the_hosts_output(tmp_path):
     with pytest.raises(ScenarioError, match="last output of web:\n    ERROR: no database"):
         search(make_scenario(tmp_path, COMPLAIN, "False"), seed=0, examples=1)
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(("start", "serves"), [(f"{COMPLAIN}; time.sleep(30)", "True"), (COMPLAIN, "count > 5"), ("", "False")])
 def test_a_slow_start_or_a_proper_refusal_does_not_stop_the_search(tmp_path, start, serves):
     assert search(make_scenario(tmp_path, start, serves), seed=0, examples=1) is None
 
 
+@pytest.mark.medium
 def test_a_crash_in_the_first_run_replays(tmp_path):
     scenario = make_scenario(tmp_path, serves="1 / 0")
     record = search(scenario, seed=0, examples=1)
@@ -62,6 +65,7 @@ def test_a_crash_in_the_first_run_replays(tmp_path):
     assert run(record.schedule, scenario).failure.signature == record.failure.signature
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("prefix", ["", "web.1 | "])
 def test_a_launchers_shutdown_does_not_hide_the_exception(tmp_path, prefix):
     rows = ["Traceback (most recent call last):", '  File "child.py", line 1', "KeyError: 'PORT'", *["stopping"] * 9]

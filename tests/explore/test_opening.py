@@ -73,6 +73,7 @@ def test_the_opening_grows_and_differs_between_seeds():
         assert len(opening[0].actions) == lengths[0]
 
 
+@pytest.mark.smoke("10")
 @pytest.mark.slow
 @pytest.mark.parametrize("events", [10, 150, calibration.EVENTS])
 def test_a_schedule_is_the_same_wherever_a_campaign_starts(events, monkeypatch):

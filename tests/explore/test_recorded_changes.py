@@ -166,6 +166,7 @@ def test_a_note_names_the_variables_that_cannot_be_compared():
     assert note.endswith(": deep, huge, simple.")
 
 
+@pytest.mark.smoke("even")
 @pytest.mark.slow
 @pytest.mark.parametrize("costs", [[0] * 1000, [0] * 850 + [60] * 150, [0] * 970 + [9000] + [0] * 29], ids=["even", "rising", "spike"])
 def test_a_long_run_is_recorded_around_its_fault_and_at_its_end(costs):

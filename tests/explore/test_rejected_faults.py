@@ -56,6 +56,7 @@ def test_every_drawn_kind_can_be_simplified():
                 assert fault not in list(simpler_faults(fault))
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_fault_that_rejects_every_change_is_explored_and_shrunk():
     records = [run(generate(Fragile, 1, number), Fragile) for number in range(16)]

@@ -84,6 +84,7 @@ def call_all(at):
 each_runtime = pytest.mark.parametrize("runtime", ["threads", "trio", "asyncio"])
 
 
+@pytest.mark.smoke("threads")
 @pytest.mark.slow
 @each_runtime
 def test_the_default_search_finds_a_bug_in_a_shared_pool(runtime):

@@ -148,6 +148,7 @@ def test_a_stall_shows_the_state_of_a_library_lock(tmp_path):
     assert "callers" not in text
 
 
+@pytest.mark.smoke("True")
 @pytest.mark.slow
 @pytest.mark.usefixtures("preloaded_library")
 @pytest.mark.parametrize("process", [True, False])

@@ -87,6 +87,7 @@ def list_steps(schedule):
     return [action.arguments["steps"] for action in schedule.actions]
 
 
+@pytest.mark.smoke("lists")
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("source", "workload"),

@@ -41,6 +41,7 @@ def list_values(actions):
     return [action.arguments["value"] for action in actions if isinstance(action, Call) and action.operation == "append"]
 
 
+@pytest.mark.medium
 def test_values_rise_with_time():
     for number in range(60):
         numbers = [int(value[1:-1]) for value in list_values(generate(Appends, 1, number).actions)]
@@ -55,6 +56,7 @@ def test_the_values_of_a_users_nemesis_stay():
     assert list_values(generate(Appends, 1, 0, nemesis=descending).actions) == ["[9]", "[5]"]
 
 
+@pytest.mark.medium
 def test_a_lost_append_shrinks_to_the_first_text():
     records = (run(generate(Appends, 1, number), Appends) for number in range(20))
     small = shrink(Appends, next(record for record in records if record.failure), budget=150).record

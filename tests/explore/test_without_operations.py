@@ -72,6 +72,7 @@ def test_faults_hit_a_program_that_returns_within_a_millisecond():
     assert first_failure(make(count_in_place, faults=faults.kills())).failure.evidence.kind == "crash:ValueError"
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_corrected_program_passes_without_clients_or_warnings():
     scenario = make(lambda host: count_in_place(host, atomic=True), faults=faults.kills())

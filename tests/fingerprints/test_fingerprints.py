@@ -6,6 +6,7 @@ from fingerprints import PLATFORM, SCENARIOS, fingerprint, read_recorded
 RECORDED = read_recorded()
 
 
+@pytest.mark.smoke("civictrust")
 @pytest.mark.slow
 @pytest.mark.skipif(PLATFORM not in RECORDED, reason=f"no fingerprints are recorded for {PLATFORM}")
 @pytest.mark.parametrize("name", SCENARIOS)

@@ -5,8 +5,11 @@ from __future__ import annotations
 import shutil
 from pathlib import Path
 
-import nbformat
 import pytest
+
+pytest.importorskip("nbformat")
+
+import nbformat
 from lab import BROWSER, LAB, Tab, open_lab, wait_for
 from matplotlib.image import imread
 
@@ -48,6 +51,7 @@ def wait_for_diagram(tab: Tab, selector: str, theme: str, path: Path) -> None:
     wait_for(f"a diagram in {path}", look)
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 @pytest.mark.real_processes
 @pytest.mark.skipif(BROWSER is None or LAB is None, reason="this needs Chromium, and JupyterLab from the extra `lab`")

@@ -59,6 +59,7 @@ def command(*arguments):
     return subprocess.run([sys.executable, "-m", "killpoint", *arguments], capture_output=True, text=True, check=False)
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_race_is_shown_as_an_assertion_and_is_shrunk_saved_replayed_drawn_and_debugged(run_tests, pytester):
     result = run_tests(RACE)

@@ -43,6 +43,7 @@ def test_scenario_only(): pass
 """
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_setting_is_honoured_or_refused_with_its_place(pytester, monkeypatch):
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")

@@ -59,6 +59,7 @@ def run_tests(project, source, *options):
     return project.runpytest_subprocess("--killpoint-seed=1", *options, timeout=300)
 
 
+@pytest.mark.smoke
 def test_a_session_without_marked_tests_never_imports_the_simulator(project):
     source = """
     @freezegun.freeze_time("2001-02-03")

@@ -89,6 +89,7 @@ def failing_line(result: pytest.RunResult) -> tuple[str, str]:
     return found[1], found[2]
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_failure_has_a_replay_command_and_no_traceback(project: pytest.Pytester) -> None:
     result = project.runpytest_inprocess("--killpoint-seed=1")
@@ -159,6 +160,7 @@ def test_saved_schedules_that_no_test_replays_are_named_without_failing(project:
     )
 
 
+@pytest.mark.medium
 def test_a_partial_session_reports_no_orphaned_schedules(project: pytest.Pytester) -> None:
     saved(project, ".killpoint/TestOfAnotherFile-0123abcd.json")
     assert never_replayed(project.runpytest_inprocess("test_example.py", "-k", "something_else")) == []
@@ -218,6 +220,7 @@ def test_a_seed_is_chosen_and_shown(project: pytest.Pytester) -> None:
     assert shown() != shown()
 
 
+@pytest.mark.medium
 def test_machines_are_marked_and_selected_by_invariants(project: pytest.Pytester) -> None:
     for option in ("-k", "-m"):
         result = project.runpytest_inprocess("--collect-only", "-q", option, "invariants")
@@ -269,6 +272,7 @@ def test_a_passing_test_shows_vacuity_warnings(project: pytest.Pytester) -> None
     assert "2 schedules" not in quiet
 
 
+@pytest.mark.medium
 def test_a_system_that_does_nothing_fails_its_test(project: pytest.Pytester) -> None:
     project.makepyfile(
         test_example="""
@@ -321,6 +325,7 @@ def test_a_property_that_raises_gets_a_short_error() -> None:
     assert told.endswith("a Verdict.  This was schedule 1 of TestIt; --killpoint-seed=0 --killpoint-examples=2 reproduces it")
 
 
+@pytest.mark.medium
 def test_a_property_that_raises_shows_the_seed_without_the_header(project: pytest.Pytester) -> None:
     silent = "class Silent:\n    name = 'Silent'\n    def start(self): return self\n    def feed(self, event): pass\n"
     silent += "    def finish(self): pass\n\n\nclass Broken(ReplicatedRegister):\n    properties = [Silent()]\n\n\nTestRegister"

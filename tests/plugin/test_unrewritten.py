@@ -55,6 +55,7 @@ def test_a_second_session_in_the_process_does_not_warn_about_imported_modules(py
     assert "cannot be rewritten; hypothesis" not in result.stdout.str()
 
 
+@pytest.mark.smoke("options0-False")
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "is_loaded"),

@@ -14,6 +14,7 @@ print(*filter(os.path.exists, ["shown.txt", "secret.txt", "old.db", "conf/given"
 """
 
 
+@pytest.mark.smoke("True")
 @pytest.mark.parametrize("process", [True, False])
 def test_an_app_gets_what_its_arguments_describe(tmp_path, monkeypatch, process):
     project = tmp_path / "project"

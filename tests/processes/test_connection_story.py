@@ -32,6 +32,7 @@ with socket.create_server(("", 7000)) as listener:
 """
 
 
+@pytest.mark.smoke
 def test_a_process_writes_the_lost_item_to_a_closed_connection(tmp_path, monkeypatch):
     monkeypatch.delenv("KILLPOINT_VERBOSE", raising=False)
     for name, source in {"collector": COLLECTOR, "forwarder": FORWARDER}.items():

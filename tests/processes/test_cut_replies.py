@@ -22,6 +22,7 @@ HTTPServer(("", 8000), Handler).serve_forever()
 """
 
 
+@pytest.mark.smoke("True")
 @pytest.mark.slow
 @pytest.mark.usefixtures("preloaded_library")
 @pytest.mark.parametrize("process", [True, False])

@@ -78,6 +78,7 @@ def test_a_wrong_path_is_refused(given):
         app("shop", env_file=given)
 
 
+@pytest.mark.smoke("True")
 @pytest.mark.parametrize("process", [False, pytest.param(True, marks=pytest.mark.slow)])
 def test_an_edit_reaches_the_app_and_the_code_digest(tmp_path, process):
     (tmp_path / "main.py").write_text("import os; print(os.environ['COLOUR'])")

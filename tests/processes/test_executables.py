@@ -41,6 +41,7 @@ def read_reason(program):
     return verdict.reason
 
 
+@pytest.mark.smoke("static child")
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("source", "option", "wrapper", "reason"),

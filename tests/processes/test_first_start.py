@@ -24,6 +24,7 @@ while True:
 """
 
 
+@pytest.mark.smoke("key-True-True")
 @pytest.mark.parametrize("process", [True, False])
 @pytest.mark.parametrize(("written", "fails"), [("key", True), ("key.new", False)])
 def test_a_key_that_is_created_in_place_is_found_empty(tmp_path, process, written, fails):

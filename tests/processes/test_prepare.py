@@ -12,6 +12,7 @@ from killpoint.sim.processes import read_cache
 from killpoint.sim.processes.errors import ServerError
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_result_is_cached_until_an_input_changes(script, tmp_path, monkeypatch):
     runs = []

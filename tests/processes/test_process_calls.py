@@ -23,6 +23,7 @@ def compile_library(source, target, *flags):
     subprocess.run(["cc", "-shared", "-fPIC", "-x", "c", "-", "-o", target, *flags], input=source, text=True, check=True)
 
 
+@pytest.mark.smoke
 def test_a_blocked_process_is_unknown_while_a_search_samples_itself(script):
     samples = []
     with sample_main_thread(lambda _frame: samples.append(None)):

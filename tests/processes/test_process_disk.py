@@ -80,6 +80,7 @@ SAVES = {
 }
 
 
+@pytest.mark.smoke("no sync of the folder")
 @pytest.mark.parametrize("name", SAVES)
 def test_both_kinds_of_app_get_the_same_states_and_verdicts(create, name):
     source, is_correct = SAVES[name]

@@ -66,6 +66,7 @@ def judge(tmp_path):
     return run
 
 
+@pytest.mark.smoke("threading.Thread(target=fail).start()-AssertionError('unbalanced')-expected0")
 @pytest.mark.parametrize(
     ("statement", "error", "expected"),
     [

@@ -6,6 +6,7 @@ from process_runs import play, printed
 pytestmark = pytest.mark.slow
 
 
+@pytest.mark.smoke
 def test_all_sources_agree_on_the_memory(script):
     source = """
         import ctypes, os, struct, time

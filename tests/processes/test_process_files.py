@@ -8,6 +8,7 @@ from killpoint import Boundary, Inject, ScenarioError, app, faults
 pytestmark = pytest.mark.slow
 
 
+@pytest.mark.smoke
 def test_the_folder_survives_a_restart_and_is_new_for_each_host_and_run(script):
     program = script("""
         import os, sqlite3, tempfile, time

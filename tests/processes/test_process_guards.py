@@ -31,6 +31,7 @@ def attempt(*calls):
 needs_kernel = pytest.mark.skipif(bool(guards.list_missing_guards()), reason="the kernel lacks Landlock or seccomp")
 
 
+@pytest.mark.smoke
 def test_a_write_outside_the_folder_fails_and_is_reported(script, tmp_path):
     outside = tmp_path / "outside"
     outside.mkdir()

@@ -15,6 +15,7 @@ pytestmark = pytest.mark.slow
 needs_x86 = pytest.mark.skipif(platform.machine() != "x86_64", reason="only x86-64 traps the cycle counter")
 
 
+@pytest.mark.smoke
 def test_each_handle_of_the_c_library_has_the_virtual_clock(script):
     source = """
         import ctypes, time

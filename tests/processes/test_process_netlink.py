@@ -44,6 +44,7 @@ def run_client(script, source):
     return play({"a": script(CLIENT + textwrap.dedent(source))})
 
 
+@pytest.mark.smoke
 def test_each_host_lists_its_own_interfaces_addresses_and_routes(script):
     source = """
         for body in dump(GETLINK):

@@ -63,6 +63,7 @@ def submit_jobs(scenario, *names):
     return run(Schedule("jobs", 0, calls), scenario)
 
 
+@pytest.mark.smoke
 def test_the_imports_of_a_forked_job_are_learnt_once_from_the_operations(script, install):
     install(usual="", rare="")
     worker, sent = script(FORKING_WORKER), []

@@ -17,6 +17,7 @@ from killpoint.sim.session import run
 pytestmark = pytest.mark.slow
 
 
+@pytest.mark.smoke
 def test_a_crash_has_its_exception_and_line(script, tmp_path):
     record = play({"a": script("import json\ndef load():\n    json.loads('')\nload()")})
     assert record.failure.evidence.kind == "crash:JSONDecodeError"

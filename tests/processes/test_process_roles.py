@@ -21,6 +21,7 @@ MEMBER = """
 """
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_fault_strikes_the_leader_with_the_highest_term(script):
     hosts = dict.fromkeys("abc", script(MEMBER, roles=ROLES))

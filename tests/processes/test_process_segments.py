@@ -28,6 +28,7 @@ CALLS = """
 """
 
 
+@pytest.mark.smoke
 def test_a_key_names_one_segment_until_it_is_removed(script):
     source = """
         print(get(7, 100, 0), get(7, 0, CREATE))

@@ -31,6 +31,7 @@ with socket.create_connection(("b", 1), timeout=0.5) as peer:
 """
 
 
+@pytest.mark.smoke
 def test_refusals_resets_and_full_buffers_are_those_of_tcp(script):
     def serve(_host):
         time.sleep(0.05)

@@ -40,6 +40,7 @@ def family(script, tmp_path, monkeypatch):
     return make
 
 
+@pytest.mark.smoke
 def test_a_shell_script_hands_its_variables_and_its_place_to_a_preloaded_python(family):
     child = """
         print(is_preloaded, configured.MODE, sys.argv, os.getpid() == int(os.environ["FIRST"]))

@@ -131,6 +131,7 @@ CASES = {
 }
 
 
+@pytest.mark.smoke("each clock")
 @pytest.mark.parametrize(("source", "lines"), CASES.values(), ids=CASES)
 def test_a_timer_expires_in_virtual_time(script, source, lines):
     record = play({"a": script(CALLS + textwrap.dedent(source))})

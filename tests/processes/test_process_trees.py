@@ -129,6 +129,7 @@ CASES = {
 }
 
 
+@pytest.mark.smoke("fork and wait")
 @pytest.mark.parametrize("name", CASES)
 def test_a_program_runs_in_virtual_time_and_repeats(script, name):
     body, expected = CASES[name]

@@ -24,6 +24,7 @@ for user in (65534, 65533):
 """
 
 
+@pytest.mark.smoke("setuid(user)")
 @pytest.mark.slow
 @pytest.mark.parametrize("call", ["setuid(user)", "seteuid(user)", "setreuid(user, user)", "setresuid(user, user, user)"])
 def test_each_user_can_write_the_initial_files_but_not_those_of_root(script, call):

@@ -54,6 +54,7 @@ def list_restarts(record):
     return [event.time for event in incidents if (event.kind, event.host) == ("restart", "worker")]
 
 
+@pytest.mark.smoke("process-fault0")
 @pytest.mark.parametrize("fault", OUTAGES)
 def test_exits_during_an_outage_are_counted_and_are_not_a_loop(play, fault):
     record = play(WORKER, fault=fault, seconds=42.0)

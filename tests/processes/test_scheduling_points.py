@@ -73,6 +73,7 @@ def play_noisy(program, noise, seed=0, **options):
     return run(Schedule("hosts", seed, noise=noise), declare({"a": program}), **options)
 
 
+@pytest.mark.smoke
 def test_a_race_is_found_and_shrinks_to_one_named_delay(script):
     scenario = declare({"a": script(CLAIM, args=["w"])})
     record = shrink(scenario, search(scenario, 12)).record

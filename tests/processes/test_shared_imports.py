@@ -34,6 +34,7 @@ def list_doubts(record):
     return [doubt.message for doubt in find_code_doubts(uses) if doubt.code == "import-not-shared"]
 
 
+@pytest.mark.smoke
 def test_hosts_see_the_same_files_and_their_own_state(script, write):
     settings = """
         import os, pathlib, random, time

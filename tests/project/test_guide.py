@@ -61,6 +61,7 @@ def pasted(folder: Path, monkeypatch: pytest.MonkeyPatch, text: str) -> type[Sce
     return find_scenario(f"{path}:Store")
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_bug_of_the_example_is_found_and_comes_out_small(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     store = pasted(tmp_path, monkeypatch, EXAMPLE)
@@ -75,11 +76,13 @@ def test_the_bug_of_the_example_is_found_and_comes_out_small(tmp_path: Path, mon
     assert any(isinstance(action, Inject) and isinstance(action.fault, PowerLoss) for action in actions)
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_fix_of_the_example_removes_it(corrected: type[Scenario]) -> None:
     assert search(corrected, seed=0, examples=100) is None
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_service_that_knows_nothing_of_killpoint_is_killed_in_the_middle_of_a_write(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -101,6 +104,7 @@ def test_a_service_that_knows_nothing_of_killpoint_is_killed_in_the_middle_of_a_
 MIX = "faults.kills() | faults.power_losses()"
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_custom_fault_is_injected_and_finds_the_bug(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Fault, "registry", dict(Fault.registry))
@@ -113,6 +117,7 @@ def test_the_custom_fault_is_injected_and_finds_the_bug(tmp_path: Path, monkeypa
             assert "outage" in {strike.fault for strike in record.strikes if strike.struck}
 
 
+@pytest.mark.medium
 def test_the_planted_bug_is_found(corrected: type[Scenario]) -> None:
     assert list(corrected.mutants) == ["name-not-synced"]
     record = search(corrected, seed=0, examples=40, mutant="name-not-synced")
@@ -150,11 +155,13 @@ def jobs(folder: Path, monkeypatch: pytest.MonkeyPatch, *changes: tuple[str, str
     return find_scenario(f"{folder / 'jobs.py'}:Jobs")
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_queue_keeps_its_promises(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert search(jobs(tmp_path, monkeypatch), seed=0, examples=30) is None
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_custom_property_catches_a_decrease(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     falling = jobs(tmp_path, monkeypatch, ("len(answers)", "len(jobs)"))
@@ -174,6 +181,7 @@ def test_the_custom_specification_catches_a_lost_job(tmp_path: Path, monkeypatch
     assert "the oldest job is" in "\n".join(record.failure.evidence.lines if record.failure.evidence else ())
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 @pytest.mark.parametrize("aware", [True, False])
 def test_the_custom_property_resets_after_a_restart(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, aware: bool) -> None:

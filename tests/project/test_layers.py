@@ -33,6 +33,7 @@ def find_upward_imports(package: str, trees: dict[str, ast.Module]) -> set[tuple
     return found
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("package", ["sim", "explore"])
 def test_every_part_is_listed_once(package):
     assert sorted(list_parts(package)) == sorted({part_of(path) for path in modules(package)} - {"__init__"})
@@ -61,6 +62,7 @@ def sort_parts(package: str, trees: dict[str, ast.Module]) -> list[str]:
     return list(sorter.static_order())
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(
     ("package", "lower", "upper"), [("killpoint", "run", "cli"), ("properties", "models", "workloads"), ("report", "text", "diagrams")]
 )

@@ -44,6 +44,7 @@ def test_the_first_tutorial_starts_with_less_than_40_lines():
     assert len(blocks("docs/tutorial/first-bug.md", "python")[0].splitlines()) < 40
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_first_tutorial_fails_and_then_passes_as_it_shows(paste, shell):
     page = "docs/tutorial/first-bug.md"
@@ -58,6 +59,7 @@ def test_the_first_tutorial_fails_and_then_passes_as_it_shows(paste, shell):
     assert " 1 passed" in shell("pytest --killpoint-seed=1 --killpoint-examples=20").stdout
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_log_fails_as_its_tutorial_shows(paste, shell):
     page = "docs/tutorial/write-ahead-log.md"
@@ -67,6 +69,7 @@ def test_the_log_fails_as_its_tutorial_shows(paste, shell):
     assert doctest.OutputChecker().check_output(shown, output, doctest.ELLIPSIS), output
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_token_service_fails_as_the_tutorial_shows_and_passes_with_the_fix(paste, shell):
     page = "docs/tutorial/key-compromise.md"
@@ -81,6 +84,7 @@ def test_the_token_service_fails_as_the_tutorial_shows_and_passes_with_the_fix(p
     assert "unknown" not in fixed.stdout
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_stale_key_cache_fails_as_the_page_shows_and_passes_with_the_fix(paste, shell):
     page = "docs/how-to/test-key-rotation.md"
@@ -93,6 +97,7 @@ def test_the_stale_key_cache_fails_as_the_page_shows_and_passes_with_the_fix(pas
     assert fixed.returncode == 0, fixed.stdout
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_crash_report_is_as_the_page_shows_and_its_fix_works(paste, shell):
     page = "docs/how-to/crash-sweep.md"
@@ -110,6 +115,7 @@ def test_the_crash_report_is_as_the_page_shows_and_its_fix_works(paste, shell):
     assert shell(command.removeprefix("$ ")).returncode == 0
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_four_ways_to_test_pass_on_the_corrected_store(paste, shell):
     paste("docs/tutorial/write-ahead-log.md", *blocks("docs/tutorial/write-ahead-log.md", "python")[1:3])
@@ -119,6 +125,7 @@ def test_the_four_ways_to_test_pass_on_the_corrected_store(paste, shell):
     assert " 4 passed" in done.stdout
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_asyncio_service_of_the_readme_loses_a_request_in_a_power_loss(tmp_path, shell):
     source = blocks("README.md", "py")[0]
@@ -128,6 +135,7 @@ def test_the_asyncio_service_of_the_readme_loses_a_request_in_a_power_loss(tmp_p
     assert "power-loss" in found.stdout
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_nemesis_of_the_page_finds_the_bug_of_the_readme(paste, shell):
     paste("README.md")
@@ -137,6 +145,7 @@ def test_the_nemesis_of_the_page_finds_the_bug_of_the_readme(paste, shell):
     assert re.search(r"isolate-then-read \d", found.stdout)
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_database_of_the_sqlite_page_loses_a_table_in_a_power_loss(paste, shell):
     paste("docs/reference/sqlite.md")
@@ -156,6 +165,7 @@ def test_the_index_links_to_every_page():
 PROTOCOL = "docs/how-to/test-a-protocol.md"
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_controller_repeats_a_term_only_if_it_can_be_killed(paste, shell):
     paste(PROTOCOL)
@@ -166,6 +176,7 @@ def test_the_controller_repeats_a_term_only_if_it_can_be_killed(paste, shell):
     assert "kill ctl" in found
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_counter_needs_its_comparison(paste, shell):
     command = "killpoint explore counter.py:CasCounter --examples 60"
@@ -206,6 +217,7 @@ def test_roles():
 """
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_wrapper_reports_the_role_of_an_unmodified_app(paste, shell, tmp_path):
     paste(PROTOCOL)
@@ -224,6 +236,7 @@ def check_transcript(shell, transcript, code, options=""):
         assert doctest.OutputChecker().check_output(shown, done.stdout, doctest.ELLIPSIS), done.stdout
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_lease_needs_a_margin_for_two_clocks(paste, shell, monkeypatch):
     page = "docs/how-to/test-a-lease.md"
@@ -237,6 +250,7 @@ def test_the_lease_needs_a_margin_for_two_clocks(paste, shell, monkeypatch):
     assert "Linearizable(Register) fails" in shell("killpoint explore cached.py:Cached --examples 30 --jobs 1").stdout
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_upgrade_loses_an_item_unless_it_is_split(paste, shell):
     page = "docs/how-to/test-a-rolling-upgrade.md"
@@ -249,6 +263,7 @@ def test_the_upgrade_loses_an_item_unless_it_is_split(paste, shell):
 DOUBTS = "docs/how-to/act-on-a-doubt.md"
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_one_doubt_of_the_scenario_is_removed_and_one_waived(paste, shell, tmp_path):
     doubted, success, _ = blocks(DOUBTS, "console")
@@ -260,6 +275,7 @@ def test_one_doubt_of_the_scenario_is_removed_and_one_waived(paste, shell, tmp_p
     check_transcript(shell, success, 0)
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_doubt_of_the_marked_test_can_be_removed_or_waived(paste, shell):
     options = "--killpoint-seed=1 --killpoint-examples=20"

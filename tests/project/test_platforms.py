@@ -7,6 +7,9 @@ import sys
 import tomllib
 
 import pytest
+
+pytest.importorskip("mypy")
+
 from project_files import ROOT
 from typeshed_names import list_missing_names
 
@@ -142,6 +145,7 @@ sys.exit(entry_points(group="console_scripts")[{command!r}].load()())
 """
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_every_export_and_the_first_example_work_without_the_names_that_only_linux_has(run_on, tmp_path):
     example = re.search(r"```python\n(.*?)```", (ROOT / "README.md").read_text(encoding="utf-8"), re.DOTALL)[1]
@@ -212,6 +216,7 @@ def test_an_unknown_python_is_refused_in_one_sentence(run_on, python):
     assert f"needs CPython 3.11 to 3.{NEWEST_PYTHON[1]} (64-bit, with the GIL), and this is {python}:" in done.stderr
 
 
+@pytest.mark.medium
 def test_on_an_unknown_python_recorded_histories_are_checked(run_on):
     done = run_on(NEWER, "killpoint check history.edn --model register --html o.html")
     assert (done.returncode, done.stderr) == (1, "")

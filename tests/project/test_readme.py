@@ -93,6 +93,7 @@ def missing(transcript: str, output: str) -> list[str]:
     ]
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_example_fails_shrinks_replays_and_is_drawn(installed: Path, tmp_path: Path) -> None:
     paste = Paste(tmp_path, installed)
@@ -124,6 +125,7 @@ def test_the_example_fails_shrinks_replays_and_is_drawn(installed: Path, tmp_pat
     assert not re.search(r"""(?:src|href)=["']?https?:""", page)
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_rules_catch_the_planted_bug_and_pass_without_it(tmp_path: Path) -> None:
     (source,) = [block for block in blocks("python", README) if "ClusterMachine" in block]

@@ -32,6 +32,7 @@ def list_settings(heading):
     return set(re.findall(r"`([a-z_]+)`", read_section("reference/scenarios.md", heading)))
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 @pytest.mark.usefixtures("short_reports")
 def test_the_read_back_finds_the_lost_key(tmp_path):
@@ -44,6 +45,7 @@ def test_the_check_of_recovery_finds_the_stale_lock(tmp_path):
     check_example(read_section("reference/hangs.md", "A failure"), tmp_path, exit_code=1)
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_calibration_times_the_failover_and_suggests_a_longer_calm(tmp_path):
     group = read_section("how-to/test-a-protocol.md", "A controller beside replicas")

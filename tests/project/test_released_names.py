@@ -52,6 +52,7 @@ def test_a_name_that_was_in_no_all_imports_by_name_but_not_by_star():
         assert getattr(import_module(module), name) > 0
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_an_old_path_works_as_the_first_import_and_raises_no_warning():
     code = "from killpoint.explore.machine import PropertyFailedError; from killpoint.explore.generate import LIMPING"
@@ -72,6 +73,7 @@ def has_member(kind, name):
     return any(re.search(rf"self\.{name}\b[^=\n]* = ", inspect.getsource(base)) for base in ours)
 
 
+@pytest.mark.medium
 def test_every_released_member_of_an_exported_class_exists():
     missing = []
     for line in Path(__file__).with_name("released_members.txt").read_text(encoding="utf-8").splitlines():

@@ -24,6 +24,7 @@ def failing(register):
     return cluster.finish()
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_shrunk_run_is_smaller_and_fails_in_the_same_way(failing):
     small = failing.shrink()

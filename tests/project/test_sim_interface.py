@@ -72,6 +72,7 @@ def used_by_file():
     return {path: find_used_names(path, tree) for path, tree in files.items() if not path.startswith("killpoint/_compat/")}
 
 
+@pytest.mark.medium
 def test_other_packages_use_only_the_exports_of_the_listed_modules(used_by_file):
     assert [(path, name) for path, used in used_by_file.items() for name in find_internals(path, used)] == []
 
@@ -117,6 +118,7 @@ def find_assignments(tree: ast.Module) -> list[str]:
     return found
 
 
+@pytest.mark.medium
 def test_a_run_is_changed_from_outside_only_by_its_methods():
     # `real/` has a world and machines of its own, and so may a module that sees at most the host protocol.
     for path, tree in modules("explore", "killpoint", "model", "report").items():

@@ -88,6 +88,7 @@ COMPILED = (
 """Modules that need the extra `fast`, and are loaded only where it is installed."""
 
 
+@pytest.mark.medium
 def test_properties_import_nothing_of_ours_and_little_else() -> None:
     allowed = {"msgspec", "networkx", "properties", "zstandard"}
     for name, target in arrows("properties"):
@@ -96,6 +97,7 @@ def test_properties_import_nothing_of_ours_and_little_else() -> None:
         assert top in allowed or compiled or top in sys.stdlib_module_names, f"{name} imports {target}"
 
 
+@pytest.mark.medium
 def test_the_world_sees_the_vocabulary_of_properties_and_no_checkers() -> None:
     # The simulator imports one checker, because an unexpected crash fails every scenario.
     vocabulary = {"properties.history", "properties.verdict", "properties._support.atomic_write", "properties._support.interruption"}
@@ -106,6 +108,7 @@ def test_the_world_sees_the_vocabulary_of_properties_and_no_checkers() -> None:
             assert target in vocabulary or crash, f"{name} imports {target}"
 
 
+@pytest.mark.medium
 def test_systems_see_properties_and_the_host_protocol() -> None:
     # Simulated programs open their databases with `sqlite`.
     for name, target in arrows("model"):
@@ -138,12 +141,14 @@ def test_systems_do_not_know_each_other() -> None:
             assert is_in(target, *SHARED), f"{name} imports {target}"
 
 
+@pytest.mark.medium
 def test_the_search_knows_no_system() -> None:
     for name, target in arrows("explore"):
         if ours(target):
             assert is_in(target, "explore", "sim", "properties", "report"), f"{name} imports {target}"
 
 
+@pytest.mark.medium
 def test_real_processes_are_the_simulators_sibling() -> None:
     # The hosts of a real run load their scenario like other workers, and their crashes are checked as in the simulator.
     shared = {"explore.catalog", "explore.determinism.confirm", "properties.invariants.safety", "properties.history", "properties.verdict"}
@@ -166,6 +171,7 @@ def test_pictures_are_drawn_from_records() -> None:
             assert is_in(target, "report", "sim", "properties"), f"{name} imports {target}"
 
 
+@pytest.mark.medium
 def test_the_public_api_imports_no_bundled_system() -> None:
     for name, target in arrows("killpoint"):
         assert not is_in(target, "model"), f"{name} imports {target}: scenarios are found by their entry points"
@@ -189,6 +195,7 @@ def test_private_names_of_trio_are_used_in_few_modules() -> None:
     assert {name for name in using if not name.startswith(("tests/", "sim/trio_engine/"))} == {"sim/interpose/network/trio_sockets.py"}
 
 
+@pytest.mark.medium
 def test_private_names_and_messages_of_hypothesis_are_used_in_one_module() -> None:
     private = re.compile(
         r"\bhypothesis\.(?:internal|core|control|reporting|statistics|_(?!_version))|from hypothesis\S* import [^\n]*\b_\w"
@@ -324,6 +331,7 @@ ALLOWED = {
 REPEATABLE = ("sim", "properties", "model", "explore")
 
 
+@pytest.mark.medium
 def test_no_clock_and_no_entropy_enters_a_result() -> None:
     used = set()
     for name, tree in modules(*REPEATABLE).items():
@@ -342,6 +350,7 @@ def test_no_clock_and_no_entropy_enters_a_result() -> None:
     assert used == set(ALLOWED), "ALLOWED has an unused entry"
 
 
+@pytest.mark.medium
 def test_generators_are_always_seeded() -> None:
     for name, tree in modules(*REPEATABLE).items():
         for node in ast.walk(tree):
@@ -370,6 +379,7 @@ def is_set(source: ast.expr) -> bool:
     return isinstance(source, ast.Set | ast.SetComp) or called(source) in ("set", "frozenset")
 
 
+@pytest.mark.medium
 def test_nothing_is_taken_in_the_order_of_a_set() -> None:
     for name, tree in modules(*REPEATABLE, "report").items():
         for source in taken_in_order(tree):
@@ -392,6 +402,7 @@ NUMBERED = re.compile(r"\bissue" + r" #?\d+|\(#" + r"\d+\)|\b(?:fixe[sd]|closes|
 FORBIDDEN = {"a path of one machine": MACHINE_PATH, "a registry": REGISTRY, "an issue's number": NUMBERED}
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("what", FORBIDDEN)
 def test_no_file_holds(what: str) -> None:
     pattern, found = FORBIDDEN[what], []

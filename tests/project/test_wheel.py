@@ -28,6 +28,7 @@ def packaged(name: str) -> str:
     return name if name.startswith("killpoint/") else f"killpoint/{name}"
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_wheel_holds_every_module_under_one_name(distribution: Path) -> None:
     with wheel(distribution) as archive:

@@ -99,6 +99,7 @@ def wrong_once(source: random.Random) -> float:
     return source.choice([0.0, 0.1, 0.3])
 
 
+@pytest.mark.smoke("register")
 @pytest.mark.slow
 @pytest.mark.parametrize("which", SPECIFICATIONS)
 def test_search_agrees_with_every_order(which: str) -> None:

@@ -146,6 +146,7 @@ def run_both_ways(reference, actions, folder):
     return [json.loads(record.history.operations[-1].result) for record in records]
 
 
+@pytest.mark.smoke
 def test_file_calls_give_the_results_of_a_simulation_and_stay_in_the_folder(write, tmp_path):
     write("serving.py", SERVE)
     write("calls.py", FILE_CALLS)

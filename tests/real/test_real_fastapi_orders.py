@@ -32,6 +32,7 @@ def run_command(folder):
     return subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
 
 
+@pytest.mark.smoke
 def test_an_order_survives_a_kill(folder):
     done = run_command(folder)
     assert done.returncode == 0, done.stdout + done.stderr

@@ -41,6 +41,7 @@ class Site(Scenario, shared_memory=True):
 """
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_two_requests_overlap_and_see_one_memory(tmp_path):
     (tmp_path / "meeting.py").write_text(SOURCE)

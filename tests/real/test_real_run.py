@@ -67,6 +67,7 @@ TORTURE = (
 """Build a schedule with spare seconds for process startup on a busy machine."""
 
 
+@pytest.mark.smoke
 def test_one_schedule_both_ways_has_the_same_verdicts_and_the_same_shape(tmp_path):
     schedule = Schedule(KEPT, 1, TORTURE, budget="unlimited")
     simulated, real = both(schedule, tmp_path / "run")

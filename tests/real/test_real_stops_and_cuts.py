@@ -23,6 +23,7 @@ def run_both_ways(name, actions, folder):
     return run(schedule, scenario, judge=False), run_for_real(schedule, scenario, folder, reference=schedule.scenario)
 
 
+@pytest.mark.smoke
 def test_each_program_ends_in_its_own_way_and_restarts(tmp_path):
     ends = {"unprepared": "kill", "deaf": "kill", "status143": "exit", "status1": "crash", "asyncio": "exit", "trio": "exit"}
     for record in run_both_ways("Stopping", (Inject(1.0, GracefulStop(target="all", grace=2.0, duration=0.1)),), tmp_path):

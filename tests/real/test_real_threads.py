@@ -29,6 +29,7 @@ def results(record):
     return [(operation.result or str(operation.outcome)) for operation in record.history.operations]
 
 
+@pytest.mark.smoke
 def test_plain_programs_have_messages_disks_partitions_timeouts_and_crashes(tmp_path):
     actions = (
         Call(0.3, "c1", "store", {"value": "a"}),

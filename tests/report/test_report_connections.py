@@ -28,6 +28,7 @@ class Pair(Scenario):
     tolerates = 2
 
 
+@pytest.mark.smoke("fault0-connection to db:7000 reset, half-open")
 @pytest.mark.slow
 @needs_browser
 @pytest.mark.parametrize(

@@ -16,6 +16,7 @@ from killpoint.properties.linearizability.linearizations import orders_of
 from killpoint.report.diagrams import history as page_module
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 @needs_browser
 def test_a_violation_is_in_sight_when_the_page_opens_and_the_keys_lead_along_the_order(tmp_path: Path) -> None:

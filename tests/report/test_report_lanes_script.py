@@ -7,9 +7,12 @@ import random
 from pathlib import Path
 from typing import Any
 
+import pytest
+
+pytest.importorskip("py_mini_racer")
+
 import msgspec
 import py_mini_racer
-import pytest
 from history_pages import STALE, Row, history_of, long_register, page_of, table_of
 
 from killpoint import report

@@ -199,6 +199,7 @@ for view in (run, run.explain(), run.timeline(), run.trace, run.verdicts, run.at
 """
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_no_output_of_a_failure_has_a_secret_unless_asked(tmp_path):
     (tmp_path / "server.py").write_text(SERVER)

@@ -109,6 +109,7 @@ def test_explain_leaves_out_the_opening_heartbeats(failed):
     assert "heartbeat(" not in str(failed.explain())
 
 
+@pytest.mark.smoke
 @needs_browser
 @pytest.mark.slow
 def test_the_diagram_draws_the_content(failed, tmp_path):

@@ -117,6 +117,7 @@ def test_the_same_record_makes_the_same_bytes() -> None:
     assert spacetime_html(raft_record()) == PAGE
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_bytes_do_not_depend_on_the_hash_seed() -> None:
     script = (

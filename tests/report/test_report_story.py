@@ -78,6 +78,7 @@ def find_row(failed: Run, host: str, words: str) -> int:
     return next(number for number, row in enumerate(failed.explain().story.rows, 1) if row.host == host and words in row.text)
 
 
+@pytest.mark.medium
 def test_the_report_json_the_page_and_the_notebook_have_the_same_story(failed):
     report, explained = explain_failure(run(SCHEDULE, Lossy), Lossy), failed.explain()
     text = "\n".join(story_lines(explained.story))
@@ -144,6 +145,7 @@ def test_the_texts_of_a_row_stay_text():
     assert "<i>" not in story_html(story)
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 @needs_browser
 def test_a_click_or_a_key_goes_to_the_moment_of_a_row(failed, tmp_path):

@@ -74,6 +74,7 @@ def test_secrets_in_quoted_source_are_masked(tmp_path, source):
     assert "Zq8v" not in html
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 @needs_browser
 def test_a_row_unfolds_and_shows_its_moment_and_the_keys_skip_hidden_rows(page, tmp_path):

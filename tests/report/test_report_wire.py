@@ -317,6 +317,7 @@ def record():
     return run(Schedule(scenario="tickets", seed=1, actions=(Call(0.1, "c1", "ticket"), Call(0.2, "c2", "ticket"))), Tickets)
 
 
+@pytest.mark.medium
 def test_every_view_of_a_run_shows_commands_as_text(record):
     replayed = Run(record, Tickets)
     assert replayed.digest == record.digest
@@ -332,6 +333,7 @@ def test_every_view_of_a_run_shows_commands_as_text(record):
         assert "\x1b" not in view
 
 
+@pytest.mark.smoke
 @needs_browser
 @pytest.mark.slow
 def test_the_page_shows_the_table_and_labels_the_arrows(record, tmp_path):

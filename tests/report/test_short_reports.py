@@ -65,6 +65,7 @@ def list_rows(text):
     return re.findall(r"^ {1,3}(\d+) +([\d.]+) s  (\w+)", text, re.MULTILINE)
 
 
+@pytest.mark.medium
 def test_a_replay_fits_one_screen_and_v_has_the_rest(tmp_path, capsys):
     path = tmp_path / "failure.json"
     codec.write(path, make_unshrunk())

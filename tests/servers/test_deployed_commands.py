@@ -71,6 +71,7 @@ def get():
         return response.read()
 
 
+@pytest.mark.smoke("sync")
 @pytest.mark.parametrize("worker", ["sync", "gthread", "gevent"])
 def test_gunicorn_replaces_a_worker(command, worker):
     pytest.importorskip("gevent" if worker == "gevent" else "gunicorn")

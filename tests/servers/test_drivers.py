@@ -143,6 +143,7 @@ def run_with_lock(driver):
     return run(RACE, make_scenario(driver, f"{READ} FOR UPDATE"))
 
 
+@pytest.mark.smoke("psycopg2")
 @pytest.mark.parametrize("driver", DRIVERS)
 def test_a_lost_update_is_found_and_a_row_lock_prevents_it(driver):
     lost = run(RACE, make_scenario(driver, READ))

@@ -22,6 +22,7 @@ def run_example(file, name, *actions):
     return record.failure and record.failure.name, [str(operation.outcome) for operation in record.history.operations]
 
 
+@pytest.mark.smoke("Invoices-NoDuplicates(issue)-ok")
 @pytest.mark.usefixtures("needs_redis")
 @pytest.mark.parametrize(("name", "failure", "outcome"), [("Invoices", "NoDuplicates(issue)", "ok"), ("ReplicatedInvoices", None, "info")])
 def test_a_number_from_a_primary_that_is_cut_off_repeats_unless_the_client_waits_for_the_replica(name, failure, outcome):

@@ -36,6 +36,7 @@ def query(sql, user="shop", host="db", **options):
         return connection.run(sql)
 
 
+@pytest.mark.smoke
 def test_names_that_exist_are_kept_and_others_reach_the_schema():
     cluster, call = open_cluster({"db": servers.postgres(f"{SCHEMA}; CREATE ROLE reader LOGIN")})
     with cluster:

@@ -47,6 +47,7 @@ def explain(scenario):
     return "\n".join(report.list_remarks())
 
 
+@pytest.mark.smoke
 @pytest.mark.usefixtures("needs_redis")
 def test_a_late_item_is_located_and_the_proposed_wait_passes():
     redis = pytest.importorskip("redis")

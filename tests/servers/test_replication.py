@@ -26,6 +26,7 @@ def list_warnings(cluster):
     return " ".join(tally.warnings)
 
 
+@pytest.mark.smoke
 def test_a_promoted_standby_lacks_what_a_partition_held_back():
     cluster, call = open_cluster({"db1": servers.postgres(SCHEMA, max_connections=120), "db2": servers.postgres(replica_of="db1")})
     call(lambda: (query("db1", "INSERT INTO item VALUES (1)"), time.sleep(0.1)))

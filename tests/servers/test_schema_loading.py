@@ -45,6 +45,7 @@ def read_notes(schema, *, in_new_process=True):
         return call(read)
 
 
+@pytest.mark.smoke("dump")
 @pytest.mark.parametrize(
     "content",
     [

@@ -20,6 +20,7 @@ def query(sql, user="shop"):
         return connection.run(sql)
 
 
+@pytest.mark.smoke("True-none-3")
 @pytest.mark.parametrize(("fsync", "keep", "kept"), [(True, "none", 3), (True, "subset:1", 3), (True, "zeros", 3), (False, "none", 0)])
 def test_postgres_loses_commits_in_a_power_loss_only_without_fsync(fsync, keep, kept):
     cluster, call = open_cluster({"db": servers.postgres(SCHEMA, fsync=fsync)})

@@ -39,6 +39,7 @@ def connect_from_server():
         yield lambda host, port: call(lambda: connect(host, port))
 
 
+@pytest.mark.smoke
 def test_a_server_reaches_another_host_but_no_real_listener(connect_from_server, listener):
     assert "Connection refused" in connect_from_server("127.0.0.1", listener.getsockname()[1])
     assert connect_from_server("other", 5432) is None

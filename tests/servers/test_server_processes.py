@@ -47,6 +47,7 @@ def await_true(condition):
         time.sleep(0.02)
 
 
+@pytest.mark.smoke("9")
 @pytest.mark.real_processes
 @pytest.mark.usefixtures("needs_postgres")
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGINT])

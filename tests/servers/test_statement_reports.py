@@ -72,6 +72,7 @@ class RedisTickets(Tickets):
         return (number,)
 
 
+@pytest.mark.smoke("asyncpg-AsyncpgTickets")
 @pytest.mark.usefixtures("needs_postgres")
 @pytest.mark.parametrize(("driver", "scenario"), [("asyncpg", AsyncpgTickets), ("pg8000.native", Pg8000Tickets)])
 def test_a_lost_update_reads_as_two_interleaved_transactions(driver, scenario):

@@ -92,6 +92,7 @@ def test_arguments_and_environment_belong_to_one_incarnation(write, target, tmp_
     assert (sys.argv, sys.modules["__main__"], os.getenv("SEEN"), os.getenv("REAL")) == (argv, main, None, "1")
 
 
+@pytest.mark.medium
 def test_initial_files_are_durable_and_written_once(write):
     source = """
         import os, time
@@ -114,6 +115,7 @@ def test_an_app_that_each_start_creates_again_gets_its_files_once(write):
     assert lines["a"][:2] == ["['new']", "['old']"]
 
 
+@pytest.mark.medium
 def test_an_installed_package_is_imported_once_and_does_not_change_the_first_run(write):
     write("site-packages/vendor.py", "import os, random\nsalt = random.random()\nmode = os.getenv('MODE')")
     script = write("script.py", "import random, vendor\nprint(random.random(), vendor.mode)")
@@ -309,6 +311,7 @@ def test_a_database_next_to_the_script_is_simulated_and_survives_a_power_loss(wr
     assert not (tmp_path / "db.sqlite3").exists()
 
 
+@pytest.mark.medium
 def test_installed_packages_have_metadata_and_data_files(write):
     write("site-packages/vendor-1.2.dist-info/METADATA", "Name: vendor\nVersion: 1.2\n")
     write("site-packages/vendor/__init__.py", "")
@@ -329,6 +332,7 @@ def test_installed_packages_have_metadata_and_data_files(write):
     assert digests[0] == digests[1]
 
 
+@pytest.mark.medium
 def test_an_edited_module_is_compiled_again(write):
     for text in ("one", "three"):
         write("edited.py", f"def main(): print({text!r})")

@@ -106,6 +106,7 @@ def test_a_real_file_that_a_plain_program_asks_for_is_named(write):
     assert str(config) in describe_files(lambda host: config.exists())
 
 
+@pytest.mark.medium
 def test_a_real_file_that_the_app_changes_is_named_and_can_be_hidden(write):
     state = write("state.json", "old")
     script = write("script.py", "with open('state.json', 'a+') as file: file.seek(0); print(repr(file.read()))")

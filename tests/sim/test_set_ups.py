@@ -55,6 +55,7 @@ def test_noise_begins_after_the_set_up():
     assert [each.ok for each in record.history.operations] == [False, True]
 
 
+@pytest.mark.medium
 def test_no_drawn_schedule_disturbs_the_set_up_or_waits_for_its_kill_points():
     for number in range(12):
         record = run(generate(Account, 0, number), Account)
@@ -93,6 +94,7 @@ def test_set_ups_run_in_order_with_ordinary_clocks_and_can_be_overridden_or_remo
     assert list_results(run(Schedule("Derived", seed=0, uptime=uptime), Derived)) == [("first", 21, True)]
 
 
+@pytest.mark.medium
 def test_a_set_up_that_raises_fails_the_run_at_its_line():
     class Broken(Account):
         def sign_up(self, _client):
@@ -139,6 +141,7 @@ def test_a_set_up_with_its_own_sockets_waits_for_its_server(timeout, results):
     assert (record.failure is None) == bool(results)
 
 
+@pytest.mark.smoke("on-failure-results0-True")
 @pytest.mark.parametrize("process", [False, pytest.param(True, marks=pytest.mark.slow)])
 @pytest.mark.parametrize(("restart", "results"), [("on-failure", [3]), ("always", [3]), ("no", [])])
 def test_an_app_is_a_set_up_once_it_has_succeeded(request, tmp_path, process, restart, results):

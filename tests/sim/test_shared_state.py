@@ -142,6 +142,7 @@ def test_a_package_that_cannot_be_imported_in_a_host_stays_shared_and_the_others
     assert find_reloaded(with_apps(write("script.py", "import picky, vendor\nvendor.use()"))) == ("vendor",)
 
 
+@pytest.mark.medium
 def test_a_schedule_stores_the_decision_and_one_without_it_is_blamed_on_the_package(write):
     write("site-packages/vendor.py", "started = None")
     scenario = with_apps(write("script.py", "import time, vendor\nassert not vendor.started\nvendor.started = 'yes'\ntime.sleep(99)"))
@@ -197,6 +198,7 @@ def test_a_schedule_cannot_reload_the_standard_library(write):
         run(RESTART.replace(reload=("os",)), with_apps(write("script.py", "")))
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_two_django_hosts_have_their_own_settings(write):
     pytest.importorskip("django")

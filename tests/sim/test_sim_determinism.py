@@ -94,6 +94,7 @@ def in_another_process(*, cwd=None, options=(), **environment):
     return json.loads(done.stdout)
 
 
+@pytest.mark.smoke("0")
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", ["0", "1", "4242"])
 def test_another_process_under_another_hash_seed(expected, seed, tmp_path):
@@ -141,6 +142,7 @@ def test_the_driving_context_does_not_matter(expected):
     assert found == [expected] * 3
 
 
+@pytest.mark.medium
 def test_stack_depth_does_not_matter(expected):
     def deep(depth):
         return digests() if depth == 0 else deep(depth - 1)
@@ -167,6 +169,7 @@ def test_garbage_collection_and_garbage(expected, collecting):
         (gc.enable if was else gc.disable)()
 
 
+@pytest.mark.medium
 def test_global_random_state_is_neither_used_nor_changed(expected):
     random.seed(99)
     state = random.getstate()

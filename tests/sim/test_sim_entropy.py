@@ -1,5 +1,6 @@
 """Random numbers are keyed by host and time, so unrelated events do not shift them and restarts do not repeat them."""
 
+import pytest
 import trio
 from sim_worlds import idle, open_world
 
@@ -75,6 +76,7 @@ def test_every_random_method_uses_the_current_interval():
             assert method(one) == method(other)
 
 
+@pytest.mark.medium
 def test_numbers_are_uniform_across_intervals():
     with open_world(idle) as world:
         source = Entropy(world, "n1")

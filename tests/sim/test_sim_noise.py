@@ -67,6 +67,7 @@ def test_a_noisy_run_is_the_quiet_one_with_its_noise_as_overrides(kind, seed):
     assert max((Counter(override.key for override in noisy.noise)).values(), default=1) == 1
 
 
+@pytest.mark.smoke("0")
 @pytest.mark.slow
 @pytest.mark.parametrize("number", range(effort(8, 20)))
 def test_overrides_reproduce_generated_runs_of_the_issuance_cluster(number):
@@ -76,6 +77,7 @@ def test_overrides_reproduce_generated_runs_of_the_issuance_cluster(number):
     assert_overrides_say_it_all(schedule, CivicTrust)
 
 
+@pytest.mark.medium
 def test_disk_operations_that_are_under_way_when_the_noise_ends():
     """Overlapping operations need distinct noise keys, because one of them may begin after the noise has ended."""
 

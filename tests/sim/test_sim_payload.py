@@ -264,6 +264,7 @@ def test_different_values_have_different_forms(one, other):
     assert (encode(one, "a", "b") == encode(other, "a", "b")) == (bits(one) == bits(other))
 
 
+@pytest.mark.medium
 def test_the_form_of_a_set_does_not_depend_on_the_hash_seed():
     code = (
         "from killpoint.sim.recording.payload import encode; from killpoint.sim.recording.digest import encode_detail;"

@@ -20,6 +20,7 @@ def alone(seed, seconds):
         return world.event_log.digest.hexdigest()
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_interleaved_worlds_are_independent():
     expected = [alone(seed, 1.0) for seed in (1, 2, 3)]
@@ -50,6 +51,7 @@ def test_five_thousand_slices_of_a_millisecond_are_one_advance():
         assert sliced.event_log.history == whole.event_log.history
 
 
+@pytest.mark.medium
 def test_single_steps_are_one_advance():
     with three(4) as whole, three(4) as stepped:
         whole.advance(0.5)
@@ -60,6 +62,7 @@ def test_single_steps_are_one_advance():
         assert stepped.event_log.digest.hexdigest() == whole.event_log.digest.hexdigest()
 
 
+@pytest.mark.medium
 def test_looking_at_the_digest_does_not_change_it():
     with three(4) as whole, three(4) as watched:
         whole.advance(2.0)

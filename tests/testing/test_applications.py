@@ -45,6 +45,7 @@ def site(tmp_path, monkeypatch):
     return Site
 
 
+@pytest.mark.medium
 def test_a_script_overlaps_calls_and_outlasts_an_exit(site):
     with Cluster(site) as cluster:
         first, second = cluster.start("echo", "a"), cluster.start("echo", "b")
@@ -79,6 +80,7 @@ def make_cluster_machine(scenario):
     return type("Steps", (ClusterMachine,), {"scenario": scenario})
 
 
+@pytest.mark.smoke("make_cluster_machine")
 @pytest.mark.slow
 @pytest.mark.parametrize("make", [make_cluster_machine, machine])
 def test_a_state_machine_fails_only_if_overlapping_calls_are_a_bug(site, make):

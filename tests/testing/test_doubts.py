@@ -62,6 +62,7 @@ def list_codes(doubts):
     return [doubt["code"] for doubt in doubts]
 
 
+@pytest.mark.medium
 def test_a_write_that_never_succeeds_fails_the_test_and_shows_its_error():
     with pytest.raises(UntestedError, match=r"(?s)unknown \[write-never-ok\]: No place was ok.*waive=.*status 403"):
         explore(Refusing, 10)
@@ -105,12 +106,14 @@ def test_a_property_that_no_run_decides_is_void(valid, codes):
     assert [doubt.code for doubt in tally.blocking] == codes
 
 
+@pytest.mark.medium
 def test_missing_faults_and_properties_fail_only_a_strict_test():
     assert explore(Bare) == ["no-faults", "no-properties"]
     with pytest.raises(UntestedError, match=r'waive=\["no-faults", "no-properties"\]'):
         explore(Bare, strict=True)
 
 
+@pytest.mark.medium
 def test_a_waived_doubt_fails_no_test():
     with pytest.raises(UntestedError, match="never-written"):
         explore(Unwritten)
@@ -161,6 +164,7 @@ def test_explore_reports_doubts_in_json_and_in_its_exit_code(capsys, name, flags
     assert "no-faults" in list_codes(json.loads(capsys.readouterr().out)["doubts"])
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_resumed_campaign_keeps_its_doubts_and_waivers(tmp_path):
     file, page = str(tmp_path / "results.db"), tmp_path / "page.html"

@@ -108,6 +108,7 @@ def list_faults(*schedules):
     return [action for schedule in schedules for action in schedule.actions if isinstance(action, Inject)]
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_hand_over_finds_a_crash_during_recovery_and_is_shrunk_and_saved_as_ordinary_actions(records):
     class Planted(Steps):
@@ -192,6 +193,7 @@ def test_the_nemeses_do_not_bypass_an_overridden_or_removed_rule(records):
     assert {each.function for record in records for each in record.history.operations} == {"read"}
 
 
+@pytest.mark.medium
 def test_a_failed_invariant_saves_the_faults_that_struck():
     class Watched(Steps):
         inject = inject_at = inject_background = None

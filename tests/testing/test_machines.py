@@ -100,6 +100,7 @@ def test_the_shrinker_of_hypothesis_stops_at_the_default_limit_and_the_first_fil
     assert not list(Path(".killpoint").glob("*.unshrunk.json"))
 
 
+@pytest.mark.medium
 def test_the_failure_of_an_invariant_is_announced_once():
     class Impatient(Steps):
         @invariant()
@@ -115,6 +116,7 @@ def test_the_failure_of_an_invariant_is_announced_once():
 # -- distinct runs ----------------------------------------------------------------------------------
 
 
+@pytest.mark.smoke("numbered")
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", [machine(Correct), Watched, Steps], ids=["numbered", "own invariant", "cluster machine"])
 def test_at_least_95_percent_of_the_examples_are_distinct_runs(kind, monkeypatch):
@@ -140,6 +142,7 @@ def test_a_seed_gives_the_schedules_that_explore_gives(monkeypatch):
     assert digests == [Cluster.from_schedule(Correct, generate(Correct, 7, number))._finish().digest for number in range(12)]
 
 
+@pytest.mark.medium
 def test_a_helper_method_does_not_change_the_schedules_of_a_seed(monkeypatch):
     class Helped(machine(Correct)):
         def describe(self):
@@ -206,6 +209,7 @@ def test_steps_that_cannot_be_repeated_do_not_pass():
     assert "saved with Hypothesis 1.0" in str(failure(Fails, unittest.SkipTest, replay=path))
 
 
+@pytest.mark.medium
 def test_the_saved_steps_of_an_invariant_pass_once_it_holds_unless_the_rules_have_changed():
     class Cutting(Steps):
         fixed = False
@@ -255,6 +259,7 @@ def test_rules_and_invariants_that_never_ran_are_named():
         type("Chosen", (Steps,), {"nemesis": "poisson"})
 
 
+@pytest.mark.medium
 def test_unknown_verdicts_are_reported_and_can_fail_the_test():
     class Unaudited(Correct):
         properties = (Durable("write", lambda operation: None),)
@@ -283,6 +288,7 @@ def test_a_violated_property_is_shrunk_by_killpoint_in_a_subclass_too():
     assert re.search(r"Shrunk from \d+ actions", str(failure(Reading, seed=1)))
 
 
+@pytest.mark.medium
 def test_a_teardown_that_forgets_its_base_does_not_skip_the_final_checks():
     class Careless(ClusterMachine):
         scenario = Stuck
@@ -366,6 +372,7 @@ def test_an_argument_named_like_a_keyword_of_rule_is_drawn_too():
     assert "state.call_read(target_='n" in str(failure(Reading, seed=1))
 
 
+@pytest.mark.medium
 def test_hypothesis_can_run_a_machine_by_itself():
     with pytest.raises(PropertyFailedError):
         run_state_machine_as_test(seed(1)(machine(StaleReads)), settings=own(phases=[Phase.generate], deadline=None))
@@ -401,6 +408,7 @@ def test_the_number_of_schedules_follows_the_most_specific_setting(examples, ass
     assert count(run_test(kind, **options)) == expected
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(("seconds", "expected"), [(0.0, 5), (1e9, 8)])
 def test_by_default_a_test_runs_its_minimum_and_continues_while_there_is_time(monkeypatch, seconds, expected):
     monkeypatch.setattr("killpoint.testing.config.PROFILES", {"default": 5})
@@ -437,6 +445,7 @@ def test_the_seed_follows_the_most_explicit_source(source, decorated, derandomiz
     assert run_test(kind, seed=9, seed_source=source)["seed"] == expected
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("stateful", [False, True])
 def test_the_example_database_brings_a_failure_back_without_the_folder(stateful):
     kind = type("Stale", (ClusterMachine,), {"scenario": StaleReads}) if stateful else machine(StaleReads)
@@ -447,6 +456,7 @@ def test_the_example_database_brings_a_failure_back_without_the_folder(stateful)
     assert failure(kind, seed=2, seed_source="default", examples=1).path == first.path
 
 
+@pytest.mark.medium
 def test_phases_switch_off_shrinking_replaying_and_exploring():
     def with_phases(*phases):
         return own(phases=phases)(machine(StaleReads))
@@ -457,12 +467,14 @@ def test_phases_switch_off_shrinking_replaying_and_exploring():
     assert "Has failed before" in str(failure(with_phases(Phase.reuse)))
 
 
+@pytest.mark.medium
 def test_the_step_count_limits_the_actions_of_a_schedule():
     kind = own(max_examples=5, stateful_step_count=3)(machine(Correct))
     run_test(kind)
     assert 0 < sum(sum(outcomes.values()) for outcomes in kind.tally.operations.values()) <= 15
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("kind", [machine(Correct), type("Own", (Steps,), {})])
 def test_a_setting_that_cannot_apply_gets_a_warning(kind):
     with pytest.warns(KillpointWarning, match="`deadline` has no effect"):
@@ -476,6 +488,7 @@ def test_conditions_that_never_held_are_listed_and_can_fail_the_test():
         assert '"a negative write arrives"' in str(failure(kind, NeverHeldError, examples=5, **options))
 
 
+@pytest.mark.medium
 def test_a_nemesis_is_chosen_by_the_machine_or_the_option():
     kind = machine(Correct, nemesis="poisson")
     run_test(kind, examples=3)

@@ -85,6 +85,7 @@ def test_the_step_that_violates_a_property_raises_and_saves_the_schedule():
         cluster.advance(1.0)
 
 
+@pytest.mark.medium
 def test_a_violation_that_the_script_catches_is_raised_again():
     cluster = Cluster(StaleReads)
     cluster.partition("n3")

@@ -111,6 +111,7 @@ def test_a_search_of_a_few_schedules_only_warns():
     assert "Did you mean 'items'?" in explore(Typo, examples=3)["vacuous"]
 
 
+@pytest.mark.medium
 def test_the_summary_counts_what_was_judged_and_names_a_property_that_judged_nothing():
     notes = explore(Sound)
     assert "NoCrash (48 program starts), Linearizable(KeyValue) (" in notes["checked"]
@@ -120,6 +121,7 @@ def test_the_summary_counts_what_was_judged_and_names_a_property_that_judged_not
     ]
 
 
+@pytest.mark.medium
 def test_liveness_that_no_run_checked_is_named():
     assert "Progress judged nothing: liveness" in explore(with_members(liveness=[Progress()]), budget="unlimited")["vacuous"]
 
@@ -145,6 +147,7 @@ class Own:
         return Verdict(self.name, Status.VALID, "")
 
 
+@pytest.mark.medium
 def test_a_monitor_of_an_observation_that_healthy_hosts_never_make_only_warns():
     class Alarm(Own):
         observations = ("corrupted",)
@@ -152,11 +155,13 @@ def test_a_monitor_of_an_observation_that_healthy_hosts_never_make_only_warns():
     assert explore(with_members(properties=[Alarm()]))["vacuous"].startswith("Own judged nothing.")
 
 
+@pytest.mark.medium
 def test_a_misspelt_observation_that_a_monitor_declares_fails_the_test():
     with pytest.raises(UntestedError, match=r"Own judged nothing.*Did you mean 'items'"):
         explore(with_members(properties=[Own()]))
 
 
+@pytest.mark.medium
 def test_a_monitor_can_state_its_own_count_and_needs():
     class Counting(Own):
         def count_judged(self):
@@ -166,6 +171,7 @@ def test_a_monitor_can_state_its_own_count_and_needs():
         explore(with_members(properties=[Counting()]))
 
 
+@pytest.mark.smoke("2")
 @pytest.mark.parametrize("jobs", ["1", pytest.param("2", marks=pytest.mark.slow)])
 def test_explore_exits_with_2_for_an_untested_property(capsys, jobs):
     assert main(["explore", f"{__file__}:Typo", "--examples", "10", "--jobs", jobs, "--json"]) == 2
@@ -174,6 +180,7 @@ def test_explore_exits_with_2_for_an_untested_property(capsys, jobs):
     assert "Did you mean 'items'?" in summary["warnings"][0]
 
 
+@pytest.mark.medium
 def test_explore_prints_the_counts(capsys):
     assert main(["explore", f"{__file__}:Sound", "--examples", "10", "-v"]) == 0
     assert "Checked: NoCrash (40 program starts), Linearizable(KeyValue) (" in capsys.readouterr().out
@@ -188,6 +195,7 @@ def test_a_script_gets_a_warning_outside_pytest_and_a_note_inside():
     assert "Did you mean 'items'" in options.notes["vacuous"]
 
 
+@pytest.mark.medium
 def test_a_fault_kind_that_never_changed_anything_is_named():
     scenario = with_members(hosts={"db": store, "idle": store}, tolerates=2, faults=faults.slow_disks())
     notes = explore(scenario)
@@ -237,6 +245,7 @@ def test_a_failure_shows_the_output_of_the_hosts_and_the_number_of_schedules():
         explore(with_members(properties=[graph_property(lambda graph: False)]))
 
 
+@pytest.mark.medium
 def test_an_interrupted_search_prints_its_summary(pytester):
     pytester.makepyfile(
         """

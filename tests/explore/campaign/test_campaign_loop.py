@@ -36,6 +36,7 @@ def first_shrunk(seed: int) -> Shrunk:
     return shrink(ReplicatedRegister, first_failure(seed))
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_stale_read_is_found_within_fifty_schedules_from_any_seed() -> None:
     for seed in range(10):
@@ -111,6 +112,7 @@ def test_shrinking_twice_gives_the_same_schedule() -> None:
     assert one.runs == other.runs
 
 
+@pytest.mark.medium
 def test_shrinking_respects_its_budget_and_reports_the_original_size() -> None:
     found = first_failure(3)
     shrunk = shrink(ReplicatedRegister, found, budget=7)
@@ -119,6 +121,7 @@ def test_shrinking_respects_its_budget_and_reports_the_original_size() -> None:
     assert shrunk.record.failure is not None
 
 
+@pytest.mark.medium
 def test_shrinking_that_is_asked_to_stop_keeps_the_best_so_far() -> None:
     found = first_failure(4)
     runs: list[int] = []

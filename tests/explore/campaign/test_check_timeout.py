@@ -76,6 +76,7 @@ def test_a_long_search_reports_its_progress_with_a_hint(told):
     assert "it may help to give Notes a method `partition` (if it has parts, such as keys), `pure` (for reads), `may_enable`" in told[0]
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_progress_is_repeated_every_ten_seconds(told):
     Linearizable(Notes(), budget=200_000).judge(crashed_writes(14).operations)
@@ -125,6 +126,7 @@ class Patient(OneServer):
     properties: ClassVar = [Endless(), Linearizable(Notes())]
 
 
+@pytest.mark.medium
 def test_an_endless_property_is_unknown_and_the_others_are_checked():
     lines = []
     patience = impatient(lines.append, limit=20.0)

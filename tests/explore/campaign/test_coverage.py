@@ -40,6 +40,7 @@ def test_a_repeated_situation_is_not_new() -> None:
     assert str(novelty).startswith("None of the last 3 reached a new situation")
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_small_system_soon_shows_nothing_new() -> None:
     novelty = Novelty()

@@ -20,6 +20,7 @@ def told(capsys: pytest.CaptureFixture[str], *arguments: str) -> tuple[int, str,
     return code, captured.out, captured.err
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_script_that_loses_an_entry_fails_and_its_schedule_replays(written: Written, capsys: pytest.CaptureFixture[str]) -> None:
     written("journal", JOURNAL)

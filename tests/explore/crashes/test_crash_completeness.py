@@ -57,6 +57,7 @@ def generated(random: Random) -> str:
     return f"{HEAD}def main():\n{body}def check(printed):\n    return repr((printed, {files}))\n"
 
 
+@pytest.mark.smoke("0")
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(5))
 def test_a_sweep_meets_the_same_states_as_every_keep_at_every_boundary(written: Written, seed: int) -> None:

@@ -30,6 +30,7 @@ def test_the_table_lists_every_script_and_agrees_with_its_docstring() -> None:
         assert source(name).startswith(f'"""{claim}'), name
 
 
+@pytest.mark.smoke("truncate_and_write-posix")
 @pytest.mark.slow
 @pytest.mark.parametrize("persistence", ["posix", "ext4"])
 @pytest.mark.parametrize("name", TABLE)

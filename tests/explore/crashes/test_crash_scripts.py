@@ -22,12 +22,14 @@ RIGHT = JOURNAL.replace('("a") as file:\n', '("a") as file:\n        os.fsync(os
 )
 
 
+@pytest.mark.medium
 def test_the_journal_loses_an_entry_and_is_torn(written: Written) -> None:
     outcomes = surveyed(written("journal", JOURNAL), 0)
     assert {outcome.kind for outcome in outcomes if outcome.verdict == "invalid"} == {"reason", "JSONDecodeError"}
     assert "[1] had been printed, and is gone" in {outcome.reason for outcome in outcomes}
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_corrected_journal_survives_two_crashes(written: Written) -> None:
     outcomes = surveyed(written("journal", RIGHT), 0, again=True)

@@ -20,6 +20,7 @@ from killpoint.sim import codec
 from killpoint.sim.session import run
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_corrected_store_survives_every_crash(written: Written) -> None:
     outcomes = surveyed(written("store", STORE), 10)
@@ -124,6 +125,7 @@ def test_crashes_that_differ_only_in_internal_messages_are_sampled() -> None:
     assert {crash.point.event for crash in some} == events
 
 
+@pytest.mark.medium
 def test_a_host_is_crashed_after_each_new_acknowledgement(written: Written) -> None:
     scenario = written("store", STORE)
     schedule = workload(scenario, 200)

@@ -23,6 +23,7 @@ from killpoint.model.civictrust.drills.partition import PARTITION
 from killpoint.model.civictrust.drills.scenario import REFERENCE, DrilledCivicTrust
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_every_document_completes_after_the_leader_dies() -> None:
     result = NodeCrashDrill(nodes=5, seed=3).start_issuance(30).kill_leader().wait_and_verify(10)
@@ -36,12 +37,14 @@ def test_every_document_completes_after_the_leader_dies() -> None:
     assert simulated(result.schedule, DrilledCivicTrust).digest == result.report.digest
 
 
+@pytest.mark.medium
 def test_a_document_that_is_issued_twice_fails_the_node_crash_drill() -> None:
     result = NodeCrashDrill(mutant="no-request-dedup").start_issuance(20).kill_leader().wait_and_verify()
     assert not result.passed
     assert result.duplicates > 0
 
 
+@pytest.mark.medium
 def test_the_minority_halts_and_the_majority_continues() -> None:
     result = PartitionDrill(nodes=5).start_issuance(20).split().heal(after=2.0).wait_and_verify()
     assert result.passed, result.reason
@@ -80,6 +83,7 @@ def test_a_stolen_key_that_still_signs_fails_the_key_compromise_drill() -> None:
     assert ", after " in {check.name: check.said for check in result.report.checks}["the stolen key signs nothing behind its revocation"]
 
 
+@pytest.mark.medium
 def test_a_checkpoint_is_restored_on_empty_hosts() -> None:
     result = RestoreValidator().start_issuance(20).take_checkpoint().wait_and_verify(5)
     assert result.passed, result.reason
@@ -88,6 +92,7 @@ def test_a_checkpoint_is_restored_on_empty_hosts() -> None:
     assert (result.invalid, result.revocations) == (0, 1)
 
 
+@pytest.mark.medium
 def test_a_checkpoint_without_a_revocation_is_noticed() -> None:
     result = RestoreValidator(mutant="revocations-not-in-snapshot").start_issuance(10).take_checkpoint().wait_and_verify(5)
     assert (result.passed, result.registry_intact) == (False, False)
@@ -118,6 +123,7 @@ def test_a_row_that_fails_or_crashes_says_so_and_stops_no_other() -> None:
     assert result.results["idle"].observed.startswith("read-only: not seen; instead n1 said ")
 
 
+@pytest.mark.medium
 def test_a_result_has_the_command_that_repeats_it(capsys: pytest.CaptureFixture[str]) -> None:
     result = PartitionDrill(seed=2).start_issuance(4).split().heal(after=1.8).wait_and_verify(9)
     program, option, code = shlex.split(result.report.command)

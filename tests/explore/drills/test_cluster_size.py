@@ -85,6 +85,7 @@ def test_a_file_carries_the_size(tmp_path: Path) -> None:
     assert codec.read(tmp_path / "row.json", larger).schedule == asked()
 
 
+@pytest.mark.smoke
 @pytest.mark.real_processes
 def test_real_processes_find_the_same_cluster(tmp_path: Path) -> None:
     record = run_for_real(asked(), Row, tmp_path / "run", reference=f"{__file__}:Row")

@@ -55,6 +55,7 @@ def test_documents_that_are_issued_twice_are_counted(capsys: pytest.CaptureFixtu
     assert "Again:    killpoint drill civictrust node-crash --mutant no-request-dedup" in out
 
 
+@pytest.mark.medium
 def test_a_report_repeats_its_drill(capsys: pytest.CaptureFixture[str], folder: Path) -> None:
     code, out, _ = drilled(capsys, "drill", "drilled.py:Store", "node-crash", "--nodes", "4", "--report", "out", "--json")
     (drill,) = json.loads(out)["drills"]
@@ -91,6 +92,7 @@ def test_a_single_drill_that_crashes_says_why_in_a_sentence(capsys: pytest.Captu
     assert "Traceback" not in err
 
 
+@pytest.mark.smoke
 @pytest.mark.real_processes
 def test_real_processes_are_killed(capsys: pytest.CaptureFixture[str], folder: Path) -> None:
     arguments = ("drill", "drilled.py:Brief", "node-crash", "--documents", "8", "--real", "tried")

@@ -52,6 +52,7 @@ def test_the_register_is_drilled_as_the_guide_says(
     assert rows(capsys.readouterr().out) == rows(told)
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_program_of_a_drill_runs() -> None:
     *_, program = blocks("docs/how-to/drills.md", "py")

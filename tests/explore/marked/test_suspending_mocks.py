@@ -60,6 +60,7 @@ def test_a_race_across_a_mock_is_found_unless_a_lock_prevents_it(loop, kind, loc
     assert find_failure(mark(refresh_once, loop=loop, create=MOCKS[kind], on_trio=loop == "trio", locked=locked), 15) == failure
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("create", [MOCKS["value"], lambda: AsyncMock(side_effect=lambda: str(1))])
 def test_the_failure_shrinks_to_one_suspension_which_the_report_shows_at_the_call(create):
     scenario = mark(refresh_once, create=create)

@@ -151,6 +151,7 @@ def test_without_three_hosts_partitions_and_crashes_no_schedule_changes(scenario
     assert [generate(scenario, 1, number) for number in range(20)] == before
 
 
+@pytest.mark.medium
 @pytest.mark.usefixtures("without_director")
 def test_calls_on_one_key_go_to_different_hosts():
     pairs = [[action.arguments for action in schedule.actions if isinstance(action, Call)][:2] for schedule in bridged(Paxos, 400)]
@@ -164,6 +165,7 @@ def test_the_shrinker_tries_bridges_for_a_failure_that_had_none():
     assert 5 < sum(has_bridge(generate_contention_prefix(record, Paxos, (), Random(number))) for number in range(40)) < 30
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_an_acceptor_that_forgets_its_promises_is_found_and_shrinks_to_a_few_actions():
     records = (run(schedule, ForgetsPromises) for schedule in bridged(ForgetsPromises, 2000))

@@ -81,6 +81,7 @@ def test_a_failover_is_measured_and_its_bug_is_found_at_any_time_scale(timeout, 
     assert sum(direct(scenario, number).failure is not None for number in range(6)) >= 4
 
 
+@pytest.mark.medium
 def test_the_summary_gives_the_failover_time_or_says_that_there_is_none():
     tallies = {declare_tickets(60.0): Tally(), Leaderless: Tally()}
     for scenario, tally in tallies.items():
@@ -135,6 +136,7 @@ def test_a_background_action_after_the_last_phase_is_kept():
     assert run(record.schedule, quiet).digest == record.digest
 
 
+@pytest.mark.medium
 def test_a_quorum_safe_run_stays_within_its_budget_and_checks_liveness():
     class Live(Paxos):
         liveness = (Progress(),)
@@ -165,6 +167,7 @@ def test_thefts_are_noticed_between_hand_overs():
     assert any(each.fault == "compromise-key" and each.ended < some[-1].time for some in strikes for each in some)
 
 
+@pytest.mark.smoke("MultiPaxos-unsynced-promise")
 @pytest.mark.slow
 @pytest.mark.parametrize(("scenario", "mutant"), [(Paxos, "unsynced-promise"), (Leaderless, "torn-tail-kept")])
 def test_the_default_search_finds_a_deep_bug_whose_schedule_passes_without_it(scenario, mutant):

@@ -403,6 +403,7 @@ def test_the_director(move, monkeypatch):
     assert any(map(move.sign, play(monkeypatch, move.scenario, keep=move.constant, **move.scene)))
 
 
+@pytest.mark.smoke("excludes_a_host_before_the_first_election")
 @pytest.mark.slow
 @each_move
 def test_no_sign_appears_without_its_move(move, monkeypatch):

@@ -25,6 +25,7 @@ def late_faults(scenario):
     return [fault for fault in injected if isinstance(fault, Duplicate | Reorder)]
 
 
+@pytest.mark.medium
 def test_a_share_of_the_schedules_has_late_messages_or_late_copies():
     found = late_faults(OneServer)
     assert 120 / find_share("late-messages").one_in / 2 < len(found) < 120 / find_share("late-messages").one_in * 2
@@ -32,6 +33,7 @@ def test_a_share_of_the_schedules_has_late_messages_or_late_copies():
     assert all(LEAST <= fault.seconds <= MOST for fault in found)
 
 
+@pytest.mark.medium
 def test_no_message_is_late_if_other_faults_or_none_were_chosen():
     assert late_faults(with_faults(OneServer, "kill")) == []
     assert late_faults(type("Undisturbed", (OneServer,), {"faults": faults.FaultMix()})) == []
@@ -60,6 +62,7 @@ class BriefMemory(OneServer):
         await client.request("n1", ("write", value), timeout=1.0)
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_bug_that_needs_a_late_copy_is_found_and_shrinks_to_a_fault_that_says_how_late():
     record = search(BriefMemory, seed=0, examples=200)

@@ -68,6 +68,7 @@ def test_calibration_finds_the_points_during_and_after_a_failover() -> None:
     assert "raft-after-commit" in {crossing.event for crossing in known.after}
 
 
+@pytest.mark.medium
 @pytest.mark.usefixtures("without_director")
 def test_many_schedules_replace_leaders_again_and_again() -> None:
     schedules = [generate(CivicTrust, 3, number) for number in range(200)]

@@ -118,6 +118,7 @@ class Tickets(Scenario):
         return await client.request(client.random.choice(("a", "b")), "ticket", timeout=1.0)
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_write_after_an_expired_lease_is_found_quickly() -> None:
     found = [search(Tickets, seed=seed, examples=400, nemesis="leader-pause") for seed in range(3)]
@@ -128,6 +129,7 @@ class Killed(Tickets):
     faults = faults.kills()
 
 
+@pytest.mark.medium
 def test_the_nemesis_needs_a_leader_that_can_be_paused() -> None:
     before = [generate(Killed, 1, number, nemesis=nemeses.poisson) for number in range(10)]
     assert [generate(Killed, 1, number, nemesis=nemeses.leader_pause) for number in range(10)] == before

@@ -258,6 +258,7 @@ def make_store(bug):
     return Store
 
 
+@pytest.mark.smoke("merged-0")
 @pytest.mark.slow
 @pytest.mark.parametrize(("bug", "place"), [("merged", 0), ("sent-once", 3)])
 def test_a_planned_round_finds_its_snapshot_bug(monkeypatch, bug, place):

@@ -36,6 +36,7 @@ def usage(scenario, count=100, **options):
     return Counter(name for number in range(count) for name in generate_named(scenario, 1, number, **options).nemeses)
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_every_built_in_nemesis_is_used_by_default_for_some_scenario_unless_it_is_on_request():
     used = usage(CivicTrust, 300, may_direct=False) + usage(ReplicatedRegister, 300) + usage(Store, 30) + usage(Pooled, 30)
@@ -46,6 +47,7 @@ def test_every_built_in_nemesis_is_used_by_default_for_some_scenario_unless_it_i
     assert {name.replace("-", "_") for name in available()} <= set(nemeses.__all__)
 
 
+@pytest.mark.medium
 def test_a_selected_main_nemesis_draws_every_schedule_alone():
     assert usage(CivicTrust, 20, nemesis="stale-leader") == {"stale-leader": 20}
 
@@ -56,6 +58,7 @@ def test_selected_mains_share_the_schedules_and_backgrounds_and_rewrites_join_al
     assert min(used.values()) >= 10
 
 
+@pytest.mark.medium
 def test_a_users_nemesis_gets_its_share_and_its_actions_are_sorted():
     mine = [each.schedule for number in range(100) if "isolate-then-read" in (each := generate_named(Mine, 1, number)).nemeses]
     assert 15 <= len(mine) <= 45

@@ -91,6 +91,7 @@ def raced(scenario: type[Scenario]) -> int:
     return sum(together(number) > 1 for number in range(100))
 
 
+@pytest.mark.medium
 @pytest.mark.usefixtures("without_director")
 def test_the_nemesis_needs_several_hosts_without_a_leader() -> None:
     assert calibrate(Peers).failover is None

@@ -107,6 +107,7 @@ def partial_faults(scenario):
     return [action.fault for action in actions if isinstance(action, Inject) and isinstance(action.fault, PartialBroadcast)]
 
 
+@pytest.mark.medium
 @pytest.mark.usefixtures("without_director")
 def test_a_share_of_the_schedules_has_partial_broadcasts():
     found = partial_faults(Paxos)
@@ -163,6 +164,7 @@ def failures(scenario, examples):
     return (record for record in records if record.failure is not None)
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_an_acceptor_that_does_not_promise_when_it_accepts_is_found_and_shrinks_to_a_few_actions():
     small = shrink(AcceptDoesNotPromise, next(failures(AcceptDoesNotPromise, 1500))).schedule

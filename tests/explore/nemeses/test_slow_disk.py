@@ -71,6 +71,7 @@ def test_in_a_share_of_the_schedules_one_disk_is_slow_to_the_end() -> None:
     assert all(LEAST <= action.fault.seconds <= MOST for action in found)
 
 
+@pytest.mark.medium
 @pytest.mark.usefixtures("without_director")
 def test_no_disk_is_slow_where_none_is_used_or_other_faults_or_none_were_chosen() -> None:
     assert slow_disks(Memories) == []

@@ -92,6 +92,7 @@ def test_a_few_runs_find_a_missing_safeguard_and_the_whole_log_survives_them(wit
     assert run(record.schedule, declare(None)).failure is None
 
 
+@pytest.mark.medium
 def test_the_whole_log_passes():
     assert [record.status for record in draw_records(declare(None), 4)] == ["valid"] * 4
 

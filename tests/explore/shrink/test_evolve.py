@@ -32,6 +32,7 @@ def proposed(schedule, scenario, number=0):
     return [population.propose()[1] for _ in range(200)]
 
 
+@pytest.mark.smoke("only-noise")
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "schedule",

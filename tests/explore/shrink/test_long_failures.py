@@ -56,21 +56,25 @@ def test_several_loads_become_one_with_the_count_of_the_threshold():
     assert (action.operation, action.count, action.others) == ("write", 70, ())
 
 
+@pytest.mark.medium
 def test_many_small_loads_that_pass_a_threshold_together_become_one():
     [action] = shrink_threshold(*(load(float(at), 4) for at in range(30)), writes=60, pause=0).actions
     assert action.count == 60
 
 
+@pytest.mark.medium
 def test_a_load_of_which_few_calls_matter_becomes_single_calls():
     assert [type(action) for action in shrink_threshold(load(1.0, 3000), writes=2, pause=0).actions] == [Call, Call]
 
 
+@pytest.mark.medium
 def test_an_outage_shrinks_to_its_threshold_without_the_calls_after_it():
     schedule = shrink_threshold(load(1.0, 100), pause(4.0, 487.3), load(500.0, 10), writes=0, pause=30)
     [action] = schedule.actions
     assert 28 <= schedule.calm_at - action.at <= 31
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_count_and_an_outage_shrink_together():
     schedule = shrink_threshold(load(1.0, 400), pause(10.0, 200.0), pause(220.0, 0.2), writes=50, pause=30)

@@ -45,6 +45,7 @@ class Cache(Scenario):
         return await client.request("cache", None, timeout=1.0)
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_brief_faults_that_cannot_be_deleted_become_one_long_fault(monkeypatch: pytest.MonkeyPatch) -> None:
     kills = [Inject(round(0.29 + 0.14 * place, 2), Kill(target="owner", duration=0.001)) for place in range(7)]

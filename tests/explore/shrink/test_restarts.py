@@ -101,6 +101,7 @@ def test_quick_failovers_are_readable_and_keep_the_calls_that_the_evidence_names
         assert calls[0].client not in {call.client for call in calls[1:]}
 
 
+@pytest.mark.medium
 def test_a_write_that_is_repeated_after_a_failover_is_found_again_with_restarts_alone(failure):
     records = (run(quick_failovers(failure, Gateways, (), Random(number)), Gateways) for number in range(100))
     assert any(record.failure is not None and record.failure.signature == failure.failure.signature for record in records)

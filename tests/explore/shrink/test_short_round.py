@@ -89,6 +89,7 @@ def test_a_report_counts_the_actions_after_the_end_of_the_run():
     assert lines[-1].strip() == "(the run ended at 2.510 s, before 50 more actions)"
 
 
+@pytest.mark.medium
 def test_a_failure_that_needs_one_delay_takes_a_few_dozen_runs():
     shrunk = shrink(Leaky, search(Leaky, seed=1, examples=200))
     assert (shrunk.actions, len(shrunk.schedule.overrides)) == (0, 1)

@@ -42,6 +42,7 @@ class Impatient(Deaf):
     properties: ClassVar = [Reads("Once", 0, until_paused=True), Reads("Twice", 1)]
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_failure_that_another_property_would_have_stopped_sooner_is_still_the_same() -> None:
     reads = Call(0.5, "c1", "read"), Call(0.7, "c1", "read")

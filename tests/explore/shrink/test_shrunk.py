@@ -84,6 +84,7 @@ def test_actions_without_effect_are_identified() -> None:
     assert without_idle(record) == (WRITE, again, READ)
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_harmless_power_loss_becomes_a_kill_and_idle_faults_are_deleted() -> None:
     idle = Inject(0.3, Kill(target="n1"), Boundary("n1", "disk:fsync"))
@@ -114,6 +115,7 @@ class Expiring(OneServer):
         return await client.request("n1", ("read",), timeout=1)
 
 
+@pytest.mark.medium
 def test_an_action_that_only_delays_recovery_is_replaced_by_calm_at(tmp_path: Path) -> None:
     idle = Inject(2.5, Kill(target="n1"), Boundary("n1", "disk:fsync"))
     assert run(Schedule("it", 1, (WRITE,)), Expiring).failure is None

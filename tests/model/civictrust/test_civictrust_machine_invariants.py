@@ -17,6 +17,7 @@ TestCivicTrustMachineInvariants = pytest.mark.medium(Correct.TestCase)
 FAULT_RULES = ("kill", "kill_at", "power_loss", "pause", "partition", "compromise_key", "inject", "inject_at", "hand_over")
 
 
+@pytest.mark.smoke("kill-copies-not-fetched-CopiesEverywhere")
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("rule", "mutant", "violated"),

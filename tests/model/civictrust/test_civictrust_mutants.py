@@ -135,6 +135,7 @@ TRIGGERS = {
 }
 
 
+@pytest.mark.smoke("ack-before-fsync")
 @pytest.mark.slow
 @pytest.mark.parametrize("name", TRIGGERS)
 def test_the_trigger_exposes_the_bug_and_nothing_else(name: str) -> None:

@@ -62,6 +62,7 @@ def test_crash_issuance_while_recovering_from_a_crash(again: str, policy: str) -
     assert_nothing_partial(record)
 
 
+@pytest.mark.medium
 def test_crash_issuance_at_ten_random_places() -> None:
     random = Random(current().seed)
     places = [*CivicTrust.killpoints, "send", "deliver", "disk", "disk:fsync", "disk:rename", "disk:write"]

@@ -36,6 +36,7 @@ DOCUMENTS = {
 }
 
 
+@pytest.mark.smoke("empty")
 @pytest.mark.parametrize("kind", DOCUMENTS)
 def test_an_invalid_document_is_refused(running, tmp_path, kind):
     data, word = DOCUMENTS[kind]

@@ -18,6 +18,7 @@ def issue(made: RealCluster, subject: str, *more: object) -> dict:
     return done.json
 
 
+@pytest.mark.smoke
 def test_documents_survive_killing_every_node(running):
     first = issue(running, "lot 7")
     for name in ("n1", "n2", "n3"):

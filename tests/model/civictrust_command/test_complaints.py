@@ -61,6 +61,7 @@ def complaint(monkeypatch, tmp_path):
     return ask
 
 
+@pytest.mark.smoke
 def test_a_refusal_is_reported_even_if_the_last_attempt_times_out(complaint):
     assert "(n1: no memory)" in complaint((2.9, ("refused", "no memory")), (2.5, ("refused", "no memory")))
 

@@ -26,6 +26,7 @@ def statuses(made: RealCluster, issuer: str) -> dict[str, str]:
     return {key["key"]: key["status"] for key in made.run("keys", "list", "--json").json["keys"] if key["issuer"] == issuer}
 
 
+@pytest.mark.smoke
 def test_a_request_name_belongs_to_one_document(running):
     first = issue(running, "lot-70", "Ada")
     assert first.code == 0

@@ -10,6 +10,7 @@ from clusters import cluster
 pytestmark = pytest.mark.real_processes
 
 
+@pytest.mark.smoke
 def test_a_key_is_rotated_and_the_old_one_still_verifies(running):
     done = running.run("keys", "rotate", "notary", "--overlap", "24h", "--json")
     assert (done.code, done.json["key"]) == (0, "notary-2"), done

@@ -148,6 +148,7 @@ def verdicts(made: RealCluster, key: str = "") -> dict[str, str]:
     return {row["request"]: row["verdict"] for row in made.run("documents", "--json", "--signed-by", key).json["documents"]}
 
 
+@pytest.mark.smoke
 def test_all_cases_are_named_at_the_top_and_each_fits_on_a_page():
     top = "\n".join(RUNBOOK.read_text("utf-8").splitlines()[:50])
     pages = procedures()

@@ -86,6 +86,7 @@ def journal(alone) -> str:
     return (alone.folder / "n1" / "output.txt").read_text()
 
 
+@pytest.mark.smoke
 def test_a_captured_request_is_refused_on_another_connection(alone, told, signer):
     with Wire(told.nodes["n1"]) as mine, Wire(told.nodes["n1"]) as thiefs:
         thiefs.say(signed(signer, mine.greeting))

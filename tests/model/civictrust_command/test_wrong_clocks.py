@@ -91,6 +91,7 @@ def revoke(made: RealCluster, key: str, since: float) -> list[str]:
     return [row["verdict"] for row in made.run("documents", "--json", "--signed-by", key).json["documents"]]
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 @pytest.mark.real_processes
 def test_forgeries_are_suspect_although_the_clock_was_behind(skewed, monkeypatch):

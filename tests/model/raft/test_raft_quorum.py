@@ -12,6 +12,7 @@ def without(cluster):
     return [name for name in cluster.hosts if not cluster.nodes[name].has_quorum]
 
 
+@pytest.mark.smoke("3-True")
 @pytest.mark.slow
 @pytest.mark.parametrize("pre_vote", [True, False])
 @pytest.mark.parametrize("n", [3, 5])

@@ -30,6 +30,7 @@ def save(name, documents):
     Path(name).write_text("\n".join(lines), encoding="utf-8")
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_every_command_from_build_to_recover(shardex, tmp_path):
     save("a.jsonl", {"cat": [1, 0.1, 0], "dog": [0.9, 0.3, 0], "car": [0, 0, 1]})

@@ -132,6 +132,7 @@ def test_a_filter_is_seldom_wrong():
     assert may_hold(held, as_documents(range(5000, 15000))).mean() < 0.02
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("size", [32, 256])
 def test_vectors_that_are_not_clustered_are_found_with_the_default_slop(tmp_path: Path, size: int) -> None:
     random = np.random.default_rng(3)

@@ -25,6 +25,7 @@ def flip(path, at):
     path.write_bytes(data)
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_crash_is_detected_and_nothing_is_lost(tmp_path):
     with made(tmp_path / "index", range(20)) as index:
@@ -43,6 +44,7 @@ def test_a_crash_is_detected_and_nothing_is_lost(tmp_path):
     assert recovery.detect_crash() == ()
 
 
+@pytest.mark.medium
 def test_recovering_again_changes_nothing(tmp_path):
     made(tmp_path / "index", range(40)).close()
     crash(tmp_path / "index", "index.add_postings([posting(50)])")

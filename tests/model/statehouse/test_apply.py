@@ -29,6 +29,7 @@ def in_a_message(value: Any) -> dict[str, Any] | None:
         return None
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 @settings(max_examples=200, deadline=None, derandomize=True, database=None)
 @given(st.dictionaries(st.text(max_size=8), jsons, max_size=3))

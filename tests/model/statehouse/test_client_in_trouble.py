@@ -99,6 +99,7 @@ def play(seed: int) -> Counter[str]:
     return outcomes
 
 
+@pytest.mark.smoke("0")
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
 def test_each_reported_outcome_is_true(seed: int) -> None:

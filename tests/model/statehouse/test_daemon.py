@@ -34,6 +34,7 @@ def write(address: str, number: int) -> int:
     return trio.run(act)
 
 
+@pytest.mark.smoke
 def test_it_logs_its_phases_and_stops_cleanly_on_sigterm(tmp_path: Path) -> None:
     with daemon(tmp_path / "data") as running:
         address = running.address()

@@ -15,6 +15,7 @@ from killpoint.model.statehouse.storage_log import EventLog
 EVERY_WAY = ("none", "subset:{}", "all", None)
 
 
+@pytest.mark.smoke("log-1")
 @pytest.mark.slow
 @pytest.mark.parametrize(("storage", "step"), [("log", 1), ("sqlite", 3)])
 def test_every_answered_transaction_survives_a_crash_at_any_disk_operation(storage, step):

@@ -129,6 +129,7 @@ def flips(data):
         yield f"bit {place % 8} of byte {place}", bytes(damaged)
 
 
+@pytest.mark.smoke("cuts-closed")
 @pytest.mark.slow
 @pytest.mark.parametrize("closed", [True, False], ids=["closed", "killed"])
 @pytest.mark.parametrize("damages", [cuts, flips])

@@ -202,6 +202,7 @@ JSON = st.recursive(
 )
 
 
+@pytest.mark.medium
 @settings(derandomize=True, database=None, deadline=None, max_examples=60)
 @given(st.dictionaries(st.text(), JSON, max_size=4), st.tuples(st.text(min_size=1), st.text(), st.text()))
 def test_any_json_object_comes_back_under_any_name_also_from_a_snapshot(value, name):

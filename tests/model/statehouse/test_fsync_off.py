@@ -30,6 +30,7 @@ async def archive(engine):
     return ARCHIVED
 
 
+@pytest.mark.smoke("none")
 @pytest.mark.slow
 @pytest.mark.parametrize("keep", ["none", "subset:5"])
 def test_power_may_be_lost_again_while_the_daemon_starts(keep):

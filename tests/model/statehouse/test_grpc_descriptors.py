@@ -9,6 +9,9 @@ from importlib.resources import files
 from pathlib import Path
 
 import pytest
+
+pytest.importorskip("grpc_health")
+
 from google.protobuf.descriptor_pb2 import FileDescriptorProto, FileDescriptorSet
 from grpc_health.v1 import health_pb2
 from grpc_reflection.v1alpha import reflection_pb2

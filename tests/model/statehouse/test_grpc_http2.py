@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import pytest
+
+pytest.importorskip("h2")
+
 import h2.config
 import h2.connection
 import h2.events
 import h2.settings
-import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -200,6 +203,7 @@ def test_after_goaway_open_streams_finish_and_new_ones_are_ignored() -> None:
     assert away.last == 1
 
 
+@pytest.mark.medium
 @settings(max_examples=200, deadline=None, derandomize=True, database=None)
 @given(
     st.lists(st.tuples(st.integers(0, 11), st.integers(0, 255), st.integers(0, 5), st.binary(max_size=30) | st.just(BLOCK)), max_size=12)

@@ -6,6 +6,9 @@ import json
 from typing import Any
 
 import pytest
+
+pytest.importorskip("statehouse")
+
 from google.protobuf.json_format import MessageToDict
 from google.protobuf.message import DecodeError
 from google.protobuf.struct_pb2 import Struct
@@ -33,6 +36,7 @@ def struct(value: dict[str, Any]) -> Struct:
     return made
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 @quick
 @given(texts, texts, texts, texts, objects)

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-import grpc
 import pytest
+
+pytest.importorskip("grpc")
+
+import grpc
 import trio
 from daemons import daemon
 from google.protobuf.descriptor_pool import DescriptorPool
@@ -46,6 +49,7 @@ def start_replay(channel: grpc.Channel) -> Iterator[pb.ReplayEvent]:
     return StatehouseServiceStub(channel).Replay(pb.ReplayRequest(agent_id="long"), timeout=TIMEOUT)
 
 
+@pytest.mark.smoke
 def test_concurrent_replays_on_one_connection_finish(channel: grpc.Channel) -> None:
     rows = zip(*(start_replay(channel) for _ in range(3)), strict=True)
     assert [[event.commit_ts for event in row] for row in rows] == [[number] * 3 for number in range(1, 121)]

@@ -60,6 +60,7 @@ def test_its_events_are_converted_to_segments(tmp_path):
     assert events(tmp_path, committed=7) == [event(number) for number in range(1, 8)]
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_crash_at_any_disk_operation_of_the_conversion_costs_nothing():
     def crash(operation, keep):

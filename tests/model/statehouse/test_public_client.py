@@ -8,6 +8,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+
+pytest.importorskip("statehouse")
+
 from daemons import daemon
 from statehouse import Statehouse, StatehouseError, TransactionError
 from statehouse.exceptions import ConnectionError as PublicConnectionError
@@ -31,6 +34,7 @@ def write(client: Statehouse, agent: str, **values: dict[str, Any] | None) -> in
     return tx.commit()
 
 
+@pytest.mark.smoke
 def test_health_and_version(client: Statehouse) -> None:
     assert client.health() == "ok"
     version, git_sha = client.version()

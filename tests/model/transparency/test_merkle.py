@@ -137,6 +137,7 @@ def test_every_proof_of_small_trees_verifies() -> None:
 OTHER = sha256(b"another hash").digest()
 
 
+@pytest.mark.medium
 @seed(2)
 @settings(max_examples=effort(150, 5000), deadline=None, database=None)
 @given(st.integers(2, 70), st.data())

@@ -170,6 +170,7 @@ def test_a_malformed_receipt_is_refused(old: bytes, new: bytes, sentence: str) -
         Receipt.decode(RECEIPTS[4].encode().replace(old, new))
 
 
+@pytest.mark.medium
 @seed(3)
 @settings(max_examples=300, deadline=None, database=None)
 @given(st.data())

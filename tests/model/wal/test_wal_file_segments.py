@@ -40,6 +40,7 @@ class Rotating(Program):
         await trio.sleep_forever()
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_no_crash_loses_a_durable_record():
     assert crash_everywhere(Rotating) > 80

@@ -87,6 +87,7 @@ def test_out_of_range_frames_are_rejected():
         encode(b"", 0, -5)
 
 
+@pytest.mark.medium
 def test_fuzz_24000_damaged_logs_never_yield_a_record_that_was_not_written_there():
     rng = random.Random(7)
     endings = dict.fromkeys(Ending, 0)

@@ -18,6 +18,7 @@ from killpoint.sim.schedule import Noise
 from killpoint.sim.world import World
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_crash_at_each_disk_operation():
     assert crash_everywhere() > 50

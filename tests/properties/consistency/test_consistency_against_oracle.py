@@ -80,6 +80,7 @@ def compare(judge: Judge, expected: Oracle, history: list[Operation], tally: Cou
             assert judge(named).status is Status.INVALID, f"{verdict}\nis no contradiction by itself, of\n{told(history)}"
 
 
+@pytest.mark.smoke("sequential-0.0")
 @pytest.mark.slow
 @pytest.mark.parametrize("pending", [0.0, 0.25])
 @pytest.mark.parametrize("model", [*ALONE, *KEYED])

@@ -259,6 +259,7 @@ def test_writes_alone_need_no_result() -> None:
     assert Isolation().judge(history).status is Status.VALID
 
 
+@pytest.mark.medium
 def test_arbitrary_input_is_checked_or_rejected() -> None:
     """Each of 10,000 arbitrary transactions gives a verdict or a `HistoryError` that names the operation."""
     source = random.Random("isolation")
@@ -318,6 +319,7 @@ def test_long_histories_are_decided(workload: str) -> None:
     assert Isolation(workload=workload).judge(long_history(20_000, workload, 0)).status is Status.VALID
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_long_histories_full_of_anomalies_are_decided() -> None:
     analysis = analyse(long_history(20_000, "list-append", 60))

@@ -35,6 +35,7 @@ def told(operations: list[Operation]) -> str:
     return "\n".join(f"{one.invoked}-{one.completed} {one.describe()}" for one in operations)
 
 
+@pytest.mark.smoke("serial")
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", [*DATABASES, "reads at random"])
 def test_lists_agree_with_every_order(kind: str) -> None:

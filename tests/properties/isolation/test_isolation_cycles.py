@@ -101,6 +101,7 @@ def kind_of(cycle: list[int]) -> str | None:
     return ("G-single" if count else "G1c" if WR in cycle else "G0") + suffix
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_every_kind_of_cycle_is_found_and_no_other() -> None:
     source = random.Random("cycles")

@@ -60,6 +60,7 @@ def check_edge(step: Step, operations: Sequence[Operation]) -> None:
         assert seen.index(parts["p"]) < seen.index(parts["q"])
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_each_list_edge_cites_a_real_read() -> None:
     source, told = random.Random("edges"), Counter[str]()

@@ -104,6 +104,7 @@ def replicated(source: random.Random, size: int) -> list[Operation]:
     return done
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_long_histories_are_decided_and_refuted_by_few_transactions() -> None:
     history = replicated(random.Random(1), 1_000)

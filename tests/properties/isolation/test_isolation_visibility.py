@@ -18,6 +18,7 @@ from killpoint.properties.verdict import Status
 HISTORIES = effort(1_500, 40_000)
 
 
+@pytest.mark.smoke("rw-register")
 @pytest.mark.slow
 @pytest.mark.parametrize("workload", ["rw-register", "list-append"])
 def test_transactions_agree_with_every_order_of_versions(workload: str) -> None:

@@ -31,6 +31,7 @@ def told(operations: list[Operation]) -> str:
     return "\n".join(f"{one.invoked}-{one.completed} {one.describe()}" for one in operations)
 
 
+@pytest.mark.smoke("rw-register-False")
 @pytest.mark.slow
 @pytest.mark.parametrize("crashes", [False, True])
 @pytest.mark.parametrize("workload", WORKLOADS)
@@ -54,6 +55,7 @@ def test_weak_levels_agree_with_every_commit_order(workload: str, crashes: bool)
         assert min(tally[f"{level} True"], tally[f"{level} False"]) > HISTORIES // 80, tally
 
 
+@pytest.mark.medium
 def test_the_subhistory_on_cycles_has_the_same_verdict() -> None:
     tally: Counter[str] = Counter()
     for seed in range(HISTORIES // 2):

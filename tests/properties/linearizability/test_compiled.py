@@ -66,6 +66,7 @@ def finished(search: LinearizationSearch, turn: int) -> tuple[object, ...]:
     return everything(search)
 
 
+@pytest.mark.smoke("register-False")
 @pytest.mark.usefixtures("at_once")
 @pytest.mark.parametrize("crashes", [False, True])
 @pytest.mark.parametrize("which", CLOSED)

@@ -44,6 +44,7 @@ def test_all_shorter_prefixes_are_valid(which: str) -> None:
     assert compared > HISTORIES // 20
 
 
+@pytest.mark.smoke("register")
 @pytest.mark.slow
 @pytest.mark.parametrize("which", KINDS)
 def test_the_reported_prefix_of_an_invalid_history_is_invalid(which: str) -> None:

@@ -63,6 +63,7 @@ def assert_longest(part: Part, specification: Specification, possible: "list[boo
     assert len({repr(end) for end in ends}) == len(ends) >= 1
 
 
+@pytest.mark.smoke("register-False")
 @pytest.mark.slow
 @pytest.mark.parametrize("crashes", [False, True])
 @pytest.mark.parametrize("which", KINDS)

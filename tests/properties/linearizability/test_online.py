@@ -62,6 +62,7 @@ def assert_stops_where_it_must(specification: Specification, operations: list[Op
     return False
 
 
+@pytest.mark.smoke("register")
 @pytest.mark.slow
 @pytest.mark.parametrize("which", SPECIFICATIONS)
 def test_the_monitor_stops_at_the_first_violating_event(which: str) -> None:

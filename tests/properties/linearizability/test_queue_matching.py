@@ -29,6 +29,7 @@ def answer(source: random.Random, function: str, _argument: Value) -> Value:
     return source.choice([None, 1, 2]) if function == "dequeue" else None
 
 
+@pytest.mark.medium
 def test_pairs_agree_with_the_search() -> None:
     source = random.Random("pairs")
     found = {True: 0, False: 0}

@@ -22,6 +22,7 @@ def judged(specification: Specification, history: list[Operation]) -> list[Opera
     return [one for one in history if one.outcome is not Outcome.FAIL or specification.evidence_of_failure(one)]
 
 
+@pytest.mark.smoke("register-False")
 @pytest.mark.slow
 @pytest.mark.parametrize("crashes", [False, True])
 @pytest.mark.parametrize("which", ["register", "cas", "observed cas", "mutex", "known transactions"])
@@ -90,6 +91,7 @@ def test_the_read_that_nothing_explains_is_named_and_not_one_before_it(seed: int
     assert analysis.deepest.stuck is history[late]
 
 
+@pytest.mark.medium
 def test_steps_do_not_grow_with_the_valid_prefix() -> None:
     """The plain search would backtrack through the whole prefix."""
     history = long_history(4000)

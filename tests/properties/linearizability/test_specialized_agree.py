@@ -69,6 +69,7 @@ def assert_legal(specification: object, order: list[Operation]) -> None:
         assert not isinstance(state, Refusal)
 
 
+@pytest.mark.smoke("register-False")
 @pytest.mark.slow
 @pytest.mark.parametrize("crashes", [False, True])
 @pytest.mark.parametrize("which", KINDS)

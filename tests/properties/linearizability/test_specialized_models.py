@@ -180,6 +180,7 @@ SPECIFICATIONS: dict[str, tuple[Specification, Invent, Answer]] = {
 }
 
 
+@pytest.mark.smoke("queue")
 @pytest.mark.slow
 @pytest.mark.parametrize("which", SPECIFICATIONS)
 def test_search_agrees_with_every_order(which: str) -> None:

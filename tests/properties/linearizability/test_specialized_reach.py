@@ -50,6 +50,7 @@ def long_history(which: str, size: int) -> tuple[Kind, list[Operation]]:
     return kind, history_of(kind, random.Random(f"long {which}"), size, width=20, lies=0.0)
 
 
+@pytest.mark.smoke("register")
 @pytest.mark.slow
 @pytest.mark.parametrize("which", [name for name in KINDS if name not in ("set", "growing set", "counter of steps")])
 def test_long_valid_histories_pass(which: str) -> None:

@@ -83,6 +83,7 @@ def mutate(source: random.Random, data: bytes) -> bytes:
     return data
 
 
+@pytest.mark.smoke("edn")
 @pytest.mark.slow
 @pytest.mark.parametrize("which", READERS)
 def test_readers_raise_only_read_errors(which: str) -> None:
@@ -108,6 +109,7 @@ def test_readers_raise_only_read_errors(which: str) -> None:
     assert which in ("ours", "packed") or outcomes["read"] > CASES // len(READERS) // 200, outcomes
 
 
+@pytest.mark.medium
 def test_models_handle_any_readable_history() -> None:
     """Each model gets 500 inputs that mix the functions and values of all models.  Each gives a verdict or a `SpecificationError`."""
     source = random.Random("models")

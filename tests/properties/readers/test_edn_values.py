@@ -3,8 +3,11 @@
 import io
 from fractions import Fraction
 
-import edn_format
 import pytest
+
+pytest.importorskip("edn_format")
+
+import edn_format
 from effort import effort
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
@@ -175,6 +178,7 @@ def plain(value: object) -> object:
     return value
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 @settings(max_examples=FORMS, deadline=None, derandomize=True, suppress_health_check=list(HealthCheck))
 @given(st.recursive(ATOMS, inside, max_leaves=12))

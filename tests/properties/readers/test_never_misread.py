@@ -177,6 +177,7 @@ def test_fields_have_the_same_names_in_events_as_in_whole_operations(form: str, 
         assert last.time - first.time == pytest.approx(0.3)
 
 
+@pytest.mark.smoke("semaphore-s2-json lines-5")
 @pytest.mark.slow
 @pytest.mark.parametrize("rows", [5, 3000])
 @pytest.mark.parametrize("form", ["json lines", "json", "table"])

@@ -74,6 +74,7 @@ def possible(rows: list[dict[str, int]], *, processes: bool) -> bool:
     return extends(rows, 0)
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_verdicts_are_those_of_closed_intervals_however_coarse_the_clock(tmp_path: Path) -> None:
     source = random.Random(3)

@@ -61,6 +61,7 @@ def test_a_packed_file_that_is_damaged_is_refused(packing: str) -> None:
     assert refused > 0.9 * (len(whole) - 20)
 
 
+@pytest.mark.smoke("bzip2- ")
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("packing", "junk"),

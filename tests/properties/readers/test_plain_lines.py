@@ -66,6 +66,7 @@ def complaint(text: str) -> str:
     return caught.value.what
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_plain_lines_are_read_as_the_full_reader_reads_them() -> None:
     source = random.Random("plain lines")

@@ -217,6 +217,7 @@ def test_any_truncation_of_a_native_file_is_detected() -> None:
             history_of(whole[:end])
 
 
+@pytest.mark.smoke("[-")
 @pytest.mark.slow
 @pytest.mark.parametrize("beginning", [b"", b"[", b"[[", b'"', b"{:a 1}\n", b"INFO  jepsen.util - 1\t:invoke\t:read\tnil\n"])
 @pytest.mark.parametrize("junk", [b"[", b"x", b"\xff", b"{", b"a b\n", b"\x00", b"(1 "])

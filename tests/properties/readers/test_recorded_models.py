@@ -341,6 +341,7 @@ def test_reads_and_writes_of_several_registers_count_beside_other_models(tmp_pat
     assert check(path, "multi-register,unhandled-errors").status is Status.INVALID
 
 
+@pytest.mark.medium
 def test_a_weaker_model_that_takes_too_long_is_undecided(tmp_path: Path) -> None:
     path = tmp_path / "h.edn"
     path.write_text(edn([(0, "write", str(number), str(number)) for number in range(30_000)]))

@@ -61,6 +61,7 @@ def contradictory(rows: list[Row]) -> bool:
     return False
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_order_check_agrees_with_a_pairwise_oracle() -> None:
     source = random.Random("times and order")

@@ -9,9 +9,12 @@ import random
 import re
 from pathlib import Path
 
+import pytest
+
+pytest.importorskip("edn_format")
+
 import edn_format
 import msgspec
-import pytest
 from effort import effort
 from test_recorded_histories import EDN, EVENTS, LOG
 
@@ -81,6 +84,7 @@ def ended(history: History) -> History:
     return History(events)
 
 
+@pytest.mark.smoke("jsonl")
 @pytest.mark.slow
 @pytest.mark.parametrize("form", ["jsonl", "edn", "elle"])
 def test_exports_round_trip(form: str) -> None:

@@ -252,6 +252,7 @@ EACH = settings(max_examples=-(-HISTORIES // (2 * len(CHECKS))), deadline=None, 
 EACH = settings(EACH, suppress_health_check=[*HealthCheck])
 
 
+@pytest.mark.smoke("check_queue-False")
 @pytest.mark.slow
 @pytest.mark.parametrize("crashes", [False, True])
 @pytest.mark.parametrize("check", CHECKS, ids=lambda check: check.__name__)

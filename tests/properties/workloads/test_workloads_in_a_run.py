@@ -53,6 +53,7 @@ class Accounts(Scenario):
         return await client.request("bank", None, timeout=1.0)
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_money_lost_in_a_kill_is_detected() -> None:
     record = search(Accounts, seed=0, examples=200)

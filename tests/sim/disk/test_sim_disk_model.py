@@ -178,6 +178,7 @@ def test_the_disk_agrees_with_the_oracle(steps, keep):
     assert disk.pending == 0
 
 
+@pytest.mark.medium
 @settings(STEADY, max_examples=100)
 @given(st.lists(STEPS.filter(lambda step: step[0] != "power_loss"), max_size=14))
 def test_keeping_everything_loses_nothing(steps):

@@ -143,6 +143,7 @@ MIXES = {
 }
 
 
+@pytest.mark.smoke("legacy-host.disk")
 @pytest.mark.slow
 @pytest.mark.parametrize(("persistence", "mix"), [("legacy", "host.disk"), *((model, mix) for model in ("posix", "ext4") for mix in MIXES)])
 def test_every_distinct_state_is_listed_once_up_to_the_limit(persistence: str, mix: str) -> None:

@@ -40,6 +40,7 @@ def change_plainly(model, offset, data):
     return padded[:offset] if data is None else padded[:offset] + data + padded[offset + len(data) :]
 
 
+@pytest.mark.medium
 @repeatable
 @given(CHANGES, OFFSETS, OFFSETS)
 @example([(LARGE, b"cut"), (LARGE + 1, None), (LARGE + 3, None)], 0, LARGE + 2)
@@ -63,6 +64,7 @@ def test_a_content_follows_a_plain_array(changes, start, end):
     assert rebuilt == model
 
 
+@pytest.mark.medium
 @repeatable
 @given(CHANGES)
 def test_a_real_file_is_read_alike_with_and_without_holes(changes):

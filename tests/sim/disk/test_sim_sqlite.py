@@ -20,6 +20,7 @@ def crashes(world):
     return [event.detail["message"] for event in world.event_log.trace if event.kind == "crash"]
 
 
+@pytest.mark.smoke("DELETE EXTRA")
 @pytest.mark.slow
 @pytest.mark.parametrize("mode", power_loss.DOCUMENTED, ids=" ".join)
 def test_each_sqlite_mode_gives_its_documented_durability(mode):

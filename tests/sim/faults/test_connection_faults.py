@@ -270,6 +270,7 @@ def test_a_search_finds_a_follower_that_waits_on_a_dropped_connection_for_ever()
     assert failure.schedule.catch_up
 
 
+@pytest.mark.medium
 def test_a_follower_with_a_timeout_longer_than_calm_passes_with_a_warning():
     failure, records = explore(make_follower(timeout=60.0), examples=15)
     assert failure is None
@@ -316,6 +317,7 @@ def make_caller(timeout):
     return Calling
 
 
+@pytest.mark.medium
 def test_a_search_finds_a_client_without_a_timeout_although_its_connections_are_brief():
     failure, _ = explore(make_caller(None), examples=10)
     assert failure.failure.evidence.kind == "overdue"

@@ -225,6 +225,7 @@ def cancel_each_await(scenario, noise=Noise()):  # noqa: B008
             yield run(Schedule("server", awaits, (Inject(0.1, fault), *CALLS), noise=noise), scenario)
 
 
+@pytest.mark.smoke("with_aiohttp")
 @pytest.mark.parametrize("make", SERVERS)
 def test_a_slot_that_a_cancelled_handler_leaks_is_found_with_its_line(make):
     record = next(record for record in cancel_each_await(make(False)) if record.failure)

@@ -188,6 +188,7 @@ def test_invalid_versions_and_spares_are_reported():
         assert said in str(first_scenario_problem(type("Wrong", (Fleet,), attributes)))
 
 
+@pytest.mark.medium
 def test_a_run_with_all_fault_kinds_is_deterministic():
     cast = Fleet.cast()
     kinds = list(every(cast))

@@ -247,6 +247,7 @@ class Believing(Scenario):
         pass
 
 
+@pytest.mark.smoke("corruptions")
 @pytest.mark.slow
 @pytest.mark.parametrize("mix", [faults.corruptions, faults.misdirected_writes, faults.truncated_files], ids=lambda mix: mix.__name__)
 def test_corruption_faults_break_a_system_without_checksums(mix):

@@ -403,6 +403,7 @@ def failing(scenario, number):
     return next((record for record in (run(schedule, scenario) for schedule in schedules) if record.failure is not None), None)
 
 
+@pytest.mark.smoke("slow-disk")
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", PLANTED)
 def test_each_disk_fault_breaks_a_system_that_ignores_it(kind):

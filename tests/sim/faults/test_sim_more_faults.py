@@ -309,6 +309,7 @@ class Trusting(Scenario):
         pass
 
 
+@pytest.mark.smoke("disk-loss--ForgotError")
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "promised", "error"),

@@ -268,6 +268,7 @@ FOUND_BY = {
 }
 
 
+@pytest.mark.smoke("delay")
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_each_fault_breaks_a_system_that_assumes_its_absence(kind):

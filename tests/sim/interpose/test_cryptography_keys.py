@@ -49,6 +49,7 @@ def test_keys_depend_on_the_seed_and_the_host(program):
     assert_all_differ(first, *list_observed(run_hosts(program, seed=2)))
 
 
+@pytest.mark.smoke("False")
 @pytest.mark.slow
 @pytest.mark.parametrize("process", [False, True])
 def test_the_keys_of_an_app_repeat(process, request):

@@ -279,6 +279,7 @@ def test_a_host_that_is_killed_inside_libpq_does_nothing_more(driver, database):
     assert (database.queries, handled) == (["sleep 5", "sleep 5"], [])
 
 
+@pytest.mark.smoke("psycopg2")
 @pytest.mark.slow
 def test_the_watchdog_stops_a_host_that_spins_through_libpq(driver, database, monkeypatch):
     monkeypatch.setattr(watchdog, "limit", 0.2)

@@ -15,6 +15,7 @@ def run(program):
     return [event.detail for event in world.event_log.trace if event.kind == "crash"]
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_gunicorn_exits_with_the_advice_in_its_last_output():
     pytest.importorskip("gunicorn")

@@ -105,6 +105,7 @@ def test_both_ends_see_the_addresses_of_one_machine(kind):
     assert count(record).status == "valid"
 
 
+@pytest.mark.smoke("True")
 @pytest.mark.slow
 @pytest.mark.parametrize("process", [True, False])
 def test_apps_are_reached(tmp_path, process):

@@ -63,6 +63,7 @@ def test_a_thread_under_trio_gives_the_result_of_linux(name):
     assert run_under_trio(program) == expected
 
 
+@pytest.mark.smoke("close_is_noticed_at_the_timeout")
 @pytest.mark.slow
 @pytest.mark.real_processes
 @pytest.mark.parametrize("name", sorted(PROGRAMS.keys() - {"datagram_buffer_counts_overhead"}))  # that one varies between kernels

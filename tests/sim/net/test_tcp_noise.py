@@ -100,6 +100,7 @@ def test_the_stream_stays_intact(serve):
     assert [run(ONE_CALL.replace(seed=seed, noise=noise), careful).failure for seed in range(15)] == [None] * 15
 
 
+@pytest.mark.medium
 def test_small_writes_are_both_split_and_merged():
     chunks = [chunk for seed in range(20) for chunk in read_chunks(ONE_CALL.replace(seed=seed, noise=Noise(tcp=0.7)))[0]]
     assert any(not chunk.endswith(b"\n") for chunk in chunks)

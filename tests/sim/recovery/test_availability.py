@@ -218,6 +218,7 @@ def test_the_first_lasting_faults_are_the_decisive_ones(seed):
     assert (outage.target, lasting.target, lasting.duration) == ("n3", "n2", 0.0)
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_default_schedules_find_the_stall_and_pass_the_correction():
     numbers = range(6, 300, 8)

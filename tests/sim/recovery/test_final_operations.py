@@ -52,6 +52,7 @@ def test_too_many_combinations_are_refused():
         list_calls(last)
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(("kills", "advice"), [(1, ["calm = 60"]), (30, [])])
 def test_the_report_names_a_calm_that_passes(kills, advice):
     @operation(final=True)

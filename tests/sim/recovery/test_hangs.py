@@ -75,6 +75,7 @@ def test_probes_leave_no_mark_on_the_run():
     assert list(checked.history) == list(unchecked.history)
 
 
+@pytest.mark.medium
 def test_a_script_fails_on_a_hang():
     with pytest.raises(PropertyFailedError, match="NoHang fails"), Cluster(scenario_of(hangs_on_trio)) as cluster:  # noqa: PT012
         cluster.call("ask")
@@ -91,6 +92,7 @@ def test_silence_after_a_fault_is_no_hang():
     assert run(paused, scenario_of(hangs_on_trio)).status == "valid"
 
 
+@pytest.mark.medium
 def test_a_search_finds_a_hang_although_its_schedules_have_faults():
     scenario = scenario_of(hangs_on_trio, faults=faults.kills() | faults.packets())
     assert search(scenario, seed=1, examples=10).failure.name == "NoHang"

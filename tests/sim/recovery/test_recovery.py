@@ -296,6 +296,7 @@ def test_a_system_that_also_refuses_without_faults_is_no_failure():
     assert summarize(play(sells_one, PUT, pause, get=None)) == ("valid", ["no-recovery"])
 
 
+@pytest.mark.medium
 def test_a_system_that_is_too_busy_to_wait_for_is_unconfirmed(monkeypatch):
     async def ticks(host):
         async with trio.open_nursery() as nursery:

@@ -247,6 +247,7 @@ def test_a_dead_host_uses_little_memory_before_teardown():
         assert size / 50 < 60_000
 
 
+@pytest.mark.medium
 def test_dead_worlds_do_not_pile_up_while_one_run_follows_the_other():
     class Keeping(Idle):
         @operation()

@@ -153,6 +153,7 @@ def test_a_run_that_is_started_at_a_prompt_is_simulated():
     assert found == [(1, run(SCHEDULE, scenario()).digest)]
 
 
+@pytest.mark.medium
 def test_the_watchdog_counts_again_after_the_debugger(monkeypatch):
     def stop():
         breakpoint()

@@ -192,6 +192,7 @@ def surroundings():
     assert (sys.stdout, sys.stderr, Path.cwd()) == (before[0], before[1], before[3])
 
 
+@pytest.mark.smoke("recurses_for_ever")
 @pytest.mark.slow
 @pytest.mark.parametrize("program", CRASHES, ids=lambda program: program.__name__)
 def test_an_odd_program_is_reported_deterministically(program, capfd):

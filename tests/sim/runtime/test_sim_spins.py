@@ -94,6 +94,7 @@ def test_the_effects_of_the_interrupt_are_not_reported(program):
     assert record.failure.signature == ("NoCrash", "crash:NeverYields")
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_spin_is_confirmed_although_it_gets_further_in_the_fresh_process(tmp_path):
     record = run(Schedule(f"{__file__}:Spin", 0), Spin, trace=True)

@@ -79,6 +79,7 @@ async def computes_in_cleanup(host):
             pass
 
 
+@pytest.mark.smoke("computes")
 @pytest.mark.slow
 @pytest.mark.parametrize("program", [computes, computes_in_many_calls, swallows, computes_in_cleanup])
 def test_a_host_that_never_yields_is_named_with_its_line(impatient, program):
@@ -97,6 +98,7 @@ def test_a_host_that_never_yields_is_named_with_its_line(impatient, program):
         assert world.machines["n1"].observed["heard"] > 10
 
 
+@pytest.mark.medium
 def test_the_watchdog_message_names_the_limit_and_its_variable(impatient):
     with open_world(computes) as world:
         world.advance(1)
@@ -116,6 +118,7 @@ def test_the_line_of_an_endless_loop(impatient):
     assert where.endswith("in computes")
 
 
+@pytest.mark.medium
 def test_a_host_that_computes_for_ever_in_a_task_of_trio(impatient):
     """The exception may break the host's trio loop, but the world must survive."""
 
@@ -232,6 +235,7 @@ async def on_demand(host):
 Stuck.hosts = {"n1": on_demand}
 
 
+@pytest.mark.medium
 def test_a_whole_run_ends_with_the_verdict(impatient):
     record = run(Schedule("Stuck", 1, (Call(0.1, "c1", "ask"), Call(0.2, "c1", "ask"))), Stuck)
     assert record.status is Status.INVALID

@@ -87,6 +87,7 @@ def test_real_threads_are_preempted_at_the_same_points(failure, monkeypatch):
     assert run(failure.schedule, Racy).digest == failure.digest
 
 
+@pytest.mark.medium
 def test_shrinking_names_the_line(failure):
     shrunk = Shrinker(Racy, failure, budget=60).shrink()
     assert not shrunk.schedule.noise
@@ -144,6 +145,7 @@ def test_a_debugger_that_takes_over_on_python_3_11_causes_a_warning(capfd):
     assert ("this run may differ" in capfd.readouterr().err) == (sys.version_info < (3, 12))
 
 
+@pytest.mark.medium
 def test_the_watchdog_interrupts_an_endless_loop_whose_lines_are_traced(monkeypatch):
     def main(host):
         threading.Thread(target=threading.Event().wait).start()

@@ -127,6 +127,7 @@ def shrink_to_fault(record, scenario):
     return fault
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(
     ("add", "call", "store", "free_threaded"), [(add_in_place, 0, 1, True), (add_around_call, 1, 0, False)], ids=["store", "call"]
 )
@@ -137,6 +138,7 @@ def test_a_race_inside_a_line_shrinks_to_its_place(add, call, store, free_thread
     assert ("GIL" in fault.describe()) == free_threaded
 
 
+@pytest.mark.medium
 def test_shrinking_moves_a_preemption_to_where_the_gil_switches():
     scenario = counter(add_around_python_call)
     record = run(forced(Path(__file__).name, line_of(add_around_python_call, 2)), scenario)
@@ -177,6 +179,7 @@ def test_the_threads_of_an_operation_are_preempted():
     assert (fault.target, fault.line, fault.call) == (client, line_of(add_around_call), 1)
 
 
+@pytest.mark.medium
 def test_a_race_in_a_package_shrinks_to_its_line():
     scenario = counter(library["add"])
     fault = shrink_to_fault(run(planned(AFTER_CALL), scenario), scenario)
@@ -214,6 +217,7 @@ def test_the_fault_counts_the_hits_of_its_thread(thread, hit, fails):
     assert bool(run(forced(FILE, AFTER_CALL, thread=thread, hit=hit), counter(library["add"])).failure) == fails
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_fresh_process_replays_a_preemption_in_a_package_whose_cache_is_empty(tmp_path):
     run(Schedule("counter", 0), Cached)

@@ -60,6 +60,7 @@ class Cell(Scenario):
         time.sleep(5)
 
 
+@pytest.mark.medium
 def test_both_carriers_give_the_same_passing_runs(monkeypatch):
     digests = []
     for carrier in ("greenlet", "real"):
