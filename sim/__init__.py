@@ -16,8 +16,8 @@ A part below `world` declares what it needs from a world as a protocol, such as 
 Other packages import only the following modules, and from each only the names that it exports.  The name of a package means its
 `__init__.py` alone.
 
-- To declare a system: `host`, `scenario`, `scenario.transactions`, `fault`, `faults`, `faults.contract`, `faults.disk`, `budget`, `apps.entry`,
-  `sqlite.connecting`, `servers`, `servers.pgbouncer`, `servers.postgres`, `servers.redis`.
+- To declare a system: `host`, `scenario`, `scenario.transactions`, `fault`, `faults`, `faults.contract`, `faults.disk`, `budget`,
+  `apps.entry`, `sqlite.connecting`, `servers`, `servers.pgbouncer`, `servers.postgres`, `servers.redis`.
 - To validate it: `scenario.validation`, `scenario.settings`, `scenario.hash_seed`, `scenario.schedule_validation`.
 - To choose the arguments of its calls: `scenario.argument_pools`, `scenario.keys`, `scenario.nested_values`, `scenario.placeholders`,
   `scenario.unique_values`, `workload.shared_arguments`.

@@ -354,6 +354,21 @@ def test_merged_tallies_state_the_longest_outage_and_history():
     assert json.loads(as_json(total))["longest_outage"] == 40
 
 
+@pytest.mark.long_runs
+def test_the_default_search_of_a_correct_system_passes_its_first_long_run():
+    records = []
+    assert search(Log, seed=1, first=32, examples=33, each=lambda _number, record: records.append(record)) is None
+    assert [record.nemeses[0] for record in records] == ["long-runs"]
+
+
+@pytest.mark.long_runs
+def test_a_long_run_of_the_default_search_replays():
+    records = []
+    search(Mirror, seed=1, first=32, examples=33, each=lambda _number, record: records.append(record))
+    assert records[0].nemeses[0] == "long-runs"
+    assert run(records[0].schedule, Mirror).digest == records[0].digest
+
+
 @pytest.mark.slow
 def test_the_default_search_passes_a_thousand_entries():
     numbers = [number for number in range(700) if find_share(LONG).count_earlier(Log, number) is not None]
