@@ -1,15 +1,17 @@
-"""Compare the CPU time of Killpoint and the asyncio simulators simloom and simloop on the same workloads.
+"""Compare the CPU time of Killpoint and the asyncio simulators seedloop, simloom and simloop on the same workloads.
 
-    python -m venv peers && peers/bin/pip install . simloom simloop        # Python 3.12 or later
-    peers/bin/python -m benchmarks.simulator.peers
+    python -m venv peers && peers/bin/pip install . seedloop simloom simloop        # Python 3.12 or later
+    peers/bin/python -m benchmarks.simulator.peers [--peer seedloop] [CASE ...]
 
 Each workload is written once for trio and once for asyncio.  The simulators alternate in one process, so that the ratios hold on a machine
 whose speed drifts.  All figures are medians.
 
 - echo: one server and four clients, each with 3,000 round trips of 8 bytes over TCP, at a latency of 1 to 10 ms
 - asyncio echo, blocking echo: the same with Killpoint running asyncio, or threads with blocking sockets
-- messages: the same with Killpoint's host messages, while the other simulators use TCP
+- messages: the same with Killpoint's host messages, while simloom and simloop use TCP
 - heartbeats: three nodes that send each other a heartbeat every 50 ms for 300 virtual seconds
+
+seedloop has no sockets, so it runs only the last two, with its own messages.  Their latency is fixed at 1 to 20 ms.
 """
 
 from __future__ import annotations
@@ -21,6 +23,7 @@ import statistics
 import threading
 import time
 from collections.abc import Callable
+from types import SimpleNamespace
 
 import trio
 
@@ -31,6 +34,7 @@ from killpoint.sim.noise import NoiseSource
 from killpoint.sim.schedule import Noise
 from killpoint.sim.world import World
 
+PEERS = ("simloop", "simloom", "seedloop")
 ROUNDS = 5
 CLIENTS, TRIPS, SIZE = 4, 3_000, 8
 NODES, INTERVAL, SECONDS = ("n0", "n1", "n2"), 0.05, 300.0
@@ -236,6 +240,61 @@ def simloom_heartbeats() -> None:
     simloom.run(run, seed=1)
 
 
+def seedloop_messages() -> None:
+    """Echo with seedloop's messages."""
+    import seedloop  # noqa: PLC0415  # so that --help works without it
+
+    async def run(world: seedloop.World) -> None:
+        server = world.net.bind(CLIENTS)
+
+        async def serve() -> None:
+            while True:
+                await server.send(*await server.recv())
+
+        async def call(client: seedloop.Endpoint) -> None:
+            for _ in range(TRIPS):
+                await client.send(server.address, b"x" * SIZE)
+                await client.recv()
+
+        world.start(SimpleNamespace(run=serve))
+        await asyncio.gather(*[call(world.net.bind(number)) for number in range(CLIENTS)])
+
+    seedloop.replay(run, seed=1)
+
+
+def seedloop_heartbeats() -> None:
+    """Heartbeats."""
+    import seedloop  # noqa: PLC0415  # so that --help works without it
+
+    delivered = 0
+
+    def start_node(world: seedloop.World, address: int) -> None:
+        endpoint = world.net.bind(address)
+        peers = [peer for peer in range(len(NODES)) if peer != address]
+
+        async def listen() -> None:
+            nonlocal delivered
+            while True:
+                await endpoint.recv()
+                delivered += 1
+
+        async def beat() -> None:
+            while True:
+                for peer in peers:
+                    await endpoint.send(peer, b"x" * SIZE)
+                await asyncio.sleep(INTERVAL)
+
+        world.start(SimpleNamespace(run=listen), SimpleNamespace(run=beat))
+
+    async def run(world: seedloop.World) -> None:
+        for address in range(len(NODES)):
+            start_node(world, address)
+        await asyncio.sleep(SECONDS)
+
+    seedloop.replay(run, seed=1)
+    assert delivered > SECONDS / INTERVAL * 5
+
+
 # -- the table --------------------------------------------------------------------------------------
 
 ECHOED, BEATS = CLIENTS * TRIPS * 2, int(SECONDS / INTERVAL) * len(NODES) * (len(NODES) - 1)
@@ -243,8 +302,13 @@ RUNS: dict[str, dict[str, Callable[[], None]]] = {
     "echo": {"killpoint": killpoint_echo, "simloop": simloop_echo, "simloom": simloom_echo},
     "asyncio echo": {"killpoint": killpoint_asyncio_echo, "simloop": simloop_echo},
     "blocking echo": {"killpoint": killpoint_blocking_echo, "simloop": simloop_echo},
-    "messages": {"killpoint": killpoint_messages, "simloop": simloop_echo, "simloom": simloom_echo},
-    "heartbeats": {"killpoint": killpoint_heartbeats, "simloop": simloop_heartbeats, "simloom": simloom_heartbeats},
+    "messages": {"killpoint": killpoint_messages, "simloop": simloop_echo, "simloom": simloom_echo, "seedloop": seedloop_messages},
+    "heartbeats": {
+        "killpoint": killpoint_heartbeats,
+        "simloop": simloop_heartbeats,
+        "simloom": simloom_heartbeats,
+        "seedloop": seedloop_heartbeats,
+    },
 }
 
 
@@ -252,10 +316,12 @@ def main() -> None:
     """Measure, and print the table."""
     parser = Parser(__doc__)
     parser.add_cases(RUNS)
+    parser.add_argument("--peer", action="append", choices=PEERS, help="run only this other simulator; may be repeated (default: all)")
     options = parser.parse_args()
+    simulators = ["killpoint", *(options.peer or PEERS)]
     table = Table("workload", "simulator", "us per message", "times as long as Killpoint")
     for workload in options.cases:
-        runs = RUNS[workload]
+        runs = {name: run for name, run in RUNS[workload].items() if name in simulators}
         times: dict[str, list[float]] = {name: [] for name in runs}
         for _ in range(ROUNDS):
             for name, run in runs.items():
