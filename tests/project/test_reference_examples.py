@@ -45,6 +45,13 @@ def test_the_check_of_recovery_finds_the_stale_lock(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("short_reports")
+@pytest.mark.parametrize("heading", ["Demand service during a fault", "Act on a failed recovery"])
+def test_the_systems_that_stop_serving_fail_as_their_page_shows(heading, tmp_path):
+    check_example(read_section("how-to/test-availability.md", heading), tmp_path, exit_code=1)
+
+
+@pytest.mark.slow
 def test_calibration_times_the_failover_and_suggests_a_longer_calm(tmp_path):
     group = read_section("how-to/test-a-protocol.md", "A controller beside replicas")
     check_example(read_section("reference/nemeses.md", "Calibration") + group, tmp_path, exit_code=0)
