@@ -96,7 +96,10 @@ class Generated(NamedTuple):
 
     def find_run(self, schedule: Schedule) -> Record | None:
         """Return the live nemesis's run if it is a run of `schedule`, which spares a second one."""
-        if self.record is None or self.record.schedule.replace(scenario=schedule.scenario) != schedule:
+        if self.record is None:
+            return None
+        # A search renames the scenario so that a saved file can find it.  That alone does not need another run.
+        if self.record.schedule.replace(scenario=schedule.scenario) != schedule:
             return None
         return msgspec.structs.replace(self.record, schedule=schedule)
 
@@ -160,12 +163,14 @@ def generate_named(
     scenario._private_hooks().check_nemesis(nemesis)
     calibration = calibrate(scenario)
     has_default_nemeses = nemesis is None and scenario.mutant(mutant).nemesis is None
+    has_default_inputs = where is None and arguments is None
     directed = may_direct and is_directed(scenario, number)
     is_opening = 0 <= number < RUNS and not directed
-    if is_opening and has_default_nemeses and where is None and arguments is None:
+    if is_opening and has_default_nemeses and has_default_inputs:
         own = scenario._private_hooks().own_schedule(seed, number, budget)
         if own is not None:
             return Generated(own, ())
+        # The opening is sorted by length, so one of its schedules cannot be drawn without the others.
         return _draw_opening(calibration, seed, mutant, budget)[number]
     return draw_schedule(
         calibration, seed, number, mutant=mutant, budget=budget, where=where, nemesis=nemesis, arguments=arguments, may_run=may_direct
@@ -190,10 +195,12 @@ def draw_schedule(
         return Generated(own, ())
     ctx = _make_context(calibration, seed, number, mutant, budget, where, may_run=may_run)
     ctx.calls.arguments = arguments or ctx.calls.arguments
-    turns = (share.count_earlier(scenario, number) for share in SHARES if nemesis is None and _may_draw(share, scenario.mutant(mutant)))
-    ctx.earlier = next((turn for turn in turns if turn is not None), number)
+    # A requested nemesis gets every schedule, so its count is the number itself.
+    ctx.earlier = _count_earlier_turns(scenario, mutant, number) if nemesis is None else number
     ctx.turn = seed + ctx.earlier  # short searches with different seeds try different plans
-    schedule = apply_nemesis(ctx, DEFAULT if ctx.calibrating else select(scenario.mutant(mutant), nemesis))
+    # Another nemesis could ask for the measurements that these schedules are drawn to provide.  So could the plan of preemptions.
+    selected = DEFAULT if ctx.calibrating else select(scenario.mutant(mutant), nemesis)
+    schedule = apply_nemesis(ctx, selected)
     if not ctx.calibrating and schedule.noise.threads:
         schedule = plan_preemptions(schedule, calibration.find_targets(mutant), ctx.stream("planned preemptions"))
     if LONG in ctx.used and ctx.record is not None and ctx.record.failure is None:
@@ -203,7 +210,17 @@ def draw_schedule(
     return Generated(schedule, tuple(ctx.used), ctx.record)
 
 
-def _may_draw(share: Share, scenario: type[Scenario]) -> bool:
+def _count_earlier_turns(scenario: type[Scenario], mutant: str | None, number: int) -> int:
+    """Return how many earlier schedules went to the counted row of `SHARES` that gets schedule `number`, or `number` if none does."""
+    for share in SHARES:
+        if _may_be_main(share, scenario.mutant(mutant)):
+            earlier = share.count_earlier(scenario, number)
+            if earlier is not None:
+                return earlier
+    return number
+
+
+def _may_be_main(share: Share, scenario: type[Scenario]) -> bool:
     return share.nemesis.part == MAIN and (share.always or scenario.nemesis is None)
 
 
@@ -247,10 +264,12 @@ def _make_context(
         if where is not None or not count:
             return False
         share = next((each for each in SHARES if each.key == key), None)
-        if share is not None and share.live and share.nemesis.part == MAIN and not may_run:
-            return False
-        if share is not None and share.first is not None:
-            return share.count_earlier(calibration.scenario, number) is not None
+        if share is not None:
+            needs_run = share.live and share.nemesis.part == MAIN
+            if needs_run and not may_run:
+                return False
+            if share.first is not None:  # a hash could not promise the row these particular numbers
+                return share.count_earlier(calibration.scenario, number) is not None
         # Unlike a draw, a hash uses up no randomness.  So changing one share leaves the other schedules alone.
         return keyed_integer(seed, key, number) % count == 0
 
@@ -271,14 +290,15 @@ def apply_nemesis(ctx: Context, nemesis: Nemesis) -> Schedule:
     drawn = tuple(islice(nemesis(ctx) or (), MAX_ACTIONS))  # a nemesis may yield for ever
     if ctx.record is not None and drawn == ctx.record.schedule.actions:
         return ctx.header.replace(actions=drawn)  # a live nemesis has run these actions, and any change would invalidate its record
-    actions = ctx.contract.enforce(_fit(ctx, drawn))
+    actions = _fit_to_run(ctx, drawn)
+    actions = ctx.contract.enforce(actions)
     if ctx.has_calls and all(map(is_built_in, ctx.used)):  # a user's nemesis may choose a value, or use it in another call
         actions = limit_starts(ctx, actions)
         actions = number_in_order(ctx.scenario.mutant(ctx.header.mutant).operations(), actions)
     return ctx.header.replace(actions=actions)
 
 
-def _fit(ctx: Context, drawn: tuple[Action, ...]) -> tuple[Action, ...]:
+def _fit_to_run(ctx: Context, drawn: tuple[Action, ...]) -> tuple[Action, ...]:
     """Return the actions within the time for which the scenario runs, and record in the header how the run ends."""
     seconds = ctx.scenario.mutant(ctx.header.mutant)._duration()
     if seconds is None and ctx.has_calls:
@@ -300,7 +320,9 @@ def add_return_wait(header: Schedule, scenario: type[Scenario]) -> Schedule:
     """Return the header of a run that lasts until its programs return."""
     programs = calibrate(scenario).programs
     calm_at = round(_SLOWDOWN * programs.seconds, 4)
-    return header.replace(until_return=True, servers=programs.servers, calm_at=calm_at if calm_at > LINGER else 0.0)
+    if calm_at <= LINGER:  # faults last that long in any run
+        calm_at = 0.0
+    return header.replace(until_return=True, servers=programs.servers, calm_at=calm_at)
 
 
 # -- the opening ------------------------------------------------------------------------------------
@@ -310,8 +332,9 @@ def _draw_opening(calibration: Calibration, seed: int, mutant: str | None = None
     """Return the first `RUNS` schedules of a seed, the shortest first."""
     opening = []
     for number in range(RUNS):
+        # `where=None` would start the calibration, which needs an opening itself.
         schedule, nemeses, _ = draw_schedule(calibration, seed, number, mutant=mutant, budget=budget, where=())
-        opening.append(Generated(_for_calibration(schedule, calibration.scenario), nemeses))
+        opening.append(Generated(_adapt_to_calibration(schedule, calibration.scenario), nemeses))
     opening.sort(key=_rank_in_opening)
     if budget is None and not calibration.scenario.mutant(mutant).survives():
         _lift_one_budget(opening)
@@ -329,10 +352,11 @@ def _lift_one_budget(opening: list[Generated]) -> None:
 def _rank_in_opening(generated: Generated) -> tuple[int, int]:
     """Return the sort key of an opening schedule.  One that lacks calls or faults comes last, because it would test little."""
     actions = generated.schedule.actions
-    return -len({type(action) for action in actions}), len(actions)
+    kinds = {type(action) for action in actions}
+    return -len(kinds), len(actions)
 
 
-def _for_calibration(schedule: Schedule, scenario: type[Scenario]) -> Schedule:
+def _adapt_to_calibration(schedule: Schedule, scenario: type[Scenario]) -> Schedule:
     """Return the schedule without TCP noise, and with cuts only within the system if it has links and the mix allows that.
 
     The nemeses choose evenly among the injection points, so points that only these disturbances reach would dilute the protocol's own.

@@ -223,17 +223,17 @@ class Machine:
         else:
             # A plain function may still turn out to be a trio program.  See `switch_engine`.
             self._threads = ThreadEngine(self, main)
-            self._use(self._threads)
+            self._set_engine(self._threads)
 
-    def _use(self, engine: InProcessEngine) -> None:
+    def _set_engine(self, engine: InProcessEngine) -> None:
         assert self.handle is not None
         self.engine = self.handle.engine = engine
 
     def _start_trio(self, main: Callable[[], Any]) -> None:
         if self._app_state is None:
-            self._use(TrioEngine(self, main, self.trio_variables))
+            self._set_engine(TrioEngine(self, main, self.trio_variables))
         else:
-            self._use(TrioAppEngine(self, main, self.trio_variables, self._app_state))
+            self._set_engine(TrioAppEngine(self, main, self.trio_variables, self._app_state))
 
     def switch_engine(self) -> bool:
         """Replace the finished engine with its successor.  Return False if it has none, because the program has ended.
@@ -251,6 +251,7 @@ class Machine:
         if start is None:
             return False
         if threads.in_trio_run:
+            # The main thread stays blocked in `trio.run`.  The world must tear it down even if that call never returns.
             self.world.retire(self, threads)
         else:
             self._threads = None
@@ -268,11 +269,11 @@ class Machine:
         if self._threads is None:
             if not state_of(self).exit_hooks:
                 return False
-            self._threads = ThreadEngine(self, lambda: None)
+            self._threads = ThreadEngine(self, lambda: None)  # the main thread has nothing left to do but to run the hooks
             self._threads.app_state = self._app_state
         self.world.retire(self, finished)
         self._threads.end_trio_run()
-        self._use(self._threads)
+        self._set_engine(self._threads)
         return True
 
     def is_normal_end(self, error: BaseException | None) -> bool:
@@ -331,7 +332,7 @@ class Machine:
         waiting = self.armed.get(armed.event, [])
         if armed in waiting:
             waiting.remove(armed)
-            if not waiting:
+            if not waiting:  # boundaries take their fast path only while `armed` is empty
                 del self.armed[armed.event]
 
     def watch_stream(self, _server: str, port: int) -> Callable[[], bool]:
@@ -381,7 +382,7 @@ class SimHost:
     A method that waits is awaited in a trio or asyncio task, and is an ordinary blocking call in a thread.  `engine` decides which.
     """
 
-    __slots__ = ("_inbox", "_machine", "_receivers", "_replies", "_requests", "disk", "engine", "incarnation", "name", "peers", "world")
+    __slots__ = ("_inbox", "_last_request", "_machine", "_receivers", "_replies", "disk", "engine", "incarnation", "name", "peers", "world")
 
     engine: InProcessEngine
     """Not set for a process host, whose program never gets the handle."""
@@ -397,7 +398,7 @@ class SimHost:
         self._receivers: deque[Waiter] = deque()
         self._replies: dict[int, Waiter] = {}
         # Each incarnation has its own range of numbers, so a late reply to a dead one cannot answer a new request.
-        self._requests = machine.incarnation << 32
+        self._last_request = machine.incarnation << 32
 
     @property
     def random(self) -> Random:
@@ -446,8 +447,10 @@ class SimHost:
 
     async def _receive(self) -> Delivery:
         inbox, receivers = self._inbox, self._receivers
+        # Yield before the message is taken, so that a cancellation here cannot lose it.
         if inbox and not self.fenced:
             await self.engine.checkpoint()
+        # Another receiver may have emptied the inbox meanwhile.  A dead incarnation waits for ever, even with unread messages.
         while not inbox or self.fenced:
             waiter = self.engine.create_waiter()
             receivers.append(waiter)
@@ -457,7 +460,7 @@ class SimHost:
                 if waiter in receivers:
                     receivers.remove(waiter)
                 raise
-            if message is not None:
+            if message is not None:  # None only means that the inbox has changed; see `arrive`
                 return message
         return inbox.popleft()
 
@@ -465,18 +468,21 @@ class SimHost:
         """Deliver a message to this incarnation.  Return True if a task or thread was waiting for it."""
         message.receiver = self
         if message.form == REPLY:
-            reply = self._replies.pop(message.request, None)
-            return reply is not None and reply.give(message.body)
+            waiter = self._replies.pop(message.request, None)
+            if waiter is None:  # the request has ended, or an earlier incarnation made it
+                return False
+            return waiter.give(message.body)
         receivers = self._receivers
+        # A message can bypass the inbox only if its receiver is certain to get it.  An asyncio task can be cancelled after it is woken.
         while receivers and self.engine.hands_over:
             if receivers.popleft().give(message):
                 return True
         self._inbox.append(message)
         # Wake all receivers.  If only the first were woken, its cancellation would leave the message unread.
-        waited = bool(receivers)
+        had_receivers = bool(receivers)
         while receivers:
             receivers.popleft().give(None)
-        return waited
+        return had_receivers
 
     def request(self, to: str, body: Value, *, timeout: float) -> Coroutine[Any, Any, Any]:
         """Send and wait for the reply; see the Host protocol."""
@@ -485,8 +491,8 @@ class SimHost:
         return self.engine.call(self._request(to, body, timeout))
 
     async def _request(self, to: str, body: Value, timeout: float) -> Value:
-        self._requests += 1
-        number = self._requests
+        self._last_request += 1
+        number = self._last_request
         waiter = self._replies[number] = self.engine.create_waiter()
         try:
             self.transmit(to, body, REQUEST, number)
@@ -527,6 +533,7 @@ class SimHost:
                 machine.world.targeting.hit(machine, name)
                 if machine.paused:
                     await self.engine.halt(forever=False)
+        # Check again, because the fault may have been a kill.  Fencing alone would let the code after the kill point run.
         if machine.handle is not self:
             await self.engine.halt(forever=True)
 

@@ -95,7 +95,7 @@ Collections can run `__del__`, so their timing must be fixed, and automatic ones
 garbage.  A full collection is slow, so the interval is about half a million entries, which short runs never reach.
 """
 
-_WITHIN = "a world cannot be driven from within one of its own hosts"
+_DRIVEN_FROM_HOST = "a world cannot be driven from within one of its own hosts"
 
 Entry = tuple[float, int, int, float, Callable[[Any], None], Any]
 """An event: its time, kind, source and sequence number, and then a function and its argument.  A plain tuple is fastest in a heap."""
@@ -170,6 +170,7 @@ class World:
         self.heap: list[Entry] = []
         """The pending events."""
         self._dead: list[tuple[Machine, Engine]] = []
+        """The engines that have ended or were replaced, kept until `tear_down`."""
         self._torn_down = False
         self.finalizers: FinalizerTracker = FinalizerTracker()
         self.trap = TaskTrap(partial(arrange, self))
@@ -177,7 +178,8 @@ class World:
         self._ends = 0
         self._looks = 0
         self._timers = 0
-        self._at_calm: list[tuple[int, Callable[[], None]]] = []
+        self._untimed_ends: list[tuple[int, Callable[[], None]]] = []
+        """The ends of the faults that last until the recovery phase, each with the position of its action."""
         self.injected: dict[int, tuple[Any, tuple[str, ...]]] = {}
         """Each fault that has taken effect and the hosts that it hit, by the position of its action."""
         self.fault_ends = FaultEnds()
@@ -270,13 +272,19 @@ class World:
                     break
             else:
                 return True
+        # No event is left before `until`, but that time still passes.  The predicate may read the clock, so it is asked once more.
         if not self.stopped:
             self.now = max(self.now, until)
         return predicate()
 
     def settle(self, *, within: float = 60.0) -> bool:
         """Process events until no message is in flight and all hosts are waiting.  Return False if `within` seconds pass first."""
-        return self.run_until(lambda: not any(kind == ARRIVAL or time <= self.now for time, kind, *_ in self.heap), within=within)
+
+        def is_settled() -> bool:
+            # Later timers do not count, or a host with a heartbeat would never settle.
+            return not any(kind == ARRIVAL or time <= self.now for time, kind, *_ in self.heap)
+
+        return self.run_until(is_settled, within=within)
 
     def run_to(self, until: float, *, last: bool = False) -> None:
         """Process every event before `until`, then set the clock to it.  The caller must have entered `drive`.
@@ -284,7 +292,7 @@ class World:
         If `last` is true, also process the events at exactly `until`.
         """
         if self.running is not None:
-            raise RuntimeError(_WITHIN)
+            raise RuntimeError(_DRIVEN_FROM_HOST)
         # This is `_process_next` in a loop, inlined to save a call per event.
         heap, entries = self.heap, self.event_log.digest.entries
         while heap and not self.stopped:
@@ -295,7 +303,7 @@ class World:
             call(argument)
             if len(entries) >= BLOCK:
                 self._flush_digest()
-        if until > self.now and not self.stopped:
+        if until > self.now and not self.stopped:  # a stopped run keeps the time at which it stopped
             self.now = until
 
     def _process_next(self, until: float) -> bool:
@@ -303,7 +311,7 @@ class World:
         if not heap or heap[0][0] > until or self.stopped:
             return False
         if self.running is not None:
-            raise RuntimeError(_WITHIN)
+            raise RuntimeError(_DRIVEN_FROM_HOST)
         self.now, _, _, _, call, argument = heappop(heap)
         call(argument)
         if len(self.event_log.digest.entries) >= BLOCK:
@@ -316,7 +324,9 @@ class World:
         if len(self.event_log.digest.blocks) % COLLECT_EVERY == 0:
             self.collections += 1
             collect(self)
-        if max(self.event_log.index, len(self.event_log.digest.blocks) * BLOCK) > MAX_EVENTS:
+        # A wake-up enters the digest but gets no index, so the index alone would miss a host that only sleeps in a loop.
+        digest_entries = len(self.event_log.digest.blocks) * BLOCK
+        if max(self.event_log.index, digest_entries) > MAX_EVENTS:
             self._stop_flood()
 
     def _stop_flood(self) -> None:
@@ -329,7 +339,7 @@ class World:
     def look_at(self, time: float, look: Callable[[], None]) -> None:
         """Call `look` after all events up to and including `time`.  It must not change the world."""
         self._looks += 1
-        heappush(self.heap, (time, LOOK, 0, self._looks, self._end, look))
+        heappush(self.heap, (time, LOOK, 0, self._looks, self._invoke, look))
 
     # -- the heap ---------------------------------------------------------------------------------
 
@@ -340,12 +350,12 @@ class World:
     def schedule_timer(self, time: float, machine: Machine, call: Callable[[], None]) -> None:
         """Schedule `call` at `time` as a kernel timer of `machine`."""
         self._timers += 1
-        heappush(self.heap, (time, TIMER, machine.index, self._timers, self._end, call))
+        heappush(self.heap, (time, TIMER, machine.index, self._timers, self._invoke, call))
 
     def schedule_end(self, time: float, action: int, end: Callable[[], None]) -> None:
         """Schedule `end` at `time` to end the fault of action number `action`."""
         self._ends += 1
-        heappush(self.heap, (time, FAULT_ENDS, action, self._ends, self._end, self.fault_ends.track(self, end)))
+        heappush(self.heap, (time, FAULT_ENDS, action, self._ends, self._invoke, self.fault_ends.track(self, end)))
 
     def end_later(self, duration: float, end: Callable[[], None]) -> None:
         """Call `end` to end the fault being injected: after `duration` seconds, or at the recovery phase if `duration` is 0."""
@@ -353,7 +363,7 @@ class World:
         if duration:
             self.schedule_end(self.now + duration, self.strike_action, guarded)
         else:
-            self._at_calm.append((self.strike_action, self.fault_ends.track(self, guarded)))
+            self._untimed_ends.append((self.strike_action, self.fault_ends.track(self, guarded)))
 
     def watch_effect(self, action: int, count: Callable[[], int]) -> Callable[[], None]:
         """Count the fault of action number `action` as effective only if `count()` grows.  Return a function that stops watching."""
@@ -365,15 +375,16 @@ class World:
         self._ends += 1
         message = Delivery("world", host, body, 0, 0, self.event_log.index, self.now)
         self.note((Tag.TELL, self.now, machine.index, encode(body, "world", host)))
-        self.schedule_delivery(self.now, -1, self._ends, message, machine)
+        self.schedule_delivery(self.now, -1, self._ends, message, machine)  # no host has the index -1, so no keys collide
 
-    def _end(self, end: Callable[[], None]) -> None:
-        end()
+    def _invoke(self, call: Callable[[], None]) -> None:
+        """Call a function without arguments.  An `Entry` always passes one, so such a function is stored as that argument."""
+        call()
 
     @property
     def troubled(self) -> bool:
         """True while any fault is active."""
-        return bool(self._at_calm) or self._is_any_stopping() or any(kind == FAULT_ENDS for _, kind, *_ in self.heap)
+        return bool(self._untimed_ends) or self._is_any_stopping() or any(kind == FAULT_ENDS for _, kind, *_ in self.heap)
 
     def end_faults(self) -> None:
         """End all active faults now, in their scheduled order, including any later stages that they schedule.
@@ -381,9 +392,10 @@ class World:
         Time passes only while a host shuts down.  It keeps its grace period, because a correct program may need it.
         """
         with self.drive:
+            # One pass is not enough: an end can schedule another stage, and a finished shutdown schedules a restart.
             while self._end_timed_faults() or self._is_any_stopping():
                 if self._is_any_stopping():
-                    self._end_untimed_faults()
+                    self._end_untimed_faults()  # or they would stay active while the shutdown takes its time
                     if not self.run_until(lambda: not self._is_any_stopping(), within=inf):
                         return  # the run has stopped
             self._end_untimed_faults()
@@ -407,13 +419,14 @@ class World:
                 ends.append((action, end))
             else:
                 kept.append(entry)
-        self.heap[:] = kept  # a sorted list is a heap
+        # A sorted list is a heap.  It is changed in place, because `run_to` may hold it in a local variable.
+        self.heap[:] = kept
         return ends
 
     def _end_untimed_faults(self) -> None:
-        for _action, end in self._at_calm:
+        for _action, end in self._untimed_ends:
             end()
-        self._at_calm.clear()
+        self._untimed_ends.clear()
 
     def end_early(self, selects: Callable[[Any, tuple[str, ...]], bool]) -> tuple[str, ...]:
         """End now each lasting fault for which `selects(fault, hosts)` is true.  Return the hosts that those faults had hit."""
@@ -422,10 +435,10 @@ class World:
         hosts: dict[str, None] = {}
         while True:
             ends = self._take_timed_ends(selected.__contains__)
-            ends += [(action, end) for action, end in self._at_calm if action in selected]
+            ends += [(action, end) for action, end in self._untimed_ends if action in selected]
             if not ends:
                 return tuple(hosts)
-            self._at_calm[:] = [(action, end) for action, end in self._at_calm if action not in selected]
+            self._untimed_ends[:] = [(action, end) for action, end in self._untimed_ends if action not in selected]
             for action, end in ends:
                 if action in self.injected:
                     hosts.update(dict.fromkeys(self.injected[action][1]))
@@ -435,10 +448,11 @@ class World:
         """Let the fault of action number `action` end at `time` instead of its scheduled time."""
         for _action, end in self._take_timed_ends(action.__eq__):
             self._ends += 1
-            heappush(self.heap, (time, FAULT_ENDS, action, self._ends, self._end, end))
+            heappush(self.heap, (time, FAULT_ENDS, action, self._ends, self._invoke, end))
 
     def end_action(self, action: int) -> bool:
         """End now the fault of action number `action`.  Return False if it was not active."""
+        # `end_early` always includes the current action, and later stages register under it.  So nothing else needs selecting.
         outer, self.strike_action = self.strike_action, action
         try:
             return bool(self.end_early(lambda _fault, _hosts: False))
@@ -475,16 +489,19 @@ class World:
             return
         self.running = None
         if watchdog.alarmed and self.drive.check():
+            # The watchdog's exception came at an arbitrary instruction, so the program must not continue even if it caught it.
             engine.halted = engine.poisoned = True
             deadline = None
+        # A fault or a property raised during the slice.  Its exception was held back, so that the program could not catch it.
         if self.event_log.failed is not None:
             raise self.event_log.failed
         if deadline is None:
             if engine.poisoned:
                 return
-            deadline = inf
+            deadline = inf  # the host has finished, or is paused and gets its next wake-up from `resume`
         if clock.blocked or machine.slow:
             stall_machine(self, machine)
+        # A finished engine need not be the end of the program, which may just have entered or left `trio.run`.
         if engine.finished:
             if machine.switch_engine():
                 self.run(machine)
@@ -529,10 +546,11 @@ class World:
         if isinstance(error, LivelockError):
             self.crash(machine, "LivelockError", str(error), engine.where(), ())
         elif not self.drive.check():
+            # Ctrl-C and the watchdog come from outside the simulation.  Only a simulated SIGINT belongs to the program.
             if isinstance(cause, KeyboardInterrupt | NeverYieldsError) and not isinstance(cause, HostInterrupt):
                 raise cause
             self.errors.report(machine, cause)
-        if machine.engine is engine:
+        if machine.engine is engine:  # a fault may have stopped the host earlier in this slice
             self._stop(machine)
 
     def wake(self, machine: Machine, deadline: float) -> None:
@@ -588,17 +606,20 @@ class World:
             self.event_log.emit("kill", machine.name, cause, {"mode": "process", "kept": ""})
             self._stop(machine)
             return ""
+        # A process host goes first, because an app's files must be on the machine's disk before that loses power.
         sectors = None if machine.instance is None else machine.instance.lose_power(keep)
-        loss = UnsyncedLoss(*machine.disk.power_loss(self._choose_keep(machine, keep)))
+        chosen_keep = self._choose_keep(machine, keep)
+        loss = UnsyncedLoss(*machine.disk.power_loss(chosen_keep))
         unit = {}
         if sectors is not None:
-            assert self.config.may_lose_power
+            assert self.config.may_lose_power  # otherwise the server has kept no copy of its synced data
             loss = UnsyncedLoss(*sectors, "sector")
             unit = {"unit": loss.unit}
         machine.last_loss = loss
         detail: dict[str, Value] = {"mode": "power", "kept": loss.note, "loss": (loss.kept, loss.unsynced), **unit}
         self.event_log.emit("power-loss", machine.name, cause, detail)
-        machine.powered, machine.stack = False, None
+        machine.powered = False
+        machine.stack = None  # before `_stop`, which would close the sockets.  A machine without power cannot notify its peers.
         self._stop(machine)
         return loss.note
 
@@ -618,19 +639,19 @@ class World:
         machine.engine = machine.handle = None  # this fences the handle
         machine.paused = False
         machine.held.clear()
-        if machine.disk.mappings:
+        if machine.disk.mappings:  # changes made through `mmap` outlive the process
             machine.disk.absorb_stores(unmap=True)
-        machine.wake_ticket += 1
+        machine.wake_ticket += 1  # this cancels the pending wake-up; see `wake`
         machine.wake_at = inf
         if machine.stack is not None:
             machine.stack.process_killed()
-        if self.running is machine:
+        if self.running is machine:  # its slice is still on the stack, and would run the other tasks
             engine.poison()
         self._dead.append((machine, engine))  # freeing the engine now would run the program's `finally` blocks
         self._on_death(machine)
-        stopped, machine.stopping = machine.stopping, None
-        if stopped is not None:
-            stopped()
+        after_shutdown, machine.stopping = machine.stopping, None
+        if after_shutdown is not None:
+            after_shutdown()
 
     def retire(self, machine: Machine, engine: Engine) -> None:
         """Keep an engine that another has replaced, to tear it down after the run."""
@@ -657,20 +678,25 @@ class World:
             machine.paused = False
             self.event_log.emit("resume", machine.name, cause, {})
             with self.drive:
+                # Each delivery can run the host, and a fault can then pause or kill it again.
                 while machine.held and not machine.paused:
                     self.network.arrive((machine.held.popleft(), machine), held=True)
             if machine.engine is not None:
-                self.wake(machine, max(self.now, machine.clock.in_world(machine.engine.next_deadline())))
+                # Wake-ups during the pause were dropped, and their deadlines may be in the past.
+                deadline = machine.clock.in_world(machine.engine.next_deadline())
+                self.wake(machine, max(self.now, deadline))
 
     def _on_exit(self, machine: Machine, error: BaseException | None) -> None:
         if machine.stack is not None:
             machine.stack.process_ended()
+        # A restart policy goes by the exit status, so for it a successful exit is the same as a return.
         if error is not None and self.supervisor.has_policy(machine) and is_success(unwrap_group(error)):
             error = None
         if error is None or machine.is_normal_end(error):
             self.supervisor.record_return(machine)
         else:
             error = unwrap_group(error)
+            # The user's Ctrl-C happened to arrive in this host's code.  That is no crash of the program.
             if isinstance(error, KeyboardInterrupt) and not isinstance(error, HostInterrupt):
                 self._stop(machine)
                 raise error

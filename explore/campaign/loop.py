@@ -72,7 +72,8 @@ def search(
             if stop():
                 return None
             generated = generate_named(scenario, seed, number, mutant=mutant, budget=budget, nemesis=nemesis)
-            schedule, nemeses = generated.schedule, generated.nemeses
+            schedule = generated.schedule
+            nemeses = generated.nemeses
             # Every subset of the actions is a valid schedule, so the nemeses need not know `max_actions`.
             schedule = schedule.replace(scenario=reference or schedule.scenario, actions=schedule.actions[:max_actions])
             if LONG in nemeses and schedule.actions != generated.schedule.actions:  # it may now end in the middle of an outage
@@ -80,16 +81,21 @@ def search(
             if execute is not None:
                 record = execute(schedule)
             elif nemeses:
+                # A live nemesis has run the schedule already, and the calibration may need this very run.
                 record = generated.find_run(schedule) or calibrate(scenario).run(schedule, number)
             else:  # a script or a marked test draws its own schedules, and needs no calibration
                 record = run(schedule, scenario)
-            if number == 0 and nemeses and all(map(is_built_in, nemeses)):  # a user's nemesis may have to order the calls
+            # The first run chooses its own order of calls, which could fail an app whose nemesis has to order them.
+            if number == 0 and nemeses and all(map(is_built_in, nemeses)):
                 record = check_first_run(scenario, record, seed) or record
+            # A host learns of such a break only from a timeout, so a correct system can need far longer than `calm`.
             if has_silent_break(record):
                 record = repeat_with_catch_up(record, execute or partial(run, scenario=scenario))
             if record.failure is None and not check_watcher.stopped:  # a request to stop should not wait for another run
                 record = find_fault_free_failure(scenario, number, record) or record
-            record = msgspec.structs.replace(pin_failure(record, scenario), nemeses=nemeses, failover=calibrate(scenario).report_failover())
+            record = pin_failure(record, scenario)
+            # A session knows neither field.  They are set last, because each step above can replace the record with another run's.
+            record = msgspec.structs.replace(record, nemeses=nemeses, failover=calibrate(scenario).report_failover())
             each(number, record)
             if record.failure is not None:
                 return record

@@ -6,7 +6,7 @@ may have taken hours to find, and Ctrl-C or a CI timeout can end the process at 
 1. Save the failure at once, in a file with `unshrunk` in its name.  Shrinking can end at another bug, so a copy stays in a subfolder.
 2. Shrink it.  Smaller schedules overwrite the file as they are found, so a killed process loses little work.
 3. Write the final file, and only then delete the `unshrunk` one.  The failure is on disk at every moment.
-4. Explain the failure with further runs.  After an interruption only its story is told, because a replay can add the rest.
+4. Explain the failure with further runs.  After an interruption the report has only the story, because a replay can add the rest.
 5. Meanwhile, replay the file in a fresh process.  A failure that depends on state from earlier runs would not replay for the user.
 
 The limits here are in real time, because they bound the user's wait, and one run can take a millisecond or many seconds.  So a slower
@@ -49,7 +49,7 @@ The value is a judgement of how long a user will wait for a failed test.  Reachi
 stopped, and `killpoint shrink` continues there.
 """
 
-_EXPLAINING = 1 / 6
+_EXPLAINING_SHARE = 1 / 6
 """The share of the limit that shrinking leaves for explaining.  Of a minute, that is enough for most searches over disk states."""
 
 BRIEF_TRIALS = 2.0
@@ -131,8 +131,12 @@ def _describe_reduction(shrunk: Shrunk) -> str:
         return f"Shrunk to {format_count(shrunk.actions + overrides, 'decision')}"
     if not shrunk.before:
         return "Shrunk to an empty schedule"
-    before, after = (f" and {format_count(many, 'decision')} of noise" if many else "" for many in (shrunk.decisions, overrides))
-    return f"Shrunk from {format_count(shrunk.before, 'action')}{before} to {shrunk.actions}{after}"
+    before = f"{format_count(shrunk.before, 'action')}{_describe_noise(shrunk.decisions)}"
+    return f"Shrunk from {before} to {shrunk.actions}{_describe_noise(overrides)}"
+
+
+def _describe_noise(decisions: int) -> str:
+    return f" and {format_count(decisions, 'decision')} of noise" if decisions else ""
 
 
 class _UnshrunkFile:
@@ -147,11 +151,11 @@ class _UnshrunkFile:
     def _save(self) -> None:
         self._saved = self._shrinker.best
         write_failure(self.path, self._saved, self._scenario)
-        self._due = time.monotonic() + SAVE_EVERY
+        self._next_save_at = time.monotonic() + SAVE_EVERY
 
     def improve(self) -> None:
         """Save the best schedule so far if it is smaller and `SAVE_EVERY` seconds have passed."""
-        if time.monotonic() < self._due:
+        if time.monotonic() < self._next_save_at:
             return
         # Some passes hold a larger schedule for a while.
         if size(self._shrinker.best.schedule, self._scenario) < size(self._saved.schedule, self._scenario):
@@ -177,7 +181,7 @@ def explain_in_time(
         ValueError: `KILLPOINT_SHRINKING` is invalid.
     """
     limit = read_shrink_limit()
-    seconds = max(limit - spent, limit * _EXPLAINING)
+    seconds = max(limit - spent, limit * _EXPLAINING_SHARE)  # explaining keeps its share even if shrinking has overrun
     return explain_failure(record, scenario, stop, trial_seconds=EXT4_LIMIT if limit else BRIEF_TRIALS, seconds=seconds)
 
 
@@ -186,7 +190,7 @@ def format_saved_notice(path: Path, record: Record | None = None) -> str:
     notice = f"A failure was found and is saved in {path} while it is being {'shrunk' if read_shrink_limit() else 'confirmed'}."
     if record is None or record.failure is None:
         return notice
-    note_run_secrets(record)
+    note_run_secrets(record)  # so that `clean` can mask a secret that the reason quotes
     reason = f"    {clean(record.failure.signature[0], _NAME_WIDTH)}: {clean(record.failure.reason, _REASON_WIDTH)}"
     return "\n".join([notice, *wrap_lines([reason, *list_crash_cause(record)])])
 
@@ -214,36 +218,39 @@ def shrink_and_save(
     """
     begin("saving the failure")
     draft = _UnshrunkFile(scenario, shrinker, folder, name)
-    first = shrinker.best
-    copy = None if original else save(first, scenario, folder / ORIGINALS, name)
+    unshrunk = shrinker.best
+    backup = None if original else save(unshrunk, scenario, folder / ORIGINALS, name)
     saved(draft.path)
     started = time.monotonic()
     limit = read_shrink_limit()  # after the save, so that a mistyped variable cannot lose the failure
-    shrinker.late = lambda: time.monotonic() >= started + limit * (1 - _EXPLAINING)
+    shrinker.late = lambda: time.monotonic() >= started + limit * (1 - _EXPLAINING_SHARE)
     shrinker.better = draft.improve
     if limit:
         begin("shrinking")
     shrunk = shrinker.shrink()
     begin("saving the failure")
     seconds = time.monotonic() - started
-    if copy is not None and shrunk.schedule == first.schedule:
-        copy.unlink()
-        copy = None
-    path = save(shrunk.record, scenario, folder, name, upcoming=shrunk.next, original=copy, notes=notes)
+    if backup is not None and shrunk.schedule == unshrunk.schedule:  # the final file would be a duplicate, and the draft still exists
+        backup.unlink()
+        backup = None
+    path = save(shrunk.record, scenario, folder, name, upcoming=shrunk.next, original=backup, notes=notes)
     draft.path.unlink(missing_ok=True)
-    original = original or copy
+    original = original or backup
     stop = shrinker.interrupted
-    with confirm_meanwhile(path, shrunk.record, stop) as wait:
+    with confirm_meanwhile(path, shrunk.record, stop) as wait_for_confirmation:
         begin("explaining the failure")
         report = explain_in_time(shrunk.record, scenario, stop, seconds)
-        with suppress(RunAbandoned):
-            if original is not None and not stop() and (doubt := describe_slippage(first, shrunk.record, shrunk.deleted_to, scenario)):
-                report = msgspec.structs.replace(report, warnings=(*report.warnings, *_describe_first(first, original, doubt)))
+        with suppress(RunAbandoned):  # Ctrl-C may cost this warning, but not the report
+            if original is not None and not stop():
+                doubt = describe_slippage(unshrunk, shrunk.record, shrunk.deleted_to, scenario)
+                if doubt:
+                    warning = _describe_other_bug(unshrunk, original, doubt)
+                    report = msgspec.structs.replace(report, warnings=(*report.warnings, *warning))
         begin("confirming the failure in a fresh process")
-        return Finding(shrunk, path, seconds, wait(), report, original, is_off=not limit)
+        return Finding(shrunk, path, seconds, wait_for_confirmation(), report, original, is_off=not limit)
 
 
-def _describe_first(first: Record, path: Path, doubt: str) -> list[str]:
+def _describe_other_bug(first: Record, path: Path, doubt: str) -> list[str]:
     """Return the warning that shrinking may have ended at another bug, with the command that replays the first one."""
     assert first.failure is not None
     return [

@@ -70,7 +70,8 @@ def run(options: Namespace) -> int:
         return VALID
     if options.file is None:
         raise UsageError(f"check needs a FILE and --model NAME; models are {', '.join(models())}")
-    name, model = str(options.file), ",".join(options.model or ())
+    name = str(options.file)  # taken now, because `spool_stdin` replaces `-` with a temporary path that means nothing to the user
+    model = ",".join(options.model or ())
     try:
         with report_slow_checks(), spool_stdin(options.file, options.timeout) as options.file:
             verdict = _validate_and_check(name, model, options)
@@ -90,7 +91,7 @@ def _validate_and_check(name: str, model: str, options: Namespace) -> Verdict:
         raise UsageError(f"{options.file} cannot be read: No such file or directory")
     if not model:
         raise UsageError(f"--model is missing: {_suggest_models(name, options)}")
-    if options.html is not None:
+    if options.html is not None:  # now, so that a long check does not end with a page that cannot be saved
         refuse_unwritable(options.html, options.file)
     return _check_file(model, options)
 
@@ -100,22 +101,24 @@ def _suggest_models(name: str, options: Namespace) -> str:
 
     The command never picks a model itself.  Several models know the same functions, and a pass under the wrong one would mislead.
     """
-    fit = [*models()]
+    candidates = [*models()]
     try:
-        with Limits(options.timeout), ReadProgress(quiet=options.json) as told:
-            history = read_history(options.file, told, gaps=True, ignored=options.ignore)
+        with Limits(options.timeout), ReadProgress(quiet=options.json) as progress:
+            history = read_history(options.file, progress, gaps=True, ignored=options.ignore)
             called = dict.fromkeys(operation.function for operation in history.operations)
-        fit = fitting(called)
+        candidates = fitting(called)
     except (ReadError, Interrupted, MemoryError):
-        pass
-    return f"say what {name} is a history of, with one of {', '.join(fit)}" if fit else none_fits(called)
+        pass  # the file is read only for a hint, and the error to report is the missing model
+    if not candidates:
+        return none_fits(called)
+    return f"say what {name} is a history of, with one of {', '.join(candidates)}"
 
 
 def _check_file(model: str, options: Namespace) -> Verdict:
     """Check the file.  A user's specification runs in a child process, so that it can be killed if it hangs."""
     if not any(is_user_model(name.strip()) for name in model.split(",")):
-        return _within_limits(model, options)
-    verdict = run_in_child(lambda: _within_limits(model, options), _sum_timeouts(model, options) + GRACE)
+        return _check_within_limits(model, options)
+    verdict = run_in_child(lambda: _check_within_limits(model, options), _sum_timeouts(model, options) + GRACE)
     if verdict is None:
         why = f"not decided within {options.timeout:g} s, before the deadline, and the specification had to be killed"
         verdict = Verdict(model, Status.UNKNOWN, why)
@@ -163,7 +166,7 @@ def run_in_child(work: Callable[[], Verdict], seconds: float) -> Verdict | None:
     return verdicts[0] if verdicts else None
 
 
-def _within_limits(model: str, options: Namespace) -> Verdict:
+def _check_within_limits(model: str, options: Namespace) -> Verdict:
     """Check the file under the time and memory limits, and draw it if asked.  Return `unknown` if a limit is exceeded."""
     memory = options.memory
     if memory is None:
@@ -171,14 +174,16 @@ def _within_limits(model: str, options: Namespace) -> Verdict:
         memory = None if available is None else available * _MEMORY_SHARE
     try:
         # Each model has its own timeout.  This outer limit covers the rest, such as reading the file.
-        with Limits(options.timeout, memory, grace=_sum_timeouts(model, options) - options.timeout + _OUTER_GRACE):
+        further_seconds = _sum_timeouts(model, options) - options.timeout
+        with Limits(options.timeout, memory, grace=further_seconds + _OUTER_GRACE):
             question = Question.of(model, options.isolation, options.consistency, _parse_options(options.option))
-            with ReadProgress(quiet=options.json) as told:
-                examined = examine(options.file, question, options.timeout, gaps=options.gaps, ignored=options.ignore, told=told)
+            with ReadProgress(quiet=options.json) as progress:
+                examined = examine(options.file, question, options.timeout, gaps=options.gaps, ignored=options.ignore, told=progress)
     except Interrupted as stop:
         return Verdict(model, Status.UNKNOWN, str(stop))
     except MemoryError:
         return Verdict(model, Status.UNKNOWN, "not decided, because the check ran out of memory")
+    # Drawing is outside the limits, so a slow picture cannot turn a verdict into `unknown`.
     if options.html is not None:
         from ..visualize import Picture  # noqa: PLC0415  # slow to import and rarely needed
 

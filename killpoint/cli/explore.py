@@ -117,19 +117,21 @@ class _Campaign:
         """A message for each saved schedule that passes but no longer tests its failure."""
         self.examples: int = ENDLESS if options.examples is None else options.examples
         self._progress = progress
-        self._pulse = ProgressLog(quiet=options.json)
-        self._found: Counter[str] = options.heartbeat.sampler.found
+        self._progress_log = ProgressLog(quiet=options.json)
+        self._profile: Counter[str] = options.heartbeat.sampler.found
+        """The profiler's samples, which name the bottleneck of a slow campaign."""
         self._in_workers = False
         self._started, self._loaded_at = time.monotonic(), time.time()
-        self._calibrating: float | None = None
+        self._calibration_seconds: float | None = None
         """The seconds until the first calibrated schedule had run."""
         self._extra_seconds = 0.0
         """The time of all worker processes but one."""
-        self._struck = 0
-        self._timed = options.examples is None
-        self._task = progress.add_task(
-            "seconds of exploring" if self._timed else "exploring", total=MINUTE if self._timed else self.examples - options.start, told=""
-        )
+        self._fault_count = 0
+        self._is_timed = options.examples is None
+        if self._is_timed:
+            self._task = progress.add_task("seconds of exploring", total=MINUTE, told="")
+        else:
+            self._task = progress.add_task("exploring", total=self.examples - options.start, told="")
 
     def search(self, interrupt: Interruptible) -> Record | None:
         """Run schedules and return the first failing record, or None.
@@ -138,22 +140,25 @@ class _Campaign:
             AuthorError: A property or a fault raised.  The message names the schedule and the command that reruns it.
         """
         options = self.options
-        owed = self.next  # always run this schedule, however long calibration took
+        mandatory = self.next  # always run this schedule, however long calibration took
 
         def stop() -> bool:
             """Return True if no further schedule should start."""
-            is_over = time.monotonic() - self._started >= MINUTE or self._is_futile()
-            return interrupt() or (self._timed and self.next != owed and is_over)
+            if interrupt():
+                return True
+            if not self._is_timed or self.next == mandatory:
+                return False
+            return time.monotonic() - self._started >= MINUTE or self._is_futile()
 
         def is_out_of_time() -> bool:
-            """Return True if a running check should give up.  It can take exponential time, so even the owed schedule gets no more."""
-            return interrupt() or (self._timed and time.monotonic() - self._started >= MINUTE)
+            """Return True if a running check should give up.  It can take exponential time, so even the mandatory schedule gets no more."""
+            return interrupt() or (self._is_timed and time.monotonic() - self._started >= MINUTE)
 
         def is_overdue() -> bool:
             """Return True if `stop` does, or if a timed campaign is overdue even though no schedule has finished yet."""
-            return stop() or (self._timed and time.monotonic() - self._started >= MINUTE + SPAWNING)
+            return stop() or (self._is_timed and time.monotonic() - self._started >= MINUTE + SPAWNING)
 
-        asked, check_watcher.stop = check_watcher.stop, is_out_of_time  # a check that is still running then ends as unknown
+        outer_stop, check_watcher.stop = check_watcher.stop, is_out_of_time  # a check that is still running then ends as unknown
         try:
             jobs = options.jobs or 1
             if options.jobs is None and not options.dask and not is_traced():  # a debugger would not see the workers
@@ -168,14 +173,15 @@ class _Campaign:
             if jobs > 1 or options.dask:
                 if not self._search_in_workers(stop, is_overdue):
                     return None
-                owed = self.next  # a worker saw this schedule fail, so rerun it here even if time is up
+                mandatory = self.next  # a worker saw this schedule fail, so rerun it here even if time is up
+            # A worker sends only counts.  The record of its failure, or its exception, comes from running that number here.
             return self._search_here(stop)
-        except RunAbandoned:
+        except RunAbandoned:  # the run was not counted, so a resumed search begins with it
             return None
         except AuthorError as error:
             raise AuthorError(f"{error}.  This was {self._describe_schedule(self.next)}") from error
         finally:
-            check_watcher.stop = asked
+            check_watcher.stop = outer_stop
             if interrupt.requested and self.tally.schedules == 1 and self.tally.status is Status.UNKNOWN:
                 self.next = options.start  # it was counted so that the summary can name the undecided property, but it is not done
             self.tally.wall_seconds = time.monotonic() - self._started
@@ -200,25 +206,32 @@ class _Campaign:
         )
 
     def _is_futile(self) -> bool:
-        given_up = self.tally.properties.get(PROCESS_YIELDS, {}).get("unknown", 0)
-        return given_up >= max(self.tally.schedules, _FUTILE_RUNS)
+        """Return True if there were at least `_FUTILE_RUNS` runs, and a process host kept each from being decided."""
+        undecided = self.tally.properties.get(PROCESS_YIELDS, {}).get("unknown", 0)
+        return undecided >= max(self.tally.schedules, _FUTILE_RUNS)
 
     def _is_worth_workers(self) -> bool:
-        if self._calibrating is None:  # this process needs the calibration too, to rerun and shrink a failure
+        if self._calibration_seconds is None:  # this process needs the calibration too, to rerun and shrink a failure
             return False
         elapsed = time.monotonic() - self._started
-        remaining = MINUTE - elapsed if self._timed else (self.examples - self.next) * elapsed / self.tally.schedules
-        return is_worth_workers(elapsed=elapsed, calibrating=self._calibrating, remaining=remaining)
+        if self._is_timed:
+            remaining = MINUTE - elapsed
+        else:
+            schedules_left = self.examples - self.next
+            remaining = schedules_left * elapsed / self.tally.schedules
+        return is_worth_workers(elapsed=elapsed, calibrating=self._calibration_seconds, remaining=remaining)
 
     def _search_in_workers(self, stop: Callable[[], bool], is_overdue: Callable[[], bool]) -> bool:
         """Run the next schedules in a pool.  Return True if the search must continue in this process."""
-        options, campaign, began = self.options, campaign_of(self.options), time.monotonic()
+        options = self.options
+        campaign = campaign_of(options)
+        began = time.monotonic()
         options.heartbeat.begin("")  # the pool reports its own progress
         has_results = self.tally.schedules > 0
-        self._found = Counter(self._found if has_results else ())  # from now on profile the workers, since this process only waits
+        self._profile = Counter(self._profile if has_results else ())  # from now on profile the workers, since this process only waits
         with pool_for(options, campaign) as pool:
-            ending = stop if pool.end is None else is_overdue
-            tallies = tallies_of(pool, campaign, self.next, self.examples, ending, self._found, has_results=has_results)
+            should_end = stop if pool.end is None else is_overdue
+            tallies = tallies_of(pool, campaign, self.next, self.examples, should_end, self._profile, has_results=has_results)
             self._in_workers = True
             try:
                 return self._merge_all(tallies)
@@ -230,17 +243,18 @@ class _Campaign:
         # A run whose check we cut short would make the whole search `unknown`.  Leave it for a resumed search, unless it is the only run.
         if check_watcher.stopped and self.tally.schedules and record.failure is None:
             return
-        alone = Tally()
-        alone.add(record)
-        self.novelty.add(alone)
+        single_run = Tally()
+        single_run.add(record)
+        self.novelty.add(single_run)
         self.tally.add(record)
-        if self._calibrating is None and number >= RUNS:
-            self._calibrating = time.monotonic() - self._started
+        # The first `RUNS` schedules are the opening, which is drawn without the calibration.
+        if self._calibration_seconds is None and number >= RUNS:
+            self._calibration_seconds = time.monotonic() - self._started
         self._report_progress(number, sum(strike.struck for strike in record.strikes))
 
     def _merge_all(self, tallies: Generator[tuple[int, Tally], None, bool]) -> bool:
         """Merge the workers' tallies.  Return True if the next schedule must be rerun in this process."""
-        while True:
+        while True:  # a `for` loop would discard the generator's return value
             try:
                 self._merge(*next(tallies))
             except StopIteration as ended:
@@ -255,23 +269,23 @@ class _Campaign:
         self.next = number + 1
         if not self._in_workers:
             self.options.heartbeat.begin(f"schedule {self.next}")
-        self._struck += struck
-        passed = max(time.monotonic() - self._started, 1e-9)
-        speed = format_speed(self.tally.schedules, passed)
-        told = f"{self.tally.virtual_seconds:,.0f} virtual s, {speed}, {format_count(self._struck, 'fault')} injected"
-        if self._timed:
-            told = f"{format_count(self.tally.schedules, 'schedule')}, {told}"
-            self._progress.update(self._task, completed=min(passed, MINUTE), told=told)
-            self._pulse.tell("exploring", round(min(passed, MINUTE)), round(MINUTE), told, unit=" s")
+        self._fault_count += struck
+        elapsed = max(time.monotonic() - self._started, 1e-9)
+        speed = format_speed(self.tally.schedules, elapsed)
+        status = f"{self.tally.virtual_seconds:,.0f} virtual s, {speed}, {format_count(self._fault_count, 'fault')} injected"
+        if self._is_timed:
+            status = f"{format_count(self.tally.schedules, 'schedule')}, {status}"
+            self._progress.update(self._task, completed=min(elapsed, MINUTE), told=status)
+            self._progress_log.tell("exploring", round(min(elapsed, MINUTE)), round(MINUTE), status, unit=" s")
         else:
-            self._progress.update(self._task, advance=1, told=told)
-            self._pulse.tell("exploring", self.tally.schedules, self.examples - self.options.start, told)
+            self._progress.update(self._task, advance=1, told=status)
+            self._progress_log.tell("exploring", self.tally.schedules, self.examples - self.options.start, status)
 
-    def slowness(self) -> str:
+    def describe_slowness(self) -> str:
         """Return a line with the schedule rate and the bottleneck if the campaign was slow, or an empty string."""
-        return why_slow(self.tally.schedules, self.tally.wall_seconds + self._extra_seconds, self._found)
+        return why_slow(self.tally.schedules, self.tally.wall_seconds + self._extra_seconds, self._profile)
 
-    def known(self, interrupt: Interruptible) -> SavedFailure | None:
+    def rerun_saved(self, interrupt: Interruptible) -> SavedFailure | None:
         """Rerun the saved failures.  Return the first one that still fails, or None."""
         options = self.options
         options.heartbeat.begin(f"rerunning the failures saved in {options.out}")
@@ -295,7 +309,9 @@ class _Campaign:
             AuthorError: A property or a fault raised in one of the runs.
             UsageError: The schedule cannot be saved.
         """
-        shrinker = shrinker_with_progress(self.scenario, record, self._progress, self._pulse, interrupt, heartbeat=self.options.heartbeat)
+        shrinker = shrinker_with_progress(
+            self.scenario, record, self._progress, self._progress_log, interrupt, heartbeat=self.options.heartbeat
+        )
         name = f"{self.scenario.label()}-{self.options.mutant}" if self.options.mutant else self.scenario.label()
         try:
             announce = partial(self._announce_saved, record)
@@ -305,6 +321,7 @@ class _Campaign:
         except OSError as error:
             raise UsageError(f"the schedule cannot be saved in {self.options.out}: {error.strerror}") from None
         except AuthorError as error:
+            # The failing run was counted, so `next` is already past it.
             raise AuthorError(f"{error}.  Raised while shrinking {self._describe_schedule(self.next - 1)}") from error
 
     def _announce_saved(self, record: Record, path: Path) -> None:
@@ -339,7 +356,10 @@ def run(options: Namespace) -> int:
     if options.examples is not None and options.start >= options.examples:
         raise UsageError(f"--start {options.start} leaves nothing to run: schedules go up to --examples {options.examples}")
     refuse_unwritable_folder(options.out)
-    scenario = with_persistence(with_faults(load_valid_scenario(options.scenario, options.mutant), options.faults), options.persistence)
+    scenario = load_valid_scenario(options.scenario, options.mutant)
+    scenario = with_faults(scenario, options.faults)
+    scenario = with_persistence(scenario, options.persistence)
+    # Create the folder before `check_nemesis` runs anything.  A process host notices a folder that appears later, and runs differently.
     prepare_folder(options.out, scenario)
     check_nemesis(scenario, options.nemesis, mutant=options.mutant)
     if options.results is not None:
@@ -351,20 +371,25 @@ def run(options: Namespace) -> int:
         for line in preflight_warnings(scenario):
             tell(line)
         campaign = _Campaign(options, scenario, progress)
-        known = campaign.known(interrupt) if options.examples is None and not options.start else None
-        finding: Finding | SavedFailure | None = known
-        if known is None or not known.shrunk:  # an earlier command may have ended before it had shrunk its failure
-            record = campaign.search(interrupt) if known is None else known.record
+        asks_for_schedules = options.examples is not None or options.start
+        saved = None if asks_for_schedules else campaign.rerun_saved(interrupt)
+        finding: Finding | SavedFailure | None
+        if saved is None:
+            record = campaign.search(interrupt)
             finding = None if record is None else campaign.shrink(record, interrupt)
-        else:
-            check_shrink_limit()
-            known.explain(interrupt)
-        if known is not None:
-            known.discard_draft()
+        elif saved.shrunk:
+            check_shrink_limit()  # explaining reads the limit too, but would report a mistyped one as a `ValueError`
+            saved.explain(interrupt)
+            finding = saved
+        else:  # an earlier command ended before it had shrunk its failure
+            finding = campaign.shrink(saved.record, interrupt)
+        if saved is not None:
+            saved.discard_draft()  # only now, because the draft may have been the only file with this failure
         stopped = bool(interrupt)
     if finding is None and campaign.tally.schedules and scenario._private_hooks().is_unfinished():
         campaign.tally.given_doubts.append(UNFINISHED)
-    (_print_json if options.json else _print)(campaign, finding, stopped=stopped and finding is None)
+    print_result = _print_json if options.json else _print_text
+    print_result(campaign, finding, stopped=stopped and finding is None)
     if finding is not None:  # even after Ctrl-C, because a script must not miss the failure
         return FAILED
     return INTERRUPTED if stopped else exit_code_for(campaign.tally.status)
@@ -393,7 +418,7 @@ def _describe_undecided(record: Record) -> str | None:
     return None
 
 
-def _print(campaign: _Campaign, finding: Finding | SavedFailure | None, *, stopped: bool) -> None:
+def _print_text(campaign: _Campaign, finding: Finding | SavedFailure | None, *, stopped: bool) -> None:
     console = result_console()
     options = campaign.options
     if finding is not None:  # otherwise they are among the doubts
@@ -427,17 +452,17 @@ def _print(campaign: _Campaign, finding: Finding | SavedFailure | None, *, stopp
         return
     if not stopped:
         show(describe_failed_call(options, campaign.scenario, campaign.tally), console)
-    show(filter(None, [str(campaign.novelty), campaign.slowness()]), console)
+    show(filter(None, [str(campaign.novelty), campaign.describe_slowness()]), console)
     if stopped:
-        told = f"Interrupted after {format_count(campaign.tally.schedules, 'schedule')}.  To continue:"
-        show(["", told, f"    {campaign.command(options.examples)}"], console)
+        heading = f"Interrupted after {format_count(campaign.tally.schedules, 'schedule')}.  To continue:"
+        show(["", heading, f"    {campaign.command(options.examples)}"], console)
     elif options.examples is None:
         show([f"To continue: {campaign.command(None)}"], console)
 
 
 def _print_json(campaign: _Campaign, finding: Finding | SavedFailure | None, *, stopped: bool) -> None:
     options = campaign.options
-    later, fresh = campaign.novelty.lately
+    recent, novel = campaign.novelty.lately
     print_json(
         {
             "scenario": options.scenario,
@@ -448,15 +473,16 @@ def _print_json(campaign: _Campaign, finding: Finding | SavedFailure | None, *, 
             "interrupted": stopped,
             "stale": campaign.stale,
             "verdict": (Status.INVALID if finding is not None else campaign.tally.status).value,
+            # A saved failure ends the command before the search, so there is no search to doubt.
             "doubts": campaign.tally.doubts if campaign.tally.schedules or finding is None else [],
             "summary": json.loads(as_json(campaign.tally)),
-            "lately": {"schedules": later, "with_something_new": fresh},
-            "failure": None if finding is None else _plain_failure(campaign, finding),
+            "lately": {"schedules": recent, "with_something_new": novel},
+            "failure": None if finding is None else _failure_to_dict(campaign, finding),
         }
     )
 
 
-def _plain_failure(campaign: _Campaign, finding: Finding | SavedFailure) -> dict[str, object]:
+def _failure_to_dict(campaign: _Campaign, finding: Finding | SavedFailure) -> dict[str, object]:
     record = finding.record
     verdict = record.failure
     assert verdict is not None

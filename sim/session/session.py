@@ -142,12 +142,14 @@ class Session:
         self._hooks = kind._private_hooks()
         prepare_hosts(self.scenario, Session)
         self.operations = kind.operations()
-        self._declared = scenario
+        self._declared_scenario = scenario
+        """The class before the header's mutant and settings were applied.  A replay applies them again."""
         self._header = header = startup.complete_header(header, kind, reload)
-        self._changed = startup.find_changed_settings(header, kind)
-        self._calm = False
-        self._limited: list[Monitor] = []
+        self._changed_settings = startup.find_changed_settings(header, kind)
+        self._has_calmed = False
+        self._limited_monitors: list[Monitor] = []
         self._lingers_from: float | None = None
+        """The time of the last action, if `end_faults_at` has made it the start of `linger`."""
         self._record: Record | None = None
         self._cut_short: bool | None = None
         """Whether the run was stopped before teardown, which always sets `world.stopped`.  None until teardown."""
@@ -164,7 +166,7 @@ class Session:
 
         self._isolation.begin_run()
         self.properties = startup.choose_properties(self.scenario, header.budget) if judge else []
-        world.event_log.start_monitors(self.properties)
+        world.event_log.start_monitors(self.properties)  # before the hosts start, because a monitor sees only later events
         world.boot()
         self._begin()
 
@@ -222,7 +224,9 @@ class Session:
     @property
     def last_call(self) -> Call | None:
         """The latest action as it was executed, if it is a call and the run has not stopped."""
-        action = self._dispatcher.actions[-1] if self._dispatcher.actions and not self.stopped else None
+        if self.stopped or not self._dispatcher.actions:
+            return None
+        action = self._dispatcher.actions[-1]
         return action if isinstance(action, Call) else None
 
     @property
@@ -259,15 +263,16 @@ class Session:
             budget = getattr(prop, "budget", 0)
             is_higher = budget is None or (isinstance(budget, int) and budget > steps)
             if is_higher and hasattr(log.monitors[place], "was_undecided"):  # a user's own `budget` may mean something else
+                # One property serves many runs, and the others must keep its whole budget.
                 limited = copy(prop)
                 object.__setattr__(limited, "budget", steps)  # properties are frozen
                 log.monitors[place] = start_monitor(limited)
-                self._limited.append(log.monitors[place])
+                self._limited_monitors.append(log.monitors[place])
 
     @property
     def has_undecided_check(self) -> bool:
         """True once a property has exceeded the limit of `limit_checks`.  A replay of the run may then differ."""
-        return any(getattr(monitor, "was_undecided", False) for monitor in self._limited)
+        return any(getattr(monitor, "was_undecided", False) for monitor in self._limited_monitors)
 
     def _owes_service(self) -> bool:
         return is_service_owed(self._caller, self.scenario, self._injector.strikes)
@@ -315,6 +320,7 @@ class Session:
         machines = [machine for name, machine in world.machines.items() if clients or name not in world.clients]
         world.targeting.observer = on_boundary
         self._clients.listeners.append(on_outcome)
+        # To save time, a machine reports its boundaries only while its table of armed faults has an entry.
         for machine in machines:
             machine.armed[_OBSERVED] = []
         try:
@@ -356,6 +362,7 @@ class Session:
                 self.calm()
                 self._record = self._check_hang(self._make_record())
                 if self._cut_short is None and self.stopped:
+                    # Cleaning up lets the stopped world run again.  So it comes after the record, and the stop is remembered first.
                     self._cut_short = True
                     self._hooks.clean_up(self.world)
             finally:
@@ -364,6 +371,7 @@ class Session:
 
     def close(self) -> None:
         """Free the world without a verdict."""
+        # Teardown runs the programs' cleanup code, which can still change the modules that `release` restores.
         self._tear_down()
         self._isolation.release()
 
@@ -371,6 +379,7 @@ class Session:
         if self._cut_short is None:
             self._cut_short = self.world.stopped
         reads = active_read_log()
+        # The watchdog and the limits that give a run up may depend on real time, so another run could end differently.
         if reads is not None and (self.world.drive.was_interrupted or self.world.event_log.inconclusive is not None):
             reads.is_repeatable = False
         self._clients.close()
@@ -387,8 +396,8 @@ class Session:
 
     def calm(self) -> None:
         """Run the recovery phase and the final operations, like `finish`, but keep the world available for inspection."""
-        if not self._calm:
-            self._calm = True
+        if not self._has_calmed:
+            self._has_calmed = True
             with self.world.drive:
                 self._calm_down()
 
@@ -403,9 +412,12 @@ class Session:
         start = self._dispatcher.drain(start)
         earliest = max(self._header.calm_at, self.scenario._duration() or 0.0)
         with self.world.drive:
-            if self._dispatcher.actions or self.world.clients or earliest or self._header.until_return:
+            has_activity = self._dispatcher.actions or self.world.clients
+            has_own_length = earliest or self._header.until_return
+            if has_activity or has_own_length:
                 self.world.run_to(start + max(LINGER, earliest - start), last=True)
             self._hooks.prolong_phase(self.world)
+            # This is the last moment with active faults, because the recovery phase ends them.
             if self._header.keeps_fault:
                 check_availability(self._caller, self.scenario, self._injector.strikes)
 
@@ -423,14 +435,14 @@ class Session:
         verdicts = collect_verdicts(world, self.properties, liveness, self._recovery, cut_short=cut_short)
         builder = RecordBuilder(world, self._clients, self._injector, self._dispatcher, self._recovery, self._isolation.shared)
         schedule = self.schedule
-        return builder.build(schedule, verdicts, pinned=self.pin(schedule), changed=self._changed)
+        return builder.build(schedule, verdicts, pinned=self.pin(schedule), changed=self._changed_settings)
 
     def _is_disturbed(self) -> bool:
         """Return True if a fault was injected or a message was lost."""
         return self.world.network.dropped > 0 or self._injector.has_struck()
 
     def _may_hang(self) -> bool:
-        """Return True if the run has to go on after the verdicts, for the check `NoHang`."""
+        """Return True if the run has to continue after the verdicts, for the check `NoHang`."""
         if self.stopped or not self.properties:
             return False
         return self._needs_probes() or any(spec.must_end for spec in self.operations.values())
@@ -447,7 +459,7 @@ class Session:
         """Add a verdict or a doubt to a record if the system or a client has stopped working for good."""
         if record.failure is not None or not self._may_hang():
             return record
-        self._cut_short = False
+        self._cut_short = False  # the run has reached its end, even if the probes stop the world
         result = None
         if self._clients.overdue is None and self._needs_probes():
             check = HangCheck(self._caller, record, self._recovery.state_terms(), self._replay)
@@ -455,17 +467,21 @@ class Session:
         elif self._clients.has_open_call():
             with self._caller.detach():
                 pass  # the open calls end here, or become overdue
+        # Both branches above let time pass, so a call may have become overdue since the first test.
         if self._clients.overdue is not None:
             result = judge_overdue(self._clients.overdue, record)
         if isinstance(result, Verdict):
-            return replace(record, verdicts=(*record.verdicts, self.world.errors.doubt(result)))
-        return record if result is None else replace(record, doubts=(*record.doubts, result))
+            verdict = self.world.errors.doubt(result)  # a call that the simulator refused may have caused the hang
+            return replace(record, verdicts=(*record.verdicts, verdict))
+        if result is None:
+            return record
+        return replace(record, doubts=(*record.doubts, result))
 
     @contextmanager
     def _replay(self, schedule: Schedule, is_control: bool) -> Iterator[Caller]:
         """Close this run, execute a schedule and its recovery phase without properties, and yield the caller of that run."""
         self.close()  # the other run needs the modules in their original state
-        with observe_threads(None), ignoring_breakpoints(), closing(Session.under(schedule, self._declared, judge=False)) as other:
+        with observe_threads(None), ignoring_breakpoints(), closing(Session.under(schedule, self._declared_scenario, judge=False)) as other:
             with other.world.drive:
                 for action in schedule.actions:
                     if is_control and isinstance(action, Call):  # every call must be made, although its timing differs
@@ -542,9 +558,10 @@ def run_with(play: Callable[[Session], None], header: Schedule, scenario: type[S
 def _play_to_end(session: Session, play: Callable[[Session], None]) -> Record:
     try:
         with session.world.drive:  # entering once, not per action, halves the time of a run with many short actions
-            Session._begin(session)
+            Session._begin(session)  # a batch session has postponed this work, and its own method does nothing
             play(session)
             session.calm()
+            # `finish` still needs the hosts to check for hangs, or to let a stopped test clean up.
             if not session._may_hang() and not session.stopped:
                 session._tear_down()  # teardown also needs the drive
         record = session.finish()
