@@ -66,7 +66,7 @@ class Need(msgspec.Struct, frozen=True):
 
 
 def list_attempted_need(what: str, *, met: bool, failures: int) -> list[Need]:
-    """Return a need that only `FAILURE_LIMIT` failed attempts leave unmet, so that a short script does not lack it by chance.
+    """Return a need that is unmet only after `FAILURE_LIMIT` failed attempts, so that a short script does not lack it by chance.
 
     A run that has neither met nor attempted the need says nothing about it, and gets an empty list.
     """

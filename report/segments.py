@@ -33,7 +33,7 @@ def is_bare(segment: TracedSegment) -> bool:
 
 
 def carries_data(event: TraceEvent) -> bool:
-    """Return True unless a send, a delivery or a drop is that of a bare segment."""
+    """Return False if the event sends, delivers or drops a bare segment."""
     segment = segment_of(event.detail)
     return segment is None or not is_bare(segment)
 

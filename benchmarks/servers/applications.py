@@ -7,7 +7,7 @@ With `--search SEED`, it measures `killpoint explore` instead: the runs and CPU 
 
     python -m benchmarks.servers.applications --django CHECKOUT [--schedules 14] [--search 1]
 
-compares a passing search of the Django example, with the tutorial's fix, with that of another checkout.  Each runs its own copy of the
+compares this checkout with another on a passing search of the Django example, fixed as in the tutorial.  Each runs its own copy of the
 example twice, and the second search counts, so caches are warm.
 """
 

@@ -86,7 +86,7 @@ def abandon_runs(stop: Callable[[], bool]) -> Iterator[None]:
 
 @contextmanager
 def spare_runs() -> Iterator[None]:
-    """Let the runs inside the block go on for `SPARE` seconds in all after a stop request."""
+    """Let the runs inside the block continue for a total of `SPARE` seconds after a stop request."""
     _is_spared.set()
     try:
         yield

@@ -70,7 +70,7 @@ class _Job(NamedTuple):
         token: A unique identifier of this use.
         killpoint: The digest of Killpoint's source files on the calling machine.
         escapes: The caller's `--escapes` setting.
-        hash_seed: The scenario's `hash_seed`.  dask gives its workers one of its own.
+        hash_seed: The scenario's `hash_seed`.  dask gives its workers its own seed.
     """
 
     token: str

@@ -84,7 +84,7 @@ def _describe_divergence(subject: str, found: Divergence) -> list[str]:
 
 
 def _describe_event(event: Event | None, other: Event | None = None) -> str:
-    """Describe an event.  Long details are cut around their first difference from those of `other`."""
+    """Describe an event.  Long details are cut around their first difference from the details of `other`."""
     if event is None:
         return "(the run had ended)"
     detail = mask(event.detail)

@@ -1,4 +1,4 @@
-"""What the recorders of variables share: the observed run, and ways to read a class without calling its metaclass."""
+"""The shared parts of the variable recorders: the observed run, and ways to read a class without calling its metaclass."""
 
 import sys
 from contextlib import AbstractContextManager, ExitStack, suppress

@@ -67,7 +67,7 @@ def wait_for_return(world: World, machine: Machine) -> None:
 
 
 def _only_polls(waits: Sequence[Wait]) -> bool:
-    """Return True if the only timers are those of psycopg, which wakes ten times in a second while it waits for a reply."""
+    """Return True if all timers belong to psycopg, which wakes ten times a second while it waits for a reply."""
     has_query = False
     for wait in waits:
         frames = select_program_frames(wait.frames)

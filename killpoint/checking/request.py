@@ -51,7 +51,7 @@ class Question:
         consistency: str | None = None,
         options: Mapping[str, str] | None = None,
     ) -> Self:
-        """Build a request from command-line strings.  The arguments are those of `check`.
+        """Build a request from command-line strings.  It takes the same arguments as `check`.
 
         Raises:
             UnknownModelError: A model, level, consistency or option does not exist, they cannot be combined, or a model cannot be loaded.

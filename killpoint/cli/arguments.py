@@ -1,6 +1,6 @@
 """Parse the command line.  This module imports nothing heavy, so `killpoint --help` is fast.
 
-The help leads with what most users need.  A command's essential options are added to its parser, and the others to a titled group.
+The help shows the most common options first.  A command's essential options are added to its parser, and the others to a titled group.
 `docs/generate.py` builds the manual's page from the same parsers.
 """
 

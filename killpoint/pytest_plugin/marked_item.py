@@ -38,7 +38,7 @@ __tracebackhide__ = True
 
 _ALWAYS_PER_RUN = ("monkeypatch", "mocker", "capsys", "capsysbinary", "capteesys", "recwarn", "time_machine", "freezer")
 _NEVER_PER_RUN = ("anyio_backend", "event_loop", "event_loop_policy", "_django_db_marker", "_live_server_helper")
-"""The plugins of event loops read the first three themselves.  Those of pytest-django request fixtures of the session."""
+"""The plugins of event loops read the first three themselves.  The last two, from pytest-django, request session fixtures."""
 
 _UNSUPPORTED = ("capfd", "capfdbinary", "subtests", "pytester", "testdir", "benchmark", "live_server")
 """Fixtures that would see nothing of a simulated host, so that assertions about them could pass by mistake."""
@@ -120,7 +120,7 @@ class MarkedItem:
         raise search.error
 
     def _read_marker(self) -> dict[str, Any]:
-        """Return the arguments of the test's markers.  Those of the function replace those of its class and module."""
+        """Return the arguments of the test's markers.  The function's marker takes precedence over its class's and its module's."""
         arguments: dict[str, Any] = {}
         known = ("examples", "servers", *MARKER_SETTINGS)
         for marker in reversed(list(self._item.iter_markers("killpoint"))):

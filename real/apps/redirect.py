@@ -70,7 +70,7 @@ def _wrap_real_function(real: Function, function: Function) -> Function:
 
 
 def _rebind_module_references(replaced: dict[Any, Any]) -> None:
-    """Replace the references in all loaded modules, including those of `from os import rename`."""
+    """Replace the references in all loaded modules, including names bound by `from os import rename`."""
     by_id = {id(real): replacement for real, replacement in replaced.items()}
     for module in list(sys.modules.values()):
         if not issubclass(type(module), ModuleType):  # a library of cffi only claims to be a module

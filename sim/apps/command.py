@@ -195,7 +195,7 @@ class Command:
             yield path
 
     def open_cache(self, key: object) -> ReadCache:
-        """Return the stored results of this command, also those of other checkouts.  `key` has JSON values for all else that matters."""
+        """Return the stored results of this command from any checkout.  `key` has JSON values for their other inputs."""
         files = hashlib.sha256(ascii(sorted(self.files.items())).encode()).hexdigest()
         options = str(self.target), self.args, files, sorted(self.reload), self.hide, self.preload == "all"
         places = self.entry_point, self.folders, any(name.startswith("../") for name in self.list_visible())

@@ -253,7 +253,7 @@ class Launch(NamedTuple):
         argv: `sys.argv`.
         env: All environment variables.
         path: The entries to put before `sys.path`.
-        packages: Installed top-level packages that are executed anew, like the user's modules.
+        packages: Installed top-level packages that are re-executed, like the user's modules.
         files: The content of each initial file by its path from the root.  A directory has None.
         digest: Identifies the app across restarts, even if each start calls `app` again.
         project: The real files that the app sees.
@@ -279,7 +279,7 @@ class AppRunner(Protocol):
 
 
 class App:
-    """The program that `app` returns.  `folder` has the file that called `app`, and `package` is that of the entry point."""
+    """The program that `app` returns.  `folder` has the file that called `app`, and `package` has the entry point."""
 
     def __init__(self, command: Command) -> None:
         self.folder = command.folder

@@ -68,7 +68,7 @@ class InterpreterState:
         argv: The initial `sys.argv`.
         env: The initial `os.environ`.
         path: The initial `sys.path`.
-        packages: Installed top-level packages that are executed anew, like the user's modules and those in `world.config.reload`.
+        packages: Installed top-level packages that are re-executed, like the user's modules and those in `world.config.reload`.
         project: The real files that the app sees.
     """
 

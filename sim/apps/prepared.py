@@ -93,14 +93,14 @@ class PreparedFiles:
         self.digest = digest.hexdigest()
 
     def is_current(self) -> bool:
-        """Return False if an input has changed, except those of installed packages."""
+        """Return False if an input has changed.  Installed packages are not checked."""
         return all(each.is_current() for each in self._inputs)
 
     def install(self, root: Path, earlier: set[str]) -> None:
         """Write the files into a host's folder, which has just received the app's `files`.
 
         An upgrade must keep the host's data.  So existing files stay, and the paths in `earlier` do not come back.  That set has the paths
-        that other versions have prepared, and gets those of this one.
+        that other versions have prepared, and this version's paths are added to it.
         """
         for name in self._removed:
             if _is_direct((root / name).parent) and os.path.lexists(root / name):

@@ -44,7 +44,7 @@ class Obstacle(msgspec.Struct, frozen=True):
 
 
 class Preload(msgspec.Struct, frozen=True):
-    """What a zygote does before it forks.
+    """The steps that a zygote takes before it forks.
 
     Attributes:
         modules: The modules to import, in order.

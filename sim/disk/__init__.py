@@ -2,7 +2,7 @@
 
 Paths are taken as they are written, relative to the root.  A directory exists as soon as a file is in it, and its own name needs no sync.
 A write stays pending until `fsync`, and a new, renamed or removed name until `fsync_directory`.  Pending names keep their order in a power
-loss.  The nodes are those of `sim/fs/`, so system calls see the same files.
+loss.  The nodes come from `sim/fs/`, so system calls see the same files.
 """
 
 from __future__ import annotations

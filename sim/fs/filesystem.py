@@ -273,11 +273,11 @@ class FileSystem:
                 mapping.refresh(start, end)
 
     def stores(self) -> list[tuple[Inode, int, bytes]]:
-        """Return the stores into shared maps that the files do not have yet, as (file, offset, data)."""
+        """Return the changes made through `mmap` that the files do not have yet, as (file, offset, data)."""
         return [(mapping.inode, offset, data) for mapping in self.mappings for offset, data in mapping.stores()]
 
     def absorb_stores(self, *, unmap: bool = False) -> None:
-        """Turn the stores into shared maps into pending writes.  With `unmap`, also end all maps."""
+        """Record the changes made through `mmap` as unsynced writes.  With `unmap`, also end all maps."""
         stores = self.stores()
         if unmap:
             self.mappings = []

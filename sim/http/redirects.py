@@ -86,7 +86,7 @@ def _find_login_page(response: httpx.Response, origin: httpx.URL, targets: list[
 
 
 def _leads_back(page: httpx.URL, path: str) -> bool:
-    """Return True if a page is told to return to `path`, as in `?next=/orders`."""
+    """Return True if a page's URL names `path` as the place to return to, as in `?next=/orders`."""
     targets = [value for name, value in page.params.items() if _RETURN_PARAMETER.fullmatch(name)]
     return any(target.partition("?")[0].endswith(path) for target in targets)
 

@@ -5,7 +5,7 @@ none.  An audit event during a host's code therefore comes from a C extension or
 code is not an escape.
 
 By default an escape raises an error before the call takes effect.  With the `warn` policy the call proceeds and is recorded once per source
-line.  `foreign.py` reports calls through `ctypes` in the same way, and `c_calls.py` those of C code.  Only the determinism check can find C
+line.  `foreign.py` reports calls through `ctypes` in the same way, and `c_calls.py` calls from C code.  Only the determinism check can find C
 code that reads real clocks or entropy.
 """
 

@@ -121,7 +121,7 @@ class Description:
         return 0
 
     @property
-    def exhausted(self) -> bool:
+    def at_end_of_stream(self) -> bool:
         """True if no more bytes can arrive."""
         return True
 
@@ -197,7 +197,7 @@ class Description:
         data = b""
         with Hold((self,)):
             if flags & PEEK:
-                self.wait_until(lambda: self.unread >= size or self.exhausted, deadline)
+                self.wait_until(lambda: self.unread >= size or self.at_end_of_stream, deadline)
             while len(data) < size and (self.readable or self.wait_until(lambda: self.readable, deadline)):
                 if data and not self.unread:
                     break  # the next call reports the error

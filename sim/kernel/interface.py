@@ -1,4 +1,4 @@
-"""What a network stack needs from its machine and its world.  `Machine`, `World` and `Network` document the members."""
+"""The interfaces of a machine and a world to a network stack.  `Machine`, `World` and `Network` document the members."""
 
 # ruff: noqa: D102  # the classes that implement these protocols document their members
 

@@ -61,7 +61,7 @@ EFFECTIVE = {
 """The options that take effect."""
 
 UNOBSERVABLE = {
-    # Data are sent at once, and the only acknowledgement is that of the handshake.
+    # Data are sent at once, and only the handshake is acknowledged.
     "TCP_NODELAY": _FLAG,
     "TCP_QUICKACK": _Rule(1, flag=True),
     "TCP_NOTSENT_LOWAT": _Rule(),

@@ -288,7 +288,7 @@ class StreamSocket(SimSocket):
         return 0 if self._connection is None else len(self._connection.buffer)
 
     @property
-    def exhausted(self) -> bool:
+    def at_end_of_stream(self) -> bool:
         """True if no more bytes can arrive."""
         connection = self._connection
         return connection is None or connection.ended or connection.deaf or connection.reset

@@ -1,4 +1,4 @@
-"""What a run leaves behind: its history, trace, log lines and digest, and the monitors that check the history."""
+"""The output of a run: its history, trace, log lines and digest, and the monitors that check the history."""
 
 from .digest import encode_detail
 from .event_log import Chronicle

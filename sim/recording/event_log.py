@@ -87,7 +87,7 @@ class EventLog:
         self.verdict: Verdict | None = None
         self.violated: Monitor | None = None
         self.inconclusive: Verdict | None = None
-        """The `unknown` verdict of a run that could not go on."""
+        """The `unknown` verdict of a run that could not continue."""
         self.doubts: dict[str, Doubt] = {}
         self.digest = Digest()
         self.note = self.digest.note
@@ -188,7 +188,7 @@ class EventLog:
         self.failed = self.failed or error
 
     def give_up(self, verdict: Verdict) -> None:
-        """End the run with an `unknown` verdict, because the simulation cannot go on."""
+        """End the run with an `unknown` verdict, because the simulation cannot continue."""
         self.world.stopped = True
         self.inconclusive = self.inconclusive or verdict
 

@@ -24,7 +24,7 @@ _OUTAGE_TAGS = ("crash", "halt", "cut", "restart")
 
 
 class Recovery(Enum):
-    """What a scenario promises after the faults of one run."""
+    """A scenario's promise of recovery after the faults of one run."""
 
     OWED = auto()
     POSSIBLE = auto()

@@ -255,7 +255,7 @@ def _to_uri(database: Any, vfs: HostVfs, *, uri: bool) -> str:
 
 
 def connect(machine: Machine, real: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
-    """Open a database on the disk of `machine`.  The further arguments are those of `sqlite3.connect`, which is `real`."""
+    """Open a database on the disk of `machine`.  The other arguments are as for `real`, the original `sqlite3.connect`."""
     options = dict(zip(_POSITIONAL, args, strict=False))
     if len(args) > len(_POSITIONAL) or options.keys() & kwargs.keys() or "database" not in options | kwargs:
         return real(*args, **kwargs)  # raises the usual TypeError

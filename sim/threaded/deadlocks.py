@@ -40,7 +40,7 @@ def check_new_wait(thread: SimThread) -> None:
         cycle.append(blocker)
         blocker = _find_certain_blocker(blocker)
     if blocker is thread and not thread.engine.poisoned:
-        thread.deadline = inf  # it is still that of the previous wait
+        thread.deadline = inf  # the previous wait has left its deadline here
         waits = {wait.waiter: wait for wait in list_waits(thread.engine)}
         _report(thread.engine, [waits[each] for each in cycle])
 

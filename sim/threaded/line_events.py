@@ -36,7 +36,7 @@ _SKIPPED_PACKAGES = ("asyncio.", "killpoint.sim.")
 _skipped_modules: set[object] = {"selectors"}
 """The names of modules that are never watched and that an event loop calls all the time.
 
-`_Tracer` looks here first, because reading a frame's code calls the audit hook.  It adds those of `_SKIPPED_PACKAGES` as it meets them.
+`_Tracer` looks here first, because reading a frame's code calls the audit hook.  It adds each module of `_SKIPPED_PACKAGES` that it meets.
 """
 _monitoring: Any = getattr(sys, "monitoring", None)
 

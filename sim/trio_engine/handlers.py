@@ -131,7 +131,7 @@ class _Delay(Timer):
 
 
 def _is_cancellable(task: Task) -> bool:
-    """Return False at an await that has succeeded and only lets other tasks run, as that of a free lock.  It never raises `Cancelled`."""
+    """Return False at an await that has succeeded and only lets other tasks run, such as taking a free lock.  It never raises `Cancelled`."""
     return task._abort_func is not None or any(frame.f_code is trio.lowlevel.checkpoint.__code__ for frame in list_frames(task.coro))
 
 

@@ -1,4 +1,4 @@
-"""The deadlines of a runner: those of trio's cancel scopes, and the simulator's own timers.
+"""The deadlines of a runner: trio's cancel scopes and the simulator's own timers.
 
 Both kinds share one heap.  A timer that replaces a cancel scope therefore fires at the same place in the order as the scope would have.
 """

@@ -14,7 +14,7 @@ __all__ = ["FIRST_PLANS", "Exposure", "Plan", "Return", "Stress", "draw_plans"]
 
 
 class Stress(Enum):
-    """How a round passes thresholds."""
+    """The load, idle time or outage with which a round exceeds a size or time limit."""
 
     LOAD = auto()
     REST = auto()

@@ -3,7 +3,7 @@
 These are the classes of an app's modules and reloaded packages.  A class that was defined outside hosts keeps the hash of the address,
 because its instances may be in sets and dictionaries already.
 
-Only the C slot `tp_hash` of a new class is replaced.  An attribute `__hash__` would hide that of a later base class, and would keep
+Only the C slot `tp_hash` of a new class is replaced.  An attribute `__hash__` would hide a later base class's method, and would keep
 `dataclass` from generating one.  Python resets the slot if a program assigns `__hash__`.  An object keeps its first hash for life, so the
 slot and the hook in `object.__init_subclass__` stay after the run.
 

@@ -46,7 +46,7 @@ def _call_with_own_globals(machine: Machine, real: FunctionType, *args: Any) -> 
     return state_of(machine).bind(real, _INITIAL)(*args)
 
 
-# These keep the positional parameters of the real functions, because SQLAlchemy and pydantic inspect those of a default.
+# These keep the positional parameters of the real functions, because SQLAlchemy and pydantic inspect a default's signature.
 def _forward(*, _target: Real) -> Any:
     return _target()
 

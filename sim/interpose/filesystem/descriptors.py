@@ -57,7 +57,7 @@ def _on_descriptor(operation: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _changing(operation: Callable[..., Any]) -> Callable[..., Any]:
-    """Return a function like that of `_on_descriptor`, for which a real file is an escape."""
+    """Wrap `operation` as `_on_descriptor` does, but treat a real file as an escape."""
     on_descriptor = _on_descriptor(operation)
 
     def either(machine: Machine, real: Real, fd: Any, *args: Any, **kwargs: Any) -> Any:

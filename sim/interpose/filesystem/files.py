@@ -107,7 +107,7 @@ _FILE_IO = io.FileIO
 
 
 class HostFile(io.RawIOBase):
-    """The `io.FileIO` of a host.  `path` may be a descriptor, and `flags` are those of `os.open`."""
+    """The `io.FileIO` of a host.  `path` may be a descriptor, and `flags` are as for `os.open`."""
 
     closefd = False
     _blksize = BLOCK

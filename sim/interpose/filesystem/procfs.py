@@ -1,6 +1,6 @@
 """The part of `/proc` that psutil reads, for the one process of a host; see proc(5).
 
-Ids, threads, descriptors and the uptime are those of the simulated process.  Memory is constant, and all counters stay 0.
+Ids, threads, descriptors and the uptime describe the simulated process.  Memory is constant, and all counters stay 0.
 `os.getloadavg` and `resource.getrusage` agree with these files.
 """
 

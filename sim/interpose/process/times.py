@@ -4,7 +4,7 @@
 replaced in the class while a world is driven.  Function objects that were looked up earlier, such as a dataclass's `default_factory`, are
 patched permanently.  Callers outside hosts still get the real time.
 
-`today` calls `time.time` and needs no patch, except that of the class `date` itself from Python 3.15 on.
+`today` calls `time.time` and needs no patch, except for `date.today` itself from Python 3.15 on.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Give each incarnation its own `disabled`, `propagate` and `filters` of every logger.  `interpose/process/logs.py` does that for handlers.
 
-`logging.config` disables the loggers that already exist.  Loggers are never deleted, so a restarted program would find those of its earlier
-start, and silence itself.  Here a logger counts as existing only if the incarnation has asked for it.
+`logging.config` disables the loggers that already exist.  Loggers are never deleted, so a restarted program would find the loggers of its
+earlier start, and silence itself.  Here a logger counts as existing only if the incarnation has asked for it.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Redirect the standard library for simulated threads.
 
-These patches go on top of those of `activation/patching.py`, and only in a world that has a threaded host.  trio worlds do not pay for them.
+These patches are installed after `activation/patching.py`, and only in a world with a threaded host.  trio worlds do not pay for them.
 Each replacement calls the function that it replaced unless the caller is a simulated thread.
 """
 

@@ -193,7 +193,7 @@ class PairSocket(SimSocket):
         self.other.wake(readers=True, writers=True, run=False)
 
     @property
-    def exhausted(self) -> bool:
+    def at_end_of_stream(self) -> bool:
         """True if no more bytes can arrive."""
         return not (self.incoming.open and self.incoming.heard)
 
@@ -205,7 +205,7 @@ class PairSocket(SimSocket):
     @property
     def readable(self) -> bool:
         """True if receiving would not wait."""
-        return bool(self.incoming.buffer) or self.exhausted
+        return bool(self.incoming.buffer) or self.at_end_of_stream
 
     @property
     def writable(self) -> bool:
@@ -225,9 +225,9 @@ class PairSocket(SimSocket):
             mask |= POLLIN | POLLRDNORM
         if self.writable:
             mask |= POLLOUT | POLLWRNORM | POLLWRBAND
-        if self.exhausted:
+        if self.at_end_of_stream:
             mask |= POLLRDHUP
-        if self.exhausted and self.broken:
+        if self.at_end_of_stream and self.broken:
             mask |= POLLHUP
         if self._error:
             mask |= POLLERR

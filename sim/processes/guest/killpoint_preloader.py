@@ -124,7 +124,7 @@ class Preloader:
         return int(library.lockstep_count_touches()) + self._correction + descriptors
 
     def _count_own_touches(self) -> int:
-        """Return the touches of the current module so far, without those of its imports."""
+        """Return the touches of the current module so far, not counting its imports."""
         return self._count_touches() - self._touches_before - self._by_children
 
     def _read_process_state(self) -> object:
