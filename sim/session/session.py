@@ -512,7 +512,9 @@ def _choose_session(faults: Iterable[Fault]) -> type[Session]:
 
 def _may_cut_power(fault: Fault) -> bool:
     """Return True for a power loss, and for a fault of the user's, which can do anything."""
-    return isinstance(fault, PowerLoss) or not type(fault).__module__.startswith(f"{__package__}.faults.")
+    built_in_package = PowerLoss.__module__.rpartition(".")[0]
+    is_built_in = type(fault).__module__.startswith(f"{built_in_package}.")
+    return isinstance(fault, PowerLoss) or not is_built_in
 
 
 def run(
