@@ -46,6 +46,7 @@ def test_the_check_of_recovery_finds_the_stale_lock(tmp_path):
 
 
 @pytest.mark.smoke
+@pytest.mark.smoke
 @pytest.mark.slow
 @pytest.mark.usefixtures("short_reports")
 @pytest.mark.parametrize("heading", ["Demand service during a fault", "Act on a failed recovery"])

@@ -14,6 +14,7 @@ from killpoint.sim.recording.monitoring import PropertyError
 from killpoint.sim.scenario import Scenario, ScenarioError, operation
 from killpoint.sim.schedule import Noise, Schedule
 from killpoint.sim.session import Session, run
+from killpoint.sim.session.session import _choose_session, _PoweredSession
 
 
 def schedule(*actions, scenario="Register", seed=7, **fields):
@@ -283,3 +284,12 @@ def test_finish_calls_the_overrides_of_a_subclass():
     names = ["calm", "linger", "pin", "close"]
     type("Logged", (Session,), {name: override(name) for name in names})(Register).finish()
     assert called == names
+
+
+def test_only_a_run_that_may_cut_the_power_pays_for_copies_of_synced_data():
+    class Own(Kill):
+        pass
+
+    assert _choose_session([Kill(target="a"), Pause(target="a")]) is _PoweredSession
+    assert _choose_session([Kill(target="a"), PowerLoss(target="a")]) is not _PoweredSession
+    assert _choose_session([Own(target="a")]) is not _PoweredSession
