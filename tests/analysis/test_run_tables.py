@@ -95,6 +95,7 @@ def test_a_failure_is_true_but_a_verdict_has_no_truth_value() -> None:
 
 
 def test_trace_and_verdicts_are_tuples_and_tables() -> None:
+    pytest.importorskip("pandas")
     run = lost_write()
     assert (run.trace, run.verdicts) == (run.record.trace, run.record.verdicts)
     assert run.verdicts.to_pandas()["status"].tolist() == ["unknown", "invalid"]
@@ -103,6 +104,7 @@ def test_trace_and_verdicts_are_tuples_and_tables() -> None:
 
 
 def test_an_empty_table_shows_its_header_and_a_long_one_its_ends() -> None:
+    pytest.importorskip("pandas")
     run = scripted(Standby)
     assert "<th>function</th>" in run.operations._repr_html_()
     assert "no rows" in run.operations._repr_html_()

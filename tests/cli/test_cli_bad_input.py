@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import json
 import os
 import shutil
@@ -99,6 +100,7 @@ def test_every_truncation_of_a_schedule_is_refused(killpoint: Killpoint) -> None
 
 @pytest.mark.parametrize("content", [b"", b"\xff\xfe\x00", b"[]", b"null", b"3", b'"text"', b"{}", b"[" * 100_000, b"\x00" * 5000])
 def test_a_file_that_is_not_a_schedule_is_refused(killpoint: Killpoint, content: bytes) -> None:
+    gc.collect()  # the finalizers of other tests would fail at the depth that nested brackets reach
     Path("bad.json").write_bytes(content)
     assert "bad.json" in complaint(killpoint, "replay", "bad.json")
 

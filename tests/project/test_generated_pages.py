@@ -11,6 +11,7 @@ from project_files import ROOT, named
 
 @pytest.fixture(scope="module")
 def generate():
+    pytest.importorskip("griffe")
     with pytest.MonkeyPatch.context() as patch:
         patch.syspath_prepend(ROOT / "docs")
         module = import_module("generate")
@@ -33,6 +34,7 @@ def test_the_pages_are_current(generate):
 
 
 def test_the_examples_work_with_only_the_documented_names():
+    pytest.importorskip("matplotlib")
     text = "\n".join(path.read_text(encoding="utf-8") for path in sorted((ROOT / "docs/reference/api").iterdir()))
     paths = re.findall(r'^<a id="([\w.]+)"></a>\n\n### ', text, re.MULTILINE)
     # Two modules have a `Call`, and the examples mean this one.

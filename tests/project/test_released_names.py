@@ -33,6 +33,7 @@ def test_the_list_is_frozen():
 
 
 def test_every_released_name_imports():
+    pytest.importorskip("numba")
     modules = {name: import_module(name) for name in RELEASED}
     assert [f"{module}.{name}" for module, names in RELEASED.items() for name in names if not hasattr(modules[module], name)] == []
 
