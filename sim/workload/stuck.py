@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 from ...properties.history import INFO, Operation
 from ..engines.wait_cycles import find_deadlocked, report_cycle
 from ..engines.wait_text import WaitText
+from ..engines.waits import SLEEP
 
 if TYPE_CHECKING:
     from ..machine import Machine
@@ -55,13 +56,18 @@ def is_answered(client: Machine, invoked_at: float) -> bool:
     return 2 * (client.heard_at - invoked_at) > client.world.now - invoked_at
 
 
-def describe_call(client: Machine, function: str) -> list[str]:
-    """Return the stack of a client's call of the operation `function`, and those of the tasks and threads that it waits for."""
+def describe_call(client: Machine, function: str, *, sleeps: bool = True) -> list[str]:
+    """Return the stack of a client's call of the operation `function`, and those of the tasks and threads that it waits for.
+
+    Without `sleeps`, a call that only sleeps has no stack.
+    """
     if client.engine is None:
         return []
     text = WaitText(client.engine.list_waits())
     # A decorated or assigned operation runs under another name.
     waits = text.select_call(function) or text.select_relevant()[::-1]
+    if not sleeps and all(wait.goal is SLEEP for wait in waits):
+        return []
     return text.describe(waits, prefix=f"{client.name}: ")
 
 
@@ -75,8 +81,10 @@ def describe_unanswered(client: Machine, call: Operation) -> list[str]:
             if target is not None and target.role != "client":
                 reached[target.name] = target
     del reached[client.name]
+    # A call that gives up by itself has only slept between its retries.
+    is_cut_off = call.completed_at is None or call.error == "timed out"
     # A refused call does not wait, but the stacks of its host show why that host does not listen.
-    own = describe_call(client, call.function) if call.outcome is INFO else []
+    own = describe_call(client, call.function, sleeps=is_cut_off) if call.outcome is INFO else []
     return own + describe_waits(reached.values(), fold_idle=True)
 
 
