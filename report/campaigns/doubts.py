@@ -145,7 +145,7 @@ def _check_operations(counts: Counts) -> Iterator[Doubt]:
     if counts.needs_calls and not counts.operations:
         yield Doubt("no-calls", Severity.WARNING, "No operation was called.", "Add an @operation with a positive weight.")
     for function, outcomes in sorted(counts.operations.items()):
-        if outcomes.get("ok"):
+        if outcomes.get("ok") or counts.has_failed:  # a failure ends the search early, and has its own report
             continue
         code = "write-never-ok" if function in (counts.writers or ()) else "operation-never-ok"
         if calls := sum(outcomes.values()):
