@@ -8,8 +8,9 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from ...properties.history import Incident, Operation
+from ...properties.verdict import Verdict
 from ...sim.base.frames import is_installed
-from ...sim.engines.stacks import StackEntry, TaskStack, running_stack, task_stacks
+from ...sim.engines.stacks import TaskStack, running_stack, task_stacks
 from ...sim.machine import ProcessHostEngine
 from ...sim.record import Record
 from ...sim.recording.trace import TraceEvent
@@ -18,10 +19,9 @@ from ...sim.scenario import Scenario
 from ...sim.schedule import Call
 from ...sim.workload.stuck import describe_unanswered, is_answered
 from ...sim.world import World
-from .hung_call import add_call_stack, find_hung_call
 from .recording import observe_run
 
-__all__ = ["annotate_run"]
+__all__ = ["annotate_run", "find_hung_call"]
 
 _KILLS = ("kill", "power-loss")
 
@@ -47,8 +47,27 @@ def annotate_run(record: Record, scenario: type[Scenario]) -> Record:
         return record
     strikes = tuple(replace(strike, sites=observer.sites[strike.index]) for strike in record.strikes)
     if hung is not None:
-        record = replace(record, verdicts=tuple(add_call_stack(each, hung, observer.call_stack) for each in record.verdicts))
+        record = replace(record, verdicts=tuple(_add_call_stack(each, hung, observer.call_stack) for each in record.verdicts))
     return replace(record, trace=record.trace or again.trace, asked=again.asked, strikes=strikes)
+
+
+def find_hung_call(record: Record) -> Operation | None:
+    """Return the first call that a verdict blames for making no progress, unless it ended at once."""
+    calls = (call for verdict in record.verdicts for call in record.history.operations if _blames(verdict, call))
+    return next((call for call in calls if call.completed_at != call.invoked_at), None)
+
+
+def _add_call_stack(verdict: Verdict, call: Operation, stack: list[str]) -> Verdict:
+    """Put `stack` directly below the call in the evidence of a verdict that blames it.  Return other verdicts unchanged."""
+    evidence = verdict.evidence
+    if evidence is None or not _blames(verdict, call):
+        return verdict
+    return replace(verdict, evidence=replace(evidence, lines=(*evidence.lines[:1], *stack, *evidence.lines[1:])))
+
+
+def _blames(verdict: Verdict, call: Operation) -> bool:
+    evidence = verdict.evidence
+    return evidence is not None and call.id in evidence.operations[:1] and evidence.category in ("no-progress", "in-flight")
 
 
 class _StackObserver(Observer):
@@ -66,7 +85,7 @@ class _StackObserver(Observer):
         if hung is not None and event.index == hung.invoked:
             self._client = str(event.host)
             if hung.completed_at is not None:
-                look_before(world, hung.completed_at, self._keep_call_stack)
+                look_before(world, hung.completed_at, self._keep_call_stack)  # the timeout unwinds the stack
         elif hung is not None and event.kind == "complete" and event.cause == hung.invoked:
             if is_answered(world.machines[self._client], hung.invoked_at):
                 self.call_stack = []
@@ -101,9 +120,5 @@ def _locate(stacks: list[TaskStack]) -> tuple[str, ...]:
     """Return the innermost line of the user's own code in each stack.  If no stack has one, return lines of installed packages."""
     own = [[entry for entry in stack.entries if not is_installed(entry.frame.f_code.co_filename)] for stack in stacks]
     innermost = [entries[-1] for entries in own if entries] or [stack.entries[-1] for stack in stacks]
-    return tuple(dict.fromkeys(map(_format_entry, innermost)))
-
-
-def _format_entry(entry: StackEntry) -> str:
-    code = entry.frame.f_code
-    return f"{Path(code.co_filename).name}:{entry.line} in {code.co_name}"
+    places = ((entry.frame.f_code, entry.line) for entry in innermost)
+    return tuple(dict.fromkeys(f"{Path(code.co_filename).name}:{line} in {code.co_name}" for code, line in places))

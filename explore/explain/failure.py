@@ -15,6 +15,7 @@ import msgspec
 
 from ...properties.graph_check import GraphCheck
 from ...report.failures.crash_report import CrashReport, crash_report_lines, suggestion_lines
+from ...report.failures.exceptions import exception_lines, fit_exceptions
 from ...report.failures.fitting import abridge_line, fit_lines, wrap_line
 from ...report.failures.notes import note_lines
 from ...report.failures.races import RaceReport, race_report_lines
@@ -55,13 +56,13 @@ _WAIT_SHARE, _LEAST = 1 / 3, 5.0
 
 _HEIGHT = 34
 """The lines of a short report.  With the commands and the summary of the search, a failure then takes 40."""
-_ROOMS = {"violation": 14, "schedule": 12, "story": 20, "races": 24, "output": 6, "files": 12, "causes": 12, "notes": 10}
+_ROOMS = {"violation": 14, "raised": 7, "schedule": 12, "story": 20, "races": 24, "output": 6, "files": 12, "causes": 12, "notes": 10}
 """The most lines of each section of a short report."""
 _CUTS = (
     {"output": 3, "files": 5, "violation": 8, "story": MAIN_ROWS + 3, "schedule": 8, "notes": 6, "races": 14},
-    {"files": 2, "violation": 5, "story": MAIN_ROWS, "output": 1, "schedule": 6, "notes": 4, "causes": 7},
+    {"files": 2, "violation": 5, "story": MAIN_ROWS, "output": 1, "raised": 5, "schedule": 6, "notes": 4, "causes": 7},
     {"files": 1, "violation": 3, "schedule": 4, "notes": 2, "story": 6, "races": 9, "causes": 4},
-    {"notes": 1, "schedule": 3, "story": 3, "races": 5, "violation": 2},
+    {"notes": 1, "raised": 3, "schedule": 3, "story": 3, "races": 5, "violation": 2},
 )
 """The sizes to which the sections are cut, in this order, until the report fits."""
 _NO_ACTION = "    (no action is needed)"
@@ -102,6 +103,7 @@ class FailureReport(msgspec.Struct, frozen=True):
         if self.is_short(verbose=verbose):
             return self._fit(heading, story, evidence=evidence)
         lines = failing_lines(record) if evidence else []
+        lines += exception_lines(self.story)
         if heading is not None:
             lines += [f"{heading}:", *(run_lines(record) or [_NO_ACTION])]
         lines += story_lines(story, self.statement_report)
@@ -120,7 +122,7 @@ class FailureReport(msgspec.Struct, frozen=True):
         if not evidence:
             del sections["violation"]
         if self.failed_start:
-            del sections["story"], sections["output"]
+            del sections["story"], sections["raised"], sections["output"]
         parts = {name: fit(_ROOMS[name]) for name, fit in sections.items()}
         for cuts in _CUTS:
             for name, least in cuts.items():
@@ -149,6 +151,7 @@ class FailureReport(msgspec.Struct, frozen=True):
 
         return {
             "violation": partial(fit_violation, record),
+            "raised": partial(fit_exceptions, self.story),
             "schedule": fit_actions,
             "story": partial(fit_story, story) if story else partial(fit_lines, statement_report_lines(table)),
             "races": partial(fit_races, self.race_report),

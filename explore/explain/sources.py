@@ -12,10 +12,11 @@ from typing import TYPE_CHECKING
 import trio
 
 from ...report.failures.crash_report import SourceLine
-from ...sim.base.frames import is_installed, is_program, strip_site_packages, walk_frames
+from ...sim.base.frames import is_installed, strip_site_packages, walk_frames
 from ...sim.engines.stacks import running_stack
 from ...sim.threaded import find_host_thread
 from ...sim.trio_engine import TrioEngine
+from .races.files import is_observed
 
 if TYPE_CHECKING:
     from ...sim.machine import Machine
@@ -23,9 +24,7 @@ if TYPE_CHECKING:
 __all__ = ["current_source"]
 
 _RUN_SYNC = inspect.unwrap(trio.to_thread.run_sync).__code__
-_ROOTS = Path(__file__).parents[2], Path(__file__).resolve().parents[2]
-_OURS = tuple(f"{root.as_posix()}/{name}/" for root in _ROOTS for name in ("explore", "properties", "report", "testing"))
-"""Killpoint's folders that `is_program` accepts.  The bundled systems are not among them, because they are programs under test."""
+_ROOT = Path(__file__).parents[2]
 
 
 def current_source(machine: Machine, folder: str, driver: int) -> SourceLine | None:
@@ -37,7 +36,7 @@ def current_source(machine: Machine, folder: str, driver: int) -> SourceLine | N
         return None
     stack = running_stack()
     frames = [*_waiting_frames(machine, driver), *(entry.frame for entry in (stack.entries if stack else ()))]
-    frames = [frame for frame in frames if _is_users(frame)]
+    frames = [frame for frame in frames if is_observed(frame.f_code.co_filename)]
     if not frames:
         return None
     own = next((frame for frame in reversed(frames) if not is_installed(frame.f_code.co_filename)), frames[-1])
@@ -51,18 +50,14 @@ def _waiting_frames(machine: Machine, driver: int) -> list[FrameType]:
     # Until the thread first blocks, its task is still on the stack of the thread that drives the world.
     driving = walk_frames(sys._current_frames()[driver])
     stacks = [list(takewhile(lambda frame: frame.f_code is not TrioEngine.slice.__code__, driving))[::-1]]
-    if not any(map(_is_users, stacks[0])):
+    if not any(is_observed(frame.f_code.co_filename) for frame in stacks[0]):
         stacks = [[frame for frame, _ in task.iter_await_frames()] for task in machine.engine.tasks()]
         stacks = [frames for frames in stacks if any(frame.f_code is _RUN_SYNC for frame in frames)]
     return stacks[0] if len(stacks) == 1 else []
 
 
-def _is_users(frame: FrameType) -> bool:
-    return is_program(frame.f_code.co_filename) and not frame.f_code.co_filename.startswith(_OURS)
-
-
 def _make_source_line(frame: FrameType, folder: str, caller: SourceLine | None = None) -> SourceLine:
     name = strip_site_packages(frame.f_code.co_filename)
-    if name.startswith(bundled := f"{_ROOTS[0].as_posix()}/model/"):
+    if name.startswith(bundled := f"{_ROOT.as_posix()}/model/"):
         name = f"killpoint/model/{name.removeprefix(bundled)}"
     return SourceLine(name.removeprefix(f"{folder}/"), frame.f_lineno, frame.f_code.co_name, caller)

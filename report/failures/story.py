@@ -13,7 +13,7 @@ from ..formatting import clean, format_count, seconds, short
 from .fitting import WIDTH, wrap_line
 from .statements import StatementReport, statement_report_lines
 
-__all__ = ["MAIN_ROWS", "SourceLine", "Story", "StoryRow", "fact_lines", "fit_story", "story_heading", "story_lines"]
+__all__ = ["MAIN_ROWS", "RaisedError", "SourceLine", "Story", "StoryRow", "fact_lines", "fit_story", "story_heading", "story_lines"]
 
 MAIN_ROWS = 12
 """The most rows of a short report."""
@@ -34,6 +34,20 @@ class SourceLine(Struct, frozen=True):
 
     def __str__(self) -> str:
         return f"{name_cells(PurePath(self.file).name)}:{self.line} {self.function}"
+
+
+class RaisedError(Struct, frozen=True):
+    """An exception of the type `kind` in the code of `host`, which occurred `times` times until `time`."""
+
+    time: float
+    host: str
+    kind: str
+    message: str
+    stack: tuple[SourceLine, ...]
+    """The program's frames that it passed, innermost first."""
+    ends_loop: bool = False
+    """Whether the last frame was the loop of a task or thread, and then ended."""
+    times: int = 1
 
 
 class StoryRow(Struct, frozen=True):
@@ -96,6 +110,10 @@ class Story(Struct, frozen=True):
     """The number of events in the whole trace."""
     values: tuple[str, ...] = ()
     """The keys and values that a shortened statement must still show, the most important first."""
+    exceptions: tuple[RaisedError, ...] = ()
+    """The last distinct exceptions before a stall."""
+    asserted: str = ""
+    """The variables of the `assert` that crashed a host, with their values."""
 
     def list_main_rows(self, limit: int = MAIN_ROWS) -> list[tuple[int, StoryRow]]:
         """Return the `limit` most important rows with their numbers, in time order."""

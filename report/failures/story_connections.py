@@ -253,7 +253,8 @@ def _describe_losses(end: _End, peer: _End) -> Iterator[ConnectionRow]:
             fate = f"which {_LOSSES.get(str(write.fate.detail['why']), 'loses it')}; it does not arrive"
         elif write.is_discarded and peer.gone is not None:
             verb = "closed" if peer.closed is not None else "lost"
-            fate = f"which {peer.host} {verb} at {seconds(peer.gone.time)}; the data is discarded with a reset"
+            when = "before the data arrived" if peer.gone.time > write.send.time else f"at {seconds(peer.gone.time)}"
+            fate = f"which {peer.host} {verb} {when}; the data is discarded with a reset"
         else:
             continue
         text = f"writes {describe_message(write.send, 40)} to {end.name}, {fate}"

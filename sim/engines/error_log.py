@@ -24,7 +24,7 @@ from .host_errors import NO_REFUSAL, REFUSAL_MARK, Crash, locate, unwrap_group
 if TYPE_CHECKING:
     from .engine import EngineHost
 
-__all__ = ["ErrorLog", "describe_crash"]
+__all__ = ["ErrorLog", "describe_crash", "read_message"]
 
 _OPTIONAL = (errno.ENOSYS, errno.ENOPROTOOPT)
 """The errors with which real kernels refuse a call or an option that they lack.  A program must cope with them."""
@@ -40,6 +40,7 @@ class ErrorLog:
 
     Attributes:
         counts: How often each (handling, exception, source line) occurred.
+        messages: The last message of each counted exception.
         tails: The writes that left the old end of a file.
         tolerated: The types, or names of types, that may reach an event loop's exception handler or a log.
         tolerated_refusals: The refused calls that are neither counted nor cast doubt on a failure.
@@ -49,6 +50,7 @@ class ErrorLog:
 
     def __init__(self, tolerated: Collection[type[BaseException] | str], tolerated_refusals: Collection[str]) -> None:
         self.counts: Counter[tuple[Handling, str, str]] = Counter()
+        self.messages: dict[tuple[Handling, str, str], str] = {}
         self.tails = TailLog()
         self.tolerated = tolerated
         self.tolerated_refusals = tolerated_refusals
@@ -61,10 +63,12 @@ class ErrorLog:
         """Call `callback` with each exception that becomes a crash."""
         self._on_report = callback
 
-    def count(self, handling: Handling, error: BaseException) -> None:
-        """Count an exception at the line that raised it."""
+    def count(self, handling: Handling, error: BaseException, where: str = "") -> None:
+        """Count an exception at `where`, or else at the line that raised it."""
         error = unwrap_group(error)
-        self.counts[handling, type(error).__name__, locate(error)] += 1
+        key = handling, type(error).__name__, where or locate(error)
+        self.counts[key] += 1
+        self.messages[key] = read_message(error)
 
     def summarize(self) -> tuple[HandledError, ...]:
         """Return the counts for a record."""
@@ -140,6 +144,12 @@ def describe_crash(error: BaseException, remark: str = "") -> Crash:
     if remark:
         message = f"{message} ({remark})".lstrip()
     return Crash(type(error).__name__, message, where, tuple(line.rstrip() for line in lines))
+
+
+def read_message(error: BaseException) -> str:
+    """Return the texts and numbers among an exception's arguments.  Unlike `str`, this runs none of the program's code."""
+    arguments = vars(BaseException)["args"].__get__(error)
+    return ", ".join(str(each) for each in arguments if type(each) is str or (type(each) is int and each.bit_length() <= 64))
 
 
 def _format_message(error: BaseException) -> str:

@@ -68,7 +68,7 @@ class _Stall:
 
     Attributes:
         is_provisional: Whether the rounds have stopped early, for the control run.
-        symptoms: The hosts' own errors, or else their stacks.
+        symptoms: The hosts' own errors, and their stacks.
         overtime: The rounds after the deadline.
         restarted: A last round with restarted clients.
     """
@@ -168,6 +168,8 @@ class HangCheck:
         stall.symptoms = symptoms.describe()
         if not stall.symptoms and not any(result.has_reply for result in self._excuses.list_unexcused(stall.rounds[-1])):
             stall.symptoms = describe_waits([each for each in world.machines.values() if each.role != "client"], fold_idle=True)
+        else:  # the errors come last, because a short report leaves out the middle
+            stall.symptoms = symptoms.describe_background() + stall.symptoms
         for start in (factor * deadline for factor in _OVERTIME if not is_glance()):
             if caller.wait(began + start - world.now, _OPTIONAL_WORK):
                 stall.overtime.append(self._rounds.call_long(caller, Round(start)))

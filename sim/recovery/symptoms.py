@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ...properties.history import Event, Incident
+from ..engines.wait_text import WaitText
+from ..engines.waits import IDLE, JOIN, SLEEP
 from ..record import Handling
 from ..recording.last_output import list_last_output
 from ..world import World
@@ -33,9 +35,23 @@ class Symptoms:
                 lines.append(f"{event.host} crashed with {crash['error']}: {crash['message']} at {crash['where']}")
         for (handling, error, where), times in (world.errors.counts - self._counts).most_common(_MOST_ERRORS):
             if handling in (Handling.LOGGED, Handling.TOLERATED, Handling.UNRETRIEVED, Handling.RESTARTED):
-                lines.append(f"{handling} {times} times: {error} at {where}")
+                message = world.errors.messages.get((handling, error, where))
+                lines.append(f"{handling} {times} times: {error} at {where}" + (f": {message}" if message else ""))
         for name in world.system:
             if not world.machines[name].alive:
                 output = list_last_output(name, (), world.event_log.logs)
                 lines.append("; its last output: ".join([f"{name} is not running", *output[-1:]]))
         return list(dict.fromkeys(lines))
+
+    def describe_background(self) -> list[str]:
+        """Return the stacks of the tasks and threads that wait in the middle of their work, and then a line for each that sleeps."""
+        lines, sleepers = [], []
+        for machine in self._world.machines.values():
+            if machine.role == "client" or machine.engine is None or machine.processes is not None:
+                continue
+            text = WaitText(machine.engine.list_waits())
+            waits = text.select_relevant()
+            lines += text.describe([wait for wait in waits if wait.goal not in (*IDLE, JOIN)], prefix=f"{machine.name}: ")
+            summaries = (text.summarize_idle(wait) for wait in waits if wait.goal is SLEEP)
+            sleepers += [f"{machine.name}: {summary}" for summary in summaries if summary]
+        return lines + list(dict.fromkeys(sleepers))

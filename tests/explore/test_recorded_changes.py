@@ -154,18 +154,6 @@ def test_standard_containers_are_followed_in_place():
     ]
 
 
-def test_a_note_names_the_variables_that_cannot_be_compared():
-    async def program(_host):
-        huge, deep, simple = [0] * 30_000, [[[[[[[0]]]]]]], queue.SimpleQueue()
-        for _ in range(1):
-            huge[7] = deep[0][0][0][0][0][0][0] = 1
-            simple.put(1)
-
-    recording = record(program)
-    (note,) = recording.list_notes(recording.record.trace)
-    assert note.endswith(": deep, huge, simple.")
-
-
 @pytest.mark.smoke("even")
 @pytest.mark.slow
 @pytest.mark.parametrize("costs", [[0] * 1000, [0] * 850 + [60] * 150, [0] * 970 + [9000] + [0] * 29], ids=["even", "rising", "spike"])

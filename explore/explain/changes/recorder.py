@@ -11,13 +11,14 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from itertools import groupby
-from types import CodeType, FrameType
-from typing import Any, NamedTuple
+from types import CodeType, FrameType, TracebackType
+from typing import Any, NamedTuple, TypeVar
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from ....properties.history import Incident
+from ....report.failures.exceptions import Sighting, sight_exception
 from ....report.failures.story import SourceLine
 from ....report.formatting import seconds
 from ....sim.base.frames import is_installed
@@ -33,7 +34,7 @@ from ..races.files import is_observed
 from ..races.instructions import trace_all_threads
 from ..recording import observe_run
 from .places import Layouts, Place, Scope
-from .snapshots import MISSING, Copier, Node
+from .snapshots import MISSING, Copier, Node, describe_change, is_opaque
 from .standard_types import QUEUES
 from .statements import Path, Statement, index_statements
 from .windows import SHORTEST_ENDING, Windows
@@ -48,7 +49,7 @@ _LARGE_WORK = 400_000
 _RETRIES = SHORTEST_ENDING, 10
 """The fewest events of each further run that records the end."""
 _LISTED = 3
-"""The most periods or variables in a note."""
+"""The most periods in a note."""
 _DRIVERS = re.compile(
     r"-packages/(?:redis|valkey|psycopg2?|asyncpg|pg8000|celery|kombu|vine|httpx|httpcore|h11|requests|urllib3|anyio/_backends)/"
 )
@@ -60,6 +61,7 @@ _REPEATS = 3
 _MILESTONES = frozenset({"strike", "restart", "heal", "resume", "invoke"})
 _FAULT_ENDS = frozenset({"restart", "heal", "resume"})
 _OUTPUTS = frozenset({"send", "disk", "observe"})
+_Entry = TypeVar("_Entry", "Effect", Sighting)
 
 
 class Effect(Struct, frozen=True):
@@ -92,7 +94,7 @@ class Change(Effect, frozen=True):
 
 
 class Decision(Effect, frozen=True):
-    """The outcome of a condition, or the result of a function if `condition` is empty.  `key` is its key in `Recording.decided`."""
+    """The outcome of a condition, or the result of a method if `condition` is empty.  `key` is its key in `Recording.decided`."""
 
     condition: str
     outcome: object
@@ -119,17 +121,19 @@ class Recording:
         stopped_at: The virtual time at which the limit ended the recording, or None.
         skipped: The events after which the code was not recorded, or only in part.
         without_packages: The events after which installed packages were not recorded.
-        unseen: The user's variables that may have changed in a part that was not copied.
+        sightings: The exceptions, once for each frame that they reached.
+        asserted: The variables of each host's last failed `assert`.
     """
 
-    record: Record
+    record: Record = field(init=False)
     effects: list[Effect] = field(default_factory=list)
     decided: Counter[tuple[object, ...]] = field(default_factory=Counter)
     work: int = 0
     stopped_at: float | None = None
     skipped: set[int] = field(default_factory=set)
     without_packages: set[int] = field(default_factory=set)
-    unseen: set[str] = field(default_factory=set)
+    sightings: list[Sighting] = field(default_factory=list)
+    asserted: dict[str | None, str] = field(default_factory=dict)
 
     @property
     def changes(self) -> list[Change]:
@@ -143,26 +147,25 @@ class Recording:
             notes.append(f"Variables were not recorded {periods}, because the hosts run too much code.")
         if periods := _describe_periods(trace, self.without_packages - self.skipped):
             notes.append(f"Installed packages were not recorded {periods}, because they run too much code.")
-        if self.unseen:
-            names = ", ".join(sorted(self.unseen)[:_LISTED])
-            if len(self.unseen) > _LISTED:
-                names += f" and {len(self.unseen) - _LISTED} more"
-            notes.append(f"Changes may be missing where a value is too large, deep or opaque to copy: {names}.")
         return notes
 
     def fill_gaps(self, other: Recording) -> None:
         """Take the events that another recording of the same run has more completely."""
         better = (self.skipped | (self.without_packages - other.without_packages)) - other.skipped
-        kept = [effect for effect in self.effects if effect.index not in better]
-        added = [effect for effect in other.effects if effect.index in better]
-        self.effects = sorted(kept + added, key=lambda effect: effect.index)
+        self.effects = _splice(self.effects, other.effects, better)
+        self.sightings = _splice(self.sightings, other.sightings, better)
+        self.asserted |= other.asserted
         self.decided += other.decided
         self.work += other.work
         self.skipped -= better
         self.without_packages = (self.without_packages - better) | (other.without_packages & better)
-        self.unseen |= other.unseen
         if other.stopped_at is None:
             self.stopped_at = None
+
+
+def _splice(own: list[_Entry], others: list[_Entry], events: set[int]) -> list[_Entry]:
+    entries = [each for each in own if each.index not in events] + [each for each in others if each.index in events]
+    return sorted(entries, key=lambda each: each.index)
 
 
 def _describe_periods(trace: Sequence[TraceEvent], events: set[int]) -> str:
@@ -197,6 +200,7 @@ class _Call:
     statement: Statement | None = None
     watched: tuple[tuple[Path, int, tuple[int, str]], ...] = ()
     raised: bool = False
+    in_loop: Sighting | None = None
 
 
 class ChangeRecorder(Observer):
@@ -210,9 +214,7 @@ class ChangeRecorder(Observer):
         self._windows = windows
         self._allowance = 0.0
         self._is_over = False
-        self._skipped_events: set[int] = set()
-        self._without_packages: set[int] = set()
-        self._unseen: set[str] = set()
+        self._recording = Recording()
         self._decisions = decisions
         self._since = since
         self._limit = limit
@@ -220,8 +222,6 @@ class ChangeRecorder(Observer):
         self._layouts = Layouts()
         self._copier = Copier(self._layouts)
         self._large_copier = Copier(self._layouts)
-        self._effects: list[Effect] = []
-        self._decided: Counter[tuple[object, ...]] = Counter()
         self._recent: Counter[tuple[object, ...]] = Counter()
         self._skipped: set[object] = set()
         self._files: dict[str, dict[int, Statement]] = {}
@@ -229,7 +229,6 @@ class ChangeRecorder(Observer):
         self._calls: dict[int, _Call] = {}
         self._latest: dict[tuple[int, str], _Copy] = {}
         self._call_count = 0
-        self._stopped_at: float | None = None
         self._error: Exception | None = None
 
     def run(self, schedule: Schedule, scenario: type[Scenario], *, check_hangs: bool = False) -> Recording | None:
@@ -245,16 +244,8 @@ class ChangeRecorder(Observer):
             return None
         if self._error is not None:
             raise self._error
-        return Recording(
-            record,
-            self._effects,
-            self._decided,
-            self._copier.work,
-            self._stopped_at,
-            self._skipped_events,
-            self._without_packages,
-            self._unseen,
-        )
+        self._recording.record, self._recording.work = record, self._copier.work
+        return self._recording
 
     def begin(self, world: World) -> None:
         """Start recording."""
@@ -273,11 +264,11 @@ class ChangeRecorder(Observer):
             self._recent.clear()
         elif event.kind in _OUTPUTS and self._is_recording() and self._world.running.name == event.host:
             data = world.event_log.written if event.kind == "disk" else b""
-            self._effects.append(Output(*self._locate(sys._getframe(1)), event, bytes(data[:TRACED_BYTES])))
+            self._recording.effects.append(Output(*self._locate(sys._getframe(1)), event, bytes(data[:TRACED_BYTES])))
 
     def _allot_work(self, index: int) -> None:
         """Decide whether the code after an event is recorded."""
-        if self._stopped_at is not None or index < self._since:
+        if self._recording.stopped_at is not None or index < self._since:
             self._allowance = 0
         elif self._windows is None:
             self._allowance = self._limit
@@ -285,16 +276,16 @@ class ChangeRecorder(Observer):
             self._allowance = self._windows.enter(index, self._copier.work)
         if self._copier.work >= self._allowance and self._world is not None:
             self._skip_event()
-        elif self._without_packages:
-            self._without_packages.add(index)
+        elif self._recording.without_packages:
+            self._recording.without_packages.add(index)
 
     def _skip_event(self) -> None:
         """Record nothing until the next event, or nothing more if the limit is reached."""
         self._allowance = 0
-        self._skipped_events.add(self._world.event_log.index)
+        self._recording.skipped.add(self._world.event_log.index)
         self._calls.clear()  # a waiting statement would be blamed for the changes that were skipped
-        if self._copier.work >= self._limit and self._stopped_at is None:
-            self._stopped_at = self._world.now
+        if self._copier.work >= self._limit and self._recording.stopped_at is None:
+            self._recording.stopped_at = self._world.now
             self._mark_cut()
 
     def _mark_cut(self) -> None:
@@ -311,7 +302,7 @@ class ChangeRecorder(Observer):
 
     def on_change(self, change: Change, _place: Place) -> None:
         """Record a change."""
-        self._effects.append(change)
+        self._recording.effects.append(change)
 
     def _is_recording(self) -> bool:
         world = self._world
@@ -329,10 +320,10 @@ class ChangeRecorder(Observer):
             return None
         if self._is_over:
             sys.settrace(None)  # the probes for hangs can take far longer than the run
-        if self._world is None or self._stopped_at is not None:
+        if self._world is None or self._recording.stopped_at is not None:
             return None
         if self._copier.work > _PACKAGES_SHARE * self._limit and is_installed(code.co_filename):
-            self._without_packages.add(self._world.event_log.index)
+            self._recording.without_packages.add(self._world.event_log.index)
             self._mark_cut()
             return None
         return self._trace if self.watches(code) else None
@@ -348,8 +339,9 @@ class ChangeRecorder(Observer):
                     self._leave(frame, call, argument)
                 elif event == "exception":
                     call.raised = not issubclass(argument[0], StopIteration | StopAsyncIteration)
+                    self._sight(frame, call, argument[1], argument[2])
         except RecursionError:  # the program is about to reach the limit itself
-            self._stopped_at, self._allowance = self._world.now, 0
+            self._recording.stopped_at, self._allowance = self._world.now, 0
         except Exception as error:  # noqa: BLE001  # raised here, it would be a crash of the host
             self._error, self._world = error, None
         return self._trace
@@ -389,9 +381,30 @@ class ChangeRecorder(Observer):
             return
         if call.function.code is code:
             self._finish(frame, call, 0)
-            if call.statement is not None and call.statement.returns and not call.raised:
+            is_method = code.co_varnames[:1] == ("self",)  # a plain function is usually a helper, whose result shows no state
+            if is_method and call.statement is not None and call.statement.returns and not call.raised:
                 self._decide(frame, call, call.statement, result)
+            if call.in_loop is not None and call.in_loop.error.time == self._world.now:
+                call.in_loop.ends_loop = len(self._locate(frame)[-1]) == 1 and not call.raised
         del self._calls[id(frame)]
+
+    def _sight(self, frame: FrameType, call: _Call, error: BaseException, link: TracebackType | None) -> None:
+        """Record an exception that has reached a frame."""
+        world, statement = self._world, call.statement
+        sighting = sight_exception(error, link, world.running.name, world.event_log.index, world.now) if self._decisions else None
+        if sighting is None:
+            return
+        self._recording.sightings.append(sighting)
+        self._copier.work += _FRAME_WORK * len(sighting.error.stack)
+        if statement is not None and statement.function.has_loop:
+            call.in_loop = sighting
+        if statement is not None and sighting.error.kind == "AssertionError" and len(sighting.error.stack) == 1:
+            known = [(name, value) for name, value in self._copy_operands(frame, call, statement, 2) if value != MISSING]
+            texts = (describe_change(name, MISSING, value) for name, value in known if not is_opaque(value))
+            self._recording.asserted[world.running.name] = ", ".join(texts)
+
+    def _copy_operands(self, frame: FrameType, call: _Call, statement: Statement, depth: int) -> tuple[tuple[str, object], ...]:
+        return tuple((".".join(path), self._copier.copy(call.function.scope.find(frame, path).value, depth)) for path in statement.operands)
 
     def _watch(self, frame: FrameType, call: _Call, statement: Statement) -> None:
         """Copy the variables that a statement may change, except for temporary locals."""
@@ -445,10 +458,8 @@ class ChangeRecorder(Observer):
         old, new = before.snapshot, after.snapshot
         code = call.function.code
         if old is new or old == new:
-            if not after.is_complete:
-                if not is_installed(code.co_filename):
-                    self._unseen.add(".".join(path))
-            elif place.kind != "local" and isinstance(new, Node) and new.kind != "object" and new.items and not call.raised:
+            is_filled = isinstance(new, Node) and new.kind != "object" and bool(new.items)
+            if is_filled and after.is_complete and place.kind != "local" and not call.raised:
                 self._decide(frame, call, statement, place.value, unchanged=".".join(path))
             return
         if place.kind == "attribute":
@@ -457,7 +468,7 @@ class ChangeRecorder(Observer):
         else:
             variable = f"{place.name} in {code.co_name}" if place.kind == "local" else place.name
             is_own = place.kind != "global" and place.name in statement.function.lasting and place.name not in code.co_freevars
-            if is_own and self._skipped_events:  # the call may have begun unseen
+            if is_own and self._recording.skipped:  # the call may have begun unseen
                 is_own = statement in statement.function.outside_loops
             initial = old == MISSING or (is_own and call.began == self._world.now)
         self.on_change(Change(*self._locate(frame, statement.line), ".".join(path), variable, old, new, initial), place)
@@ -466,17 +477,15 @@ class ChangeRecorder(Observer):
         if not self._decisions:
             return
         key = statement, outcome if type(outcome) is bool else None
-        self._decided[key] += 1
+        self._recording.decided[key] += 1
         recent = key, self._world.running.name
         self._recent[recent] += 1
         if self._recent[recent] > _REPEATS:
             return
-        paths = statement.operands if unchanged or type(outcome) is bool else ()
-        operands = tuple((".".join(path), self._copier.copy(call.function.scope.find(frame, path).value, 1)) for path in paths)
+        operands = self._copy_operands(frame, call, statement, 1) if unchanged or type(outcome) is bool else ()
         condition = statement.text if statement.body or unchanged else ""
-        self._effects.append(
-            Decision(*self._locate(frame, statement.line), condition, self._copier.copy(outcome), operands, key, unchanged)
-        )
+        decision = Decision(*self._locate(frame, statement.line), condition, self._copier.copy(outcome), operands, key, unchanged)
+        self._recording.effects.append(decision)
 
     def _locate(self, frame: FrameType | None, line: int = 0) -> tuple[float, int, str, int, int, tuple[SourceLine, ...]]:
         """Return the fields of an `Effect`.  `line` replaces the line of the innermost frame."""

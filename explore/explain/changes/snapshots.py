@@ -15,7 +15,7 @@ from ....report.formatting import short
 from ....sim.cpython.operands import EMPTY
 from ....sim.state import FROZEN_DICTS
 from .places import Layouts
-from .standard_types import BUFFERS, QUEUES, UNREADABLE, WRAPPERS, format_standard, read_content
+from .standard_types import BUFFERS, QUEUES, WRAPPERS, format_standard, read_content
 
 __all__ = ["MISSING", "Copier", "Node", "describe_change", "format_snapshot", "is_opaque", "list_leaves"]
 
@@ -79,7 +79,7 @@ class Copier:
         """Return True for an instance of one of the standard library's containers."""
         if issubclass(type(value), _CONTAINERS + BUFFERS):
             return True
-        return any(base in WRAPPERS or base in QUEUES or base in UNREADABLE for base in self._layouts.find(type(value)).ancestry)
+        return any(base in WRAPPERS or base in QUEUES for base in self._layouts.find(type(value)).ancestry)
 
     def copy_large(self, value: object) -> object:
         """Copy a value with its large containers.  Return `EMPTY` if that would exceed `_LARGEST_COPY`."""
@@ -123,7 +123,6 @@ class Copier:
         if origin in WRAPPERS and depth >= 0:
             return self.copy(self._layouts.read(value, WRAPPERS[origin]), depth - 1)
         if origin not in QUEUES and _is_runtime(layout.module):
-            self.omitted += origin in UNREADABLE
             return Node("opaque", layout.name)
         if depth <= 1:
             self.omitted += 1

@@ -8,7 +8,7 @@ from decimal import Decimal
 from io import BytesIO, StringIO
 from typing import Any
 
-__all__ = ["BUFFERS", "QUEUES", "UNREADABLE", "WRAPPERS", "format_standard", "read_content"]
+__all__ = ["BUFFERS", "QUEUES", "WRAPPERS", "format_standard", "read_content"]
 
 BUFFERS = bytearray, array, BytesIO, StringIO
 QUEUES = {
@@ -24,11 +24,6 @@ WRAPPERS = {
     ("collections", "ChainMap"): "maps",
 }
 """The attribute that holds the content."""
-UNREADABLE = frozenset(
-    {("_queue", "SimpleQueue"), ("queue", "_PySimpleQueue"), ("_weakrefset", "WeakSet")}
-    | {("weakref", "WeakKeyDictionary"), ("weakref", "WeakValueDictionary")}
-)
-"""The containers whose content is not copied."""
 
 _TEXTUAL = frozenset(
     {("uuid", "UUID"), ("fractions", "Fraction")}

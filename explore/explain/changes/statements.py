@@ -19,7 +19,7 @@ _MUTATING_METHODS = MUTATORS | {"frombytes", "fromlist", "get_nowait", "put", "p
 _MUTATING_FUNCTIONS = frozenset(
     {"heappop", "heappush", "heapify", "heappushpop", "heapreplace", "shuffle", "insort", "insort_left", "insort_right"}
 )
-_SIMPLE = ast.Assign, ast.AugAssign, ast.AnnAssign, ast.Delete, ast.Expr, ast.Return
+_SIMPLE = ast.Assign, ast.AugAssign, ast.AnnAssign, ast.Delete, ast.Expr, ast.Return, ast.Assert
 _BLOCKS = "body", "orelse", "finalbody", "handlers", "cases"
 
 

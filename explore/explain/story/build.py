@@ -6,13 +6,16 @@ from collections.abc import Callable, Iterable
 
 from msgspec.structs import replace
 
+from ....report.failures.exceptions import select_exceptions
 from ....report.failures.story import Story
 from ....report.failures.story_connections import drop_wake_ups
 from ....report.formatting import format_count
 from ....report.run_secrets import note_run_secrets
 from ....sim.record import Record
+from ....sim.recovery import is_stall
 from ....sim.rerun import Observer
 from ....sim.scenario import Scenario
+from ..annotate import find_hung_call
 from ..changes.recorder import ChangeRecorder, Recording, record_changes
 from ..recording import observe_run
 from .amnesia import find_amnesia
@@ -87,7 +90,13 @@ def build_story(record: Record, scenario: type[Scenario], stop: Callable[[], boo
     facts += describe_stale_locks(context.trace)
     candidates = [candidate for source in SOURCES for candidate in source(context)]
     rows = select_rows(candidates if limit is None else fold_hosts(candidates), limit)
-    return Story(tuple(rows), tuple(facts), tuple(notes), len(record.trace), list_shown_values(context))
+    story = Story(tuple(rows), tuple(facts), tuple(notes), len(record.trace), list_shown_values(context))
+    if recording is not None and trace[-1].detail.get("error") == "AssertionError":
+        return replace(story, asserted=recording.asserted.get(trace[-1].host, ""))
+    if recording is not None and (is_stall(record) or find_hung_call(record) is not None):
+        since = min((strike.index for strike in record.strikes if strike.struck), default=0)
+        return replace(story, exceptions=select_exceptions(recording.sightings, since, end))
+    return story
 
 
 def _find_named_events(record: Record) -> frozenset[int]:

@@ -101,9 +101,8 @@ def _weigh(detail: Detail, count: int, moves: Mapping[int | str, int], moved: Co
         if item in context.items.values:
             kind, topic = "item", (detail.topic, item, change > 0)
             moved[effect.host, topic] += 1
-            bonus = max(
-                bonus, ITEM / moved[effect.host, topic] ** 0.5 / (2 if isinstance(effect, Output) else 1)
-            )  # it only carries the value
+            share = 0.5 if isinstance(effect, Output) else 1.0  # an output only carries the value
+            bonus = max(bonus, share * ITEM / moved[effect.host, topic] ** 0.5)
     weight += bonus
     if is_installed(effect.stack[0].file) and not isinstance(effect, Output):
         weight *= _INSTALLED

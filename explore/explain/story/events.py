@@ -163,6 +163,7 @@ def propose_messages(context: Context) -> Iterator[Candidate]:
     """Yield the messages that were late, duplicated or lost, and the rare ones that no reaction shows."""
     recorded = context.stacks.keys() | {index for request in context.requests for index in request.events}
     counts = Counter(flight.type for flight in context.flights)
+    states = [event for event in context.trace if event.kind in ("pause", "resume", "restart")]
     for flight in context.flights:
         if flight.end is None or (flight.routine and not flight.irregular):
             continue
@@ -177,5 +178,7 @@ def propose_messages(context: Context) -> Iterator[Candidate]:
         if flight.irregular or context.items.find_in(content):
             weight += RARE
         remark = flight.why or flight.irregular
-        text = f"{'misses' if flight.why else 'receives'} {flight.sender}'s {content}" + (f" ({remark})" if remark else "")
+        state = next((event.kind for event in reversed(states) if event.host == end.host and event.index < end.index), "")
+        verb = "misses" if flight.why else "is paused, and cannot yet read" if state == "pause" else "receives"
+        text = f"{verb} {flight.sender}'s {content}" + (f" ({remark})" if remark else "")
         yield Candidate(_make_row(end, "message", text), {("message", flight.type, bool(remark)): weight})

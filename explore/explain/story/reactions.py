@@ -127,13 +127,8 @@ def _make_row(reaction: _Reaction, shown: list[Detail], flights: dict[int, Arrow
     summary = ""
     for detail in shown:
         text = describe_effect(detail.effect, _list_receivers(reaction, detail, flights))
-        if _is_synced(reaction, detail.effect):
-            text += " and syncs it"
         if detail is main:
             summary = text
-        repeats = sum(other.topic == detail.topic for other in reaction.details)
-        if isinstance(detail.effect, Change) and repeats > 1:
-            text += f", one of {repeats} such changes"
         line = detail.effect.stack[0]
         is_elsewhere = line.function != main.effect.stack[0].function and not isinstance(detail.effect, Output)
         texts.append(f"{text} ({line.function}:{line.line})" if is_elsewhere else text)
@@ -145,15 +140,6 @@ def _make_row(reaction: _Reaction, shown: list[Detail], flights: dict[int, Arrow
     effect = main.effect
     kind = _KINDS.get(main.kind, main.kind)
     return StoryRow(effect.time, effect.index, effect.host, kind, cause, "; ".join(texts), effect.stack, tuple(events), summary=summary)
-
-
-def _is_synced(reaction: _Reaction, write: Effect) -> bool:
-    """Return True if an effect writes to a file that the same reaction then syncs."""
-    if not isinstance(write, Output) or not write.data:
-        return False
-    later = [effect.event.detail for effect, _, _, _ in reaction.details if isinstance(effect, Output) and effect.index > write.index]
-    syncs = [each["path"] for each in later if each.get("operation") == "fsync" and "path" in each and "failed" not in each]
-    return write.event.detail["path"] in syncs
 
 
 def _describe_trigger(event: TraceEvent, flights: dict[int, Arrow], *, is_alone: bool) -> str:
