@@ -51,7 +51,7 @@ def _note_logged(machine: Machine, error: BaseException) -> None:
         errors.report(machine, assertion, "caught and logged")
     elif mark_seen(error):
         error = unwrap_group(error)
-        errors.counts[Handling.LOGGED, type(error).__name__, _locate(machine, error)] += 1
+        errors.count(Handling.LOGGED, error, _locate(machine, error))
 
 
 def _locate(machine: Machine, error: BaseException) -> str:
