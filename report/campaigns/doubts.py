@@ -145,13 +145,13 @@ def _check_operations(counts: Counts) -> Iterator[Doubt]:
     if counts.needs_calls and not counts.operations:
         yield Doubt("no-calls", Severity.WARNING, "No operation was called.", "Add an @operation with a positive weight.")
     for function, outcomes in sorted(counts.operations.items()):
-        if outcomes.get("ok") or counts.has_failed:  # a failure ends the search early, and has its own report
+        if outcomes.get("ok") or _is_cut_short(counts):
             continue
         code = "write-never-ok" if function in (counts.writers or ()) else "operation-never-ok"
         if calls := sum(outcomes.values()):
             is_void = code == "write-never-ok" and _is_beyond_chance(counts, calls)
             yield Doubt(code, Severity.UNKNOWN if is_void else Severity.WARNING, f"No {function} was ok of {calls:,}.", _SEE_ERRORS)
-        elif not _is_cut_short(counts):
+        else:
             yield Doubt(code, Severity.WARNING, f"No {function} was ok: it was never called.", "Run more schedules, or raise its weight.")
 
 
