@@ -12,8 +12,8 @@ from types import TracebackType
 from msgspec.structs import replace
 
 from ...sim.base.frames import is_program
-from ...sim.base.outcomes import Failed, Unknown
 from ...sim.engines.error_log import read_message
+from ...sim.scenario import Failed, Unknown
 from ..formatting import clean, format_count, seconds
 from .fitting import abridge_line, fit_lines
 from .story import RaisedError, SourceLine, Story
