@@ -286,7 +286,9 @@ def test_finish_calls_the_overrides_of_a_subclass():
     assert called == names
 
 
-def test_only_a_run_that_may_cut_the_power_pays_for_copies_of_synced_data():
+def test_only_a_run_that_may_cut_the_power_pays_for_copies_of_synced_data(monkeypatch):
+    monkeypatch.setattr(Fault, "registry", dict(Fault.registry))
+
     class Own(Kill):
         pass
 
