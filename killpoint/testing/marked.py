@@ -364,7 +364,7 @@ def _exceeds_limit(record: Record) -> bool:
 
 
 def _describe_limit(record: Record) -> str:
-    return "it exceeds a limit of the simulator: " + clean(" ".join(line.strip() for line in failing_lines(record)), 400)
+    return "it exceeds a limit of the simulator: " + clean(" ".join(line.strip() for line in failing_lines(record)), 1000)
 
 
 def _list_handled(record: Record, heading: str, *kinds: Handling) -> str:

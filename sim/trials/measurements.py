@@ -46,7 +46,7 @@ _BOOKKEEPING = ("_", "OLDPWD", "SHLVL", "PYTEST_XDIST_TESTRUNUID", "PYTEST_XDIST
 def _find_process_start() -> float:
     """Return the real Unix time at which this process started, or the present time if that is unknown."""
     if sys.platform == "linux":
-        with suppress(OSError, ValueError, IndexError):
+        with suppress(OSError, ValueError, IndexError, AttributeError):
             ticks = int(Path("/proc/self/stat").read_bytes().rpartition(b")")[2].split()[19])
             return time.time() - time.clock_gettime(time.CLOCK_BOOTTIME) + ticks / os.sysconf("SC_CLK_TCK")
     return time.time()

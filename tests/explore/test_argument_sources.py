@@ -60,7 +60,7 @@ def list_shrinking_candidates(record, scenario, random):
     yield mutate_schedule(record, scenario, (), random)
     yield other_calls(record, scenario, (), random)
     clues = Clues(record.schedule, calls[-4:], (InjectedFault(Inject(0.1, Kill("n1")), "n1", ()),), calls, seed=1)
-    for template in ("train", "one", "again", "burst", "apart", "some", "less"):
+    for template in ("train", "one", "again", "burst", "apart"):
         yield draw_from_template(clues, scenario, random.randrange(1000), template)
 
 

@@ -69,6 +69,9 @@ def test_a_late_reply_is_a_lock_wait_only_with_evidence(sql, end, reply, expecte
     assert wire.rows()[1] == ("b", sql, expected)
 
 
+LOGIN = command("AUTH", "hunter2")  # far from its use, because a page quotes the source around a row
+
+
 def test_a_transaction_ends_with_its_server():
     wire = hold_lock()
     wire.emit("kill", "db")
@@ -306,7 +309,7 @@ class Tickets(Scenario):
     @operation()
     def ticket(self, _client):
         with socket.create_connection(("db", 6379)) as peer:
-            for request in command("AUTH", "hunter2"), command("SET", "<script>", "x" * 1000, "GET"):
+            for request in LOGIN, command("SET", "<script>", "x" * 1000, "GET"):
                 peer.sendall(request)
                 peer.recv(100)
         return (1,)
