@@ -26,8 +26,8 @@ jobs:
             3.11
       - uses: mamba-org/setup-micromamba@v2
       - run: >-
-          sudo apt-get update && sudo apt-get install --yes --no-install-recommends postgresql redis-server pgbouncer
-          mariadb-server zookeeper mosquitto nginx-light memcached haproxy nodejs qemu-user
+          sudo apt-get update && sudo apt-get install --yes --no-install-recommends postgresql redis-server pgbouncer musl-tools golang-go
+          mariadb-server zookeeper mosquitto nginx-light memcached haproxy nodejs etcd-server nats-server rabbitmq-server iproute2 qemu-user
       - run: NIGHTLY=1 .ci/run
 
   platforms:

@@ -395,7 +395,7 @@ def test_runs_that_differ_in_another_process_fail_the_test_that_asks(pytester: p
     monkeypatch.setenv("CI", "true")
     result = pytester.runpytest_subprocess("--killpoint-examples=3", "--killpoint-determinism=4")
     assert result.ret == 1
-    result.stdout.fnmatch_lines(["set_of_strings.py:SetOfStrings: * in two processes under different hash seeds*differ."])
+    result.stdout.fnmatch_lines(["set_of_strings.py:SetOfStrings: * in two processes under different hash seeds*differs."])
     result.stdout.fnmatch_lines(["Schedule * depends on the hash seed*", "*First event that differs:*", "*one *", "*other *"])
     assert result.stdout.str().count("First event that differs") == 1
     refused = pytester.runpytest_subprocess("--killpoint-determinism=-1")
