@@ -14,6 +14,7 @@ from concurrent.futures import Executor
 from contextlib import closing, contextmanager, suppress
 from functools import partial
 from importlib import import_module
+from multiprocessing.connection import Connection
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -22,7 +23,7 @@ import msgspec
 from ...sim.interpose.escapes import VARIABLE as ESCAPES
 from ..catalog import find_scenario
 from ..support.sources import LocalSources, killpoint_digest
-from ..support.workers import Worker, WorkerDiedError, WorkerPool, answer_calls
+from ..support.workers import Job, Worker, WorkerDiedError, WorkerPool, answer_calls
 from .batch import Batch, Campaign, run_for_parent
 
 __all__ = ["Pool", "PoolError", "cluster", "processes"]
@@ -41,6 +42,7 @@ class Pool(msgspec.Struct):
         run: The function to submit.  It takes the arguments of `run_batch`.
         end: Makes all batches stop after their current run.  None if the pool does not support that.
         check: Raises `PoolError` if a batch was produced by different code.  If it is set, call it on every batch.
+        spawn: `Worker.spawn`, for the functions that the executor runs.  The new process has the caller's folder and settings.
     """
 
     executor: Executor
@@ -48,6 +50,7 @@ class Pool(msgspec.Struct):
     run: Callable[[Campaign, int, int], Batch]
     end: Callable[[], None] | None = None
     check: Callable[[Batch], None] | None = None
+    spawn: Callable[..., Worker] = Worker.spawn
 
 
 @contextmanager
@@ -114,7 +117,8 @@ def cluster(address: str, campaign: Campaign, timeout: float = 5.0) -> Iterator[
             except Exception as error:  # noqa: BLE001  # importing a scenario may raise anything
                 raise PoolError(f"the worker {worker} cannot take part: {error}") from None
             check(batch)
-        yield Pool(client.get_executor(pure=False), sum(threads.values()), partial(_run_on_worker, job), check=check)
+        executor = client.get_executor(pure=False)
+        yield Pool(executor, sum(threads.values()), partial(_run_on_worker, job), check=check, spawn=partial(_spawn_child, job))
     finally:
         client.close()
 
@@ -155,8 +159,6 @@ _thread_state = threading.local()
 
 def _run_on_worker(job: _Job, campaign: Campaign, first: int, examples: int) -> Batch:
     """Run a batch in this thread's child process for the job."""
-    if killpoint_digest() != job.killpoint:  # a worker that joined during the campaign
-        raise RuntimeError(_OTHER_KILLPOINT)
     try:
         batch = _child_for(job).call(partial(run_for_parent, campaign, first, examples))
     except WorkerDiedError as error:
@@ -170,17 +172,28 @@ def _child_for(job: _Job) -> Worker:
     children: dict[str, Worker] = vars(_thread_state).setdefault("children", {})
     child = children.pop(job.token, None)
     if child is None or child.has_died():
-        environment = {name: value for name, value in os.environ.items() if name != ESCAPES}
-        if job.escapes:
-            environment[ESCAPES] = job.escapes
-        if job.hash_seed is not None:
-            environment["PYTHONHASHSEED"] = str(job.hash_seed)
-        child = Worker.spawn(answer_calls, env=environment)
-        child.call(partial(enter_folder, job.folder))
+        child = _spawn_child(job, answer_calls)
     children[job.token] = child
     while len(children) > CHILDREN:
         children.pop(next(iter(children))).kill()
     return child
+
+
+def _spawn_child(job: _Job, work: Job, **streams: Any) -> Worker:
+    """Start `work` in a child process that has the caller's folder and settings."""
+    if killpoint_digest() != job.killpoint:  # a worker that joined during the campaign
+        raise RuntimeError(_OTHER_KILLPOINT)
+    environment = {name: value for name, value in os.environ.items() if name != ESCAPES}
+    if job.escapes:
+        environment[ESCAPES] = job.escapes
+    if job.hash_seed is not None:
+        environment["PYTHONHASHSEED"] = str(job.hash_seed)
+    return Worker.spawn(partial(_work_in_folder, job.folder, work), env=environment, **streams)
+
+
+def _work_in_folder(folder: str, work: Job, parent: Connection) -> None:
+    enter_folder(folder)
+    work(parent)
 
 
 def enter_folder(folder: str) -> None:

@@ -23,13 +23,14 @@ from ...sim.processes import Mark, apply_edits, take_marks
 from ...sim.record import Record, Severity
 from ...sim.scenario import Scenario, ScenarioError
 from ...sim.session import run
-from ..campaign.batch import Campaign
+from ..campaign.batch import Batch, Campaign
 from ..campaign.check_timeout import CheckTimer, check_time_limit, monitor_checks
 from ..campaign.coverage import make_empty_tally
 from ..campaign.loop import search
 from ..campaign.sampling_timer import sample_main_thread
 from ..catalog import find_scenario, with_faults, with_persistence
 from ..storage.schedule_files import encode_run
+from ..support.sources import LoadedSources
 
 __all__ = ["Job", "Limit", "Run"]
 
@@ -102,7 +103,7 @@ class Job:
     known_doubts: frozenset[str] | None = None
 
     def execute(self, edits_path: Path, parent: Connection) -> None:
-        """Send a `Run` for each run, and then None.
+        """Send a `Run` for each run, and then None.  An empty `Batch` before and after the runs identifies the code.
 
         Raises:
             AuthorError: The scenario cannot run with this code.
@@ -111,8 +112,10 @@ class Job:
         os.environ["PYTEST_ADDOPTS"] = f"{os.environ.get('PYTEST_ADDOPTS', '')} --assert=plain"
         if self.files is not None:
             apply_edits(self.files, edits_path)
-        campaign = self.campaign
+        campaign, loaded = self.campaign, LoadedSources()
         scenario = with_persistence(with_faults(find_scenario(campaign.scenario), campaign.faults), campaign.persistence)
+        code = scenario.mutant(campaign.mutant).code_digest()
+        parent.send(Batch(0, sources=loaded.update(), code=code))
         timer = CheckTimer(lambda _line: None, limit=check_time_limit(campaign.judging))
         try:
             with monitor_checks(timer), sample_main_thread(timer.enforce_limit, lambda *_: None):
@@ -124,6 +127,7 @@ class Job:
                     self._search(scenario, parent)
         except ScenarioError as error:
             raise AuthorError(str(error)) from error  # its message then reaches the parent in full
+        parent.send(Batch(0, sources=loaded.update(), code=code))
         parent.send(None)
 
     def is_decisive(self, each: Run) -> bool:

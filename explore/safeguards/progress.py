@@ -1,4 +1,4 @@
-"""Keep the results of an unfinished `killpoint safeguards`, so that the same command resumes it."""
+"""Keep the results of `killpoint safeguards`, so that the same command resumes after an interruption."""
 
 from __future__ import annotations
 
@@ -8,12 +8,14 @@ from typing import Self
 import msgspec
 
 from ...properties._support.atomic_write import write_atomically
-from ...report.safeguards import Result
+from ...report.json_text import encode_json
+from ...report.safeguards import Report, Result
+from ..campaign.results import ResultsError
 from .jobs import Run
 
 __all__ = ["Progress"]
 
-_FORMAT = 1
+_FORMAT = "killpoint.safeguards/1"
 
 
 class Progress(msgspec.Struct):
@@ -21,26 +23,58 @@ class Progress(msgspec.Struct):
 
     Attributes:
         key: The digest of the options and the code.
+        report: The report of the last command.  Only a `--results` file has it.
         runs: The runs of the passing search.
         is_searched: Whether that search is complete.
         results: The result of each removal, by the position of its safeguard.
+        notes: The notes on that search.
     """
 
+    format: str
     key: str
-    format: int = _FORMAT
+    report: Report | None = None
     runs: list[Run] = []
     is_searched: bool = False
     results: dict[int, Result] = {}
+    notes: list[str] = []
 
     @classmethod
-    def load(cls, path: Path, key: str) -> Self:
-        """Return the stored progress.  It is empty if the file is missing, damaged, or for other options or code."""
+    def load(cls, path: Path, key: str, *, may_discard: bool) -> Self:
+        """Return the stored progress, which is empty if the file is missing.
+
+        Raises:
+            ResultsError: The file is damaged, or is for other options or code.  With `may_discard`, the progress is empty instead.
+        """
+        try:
+            return cls._read(path, key)
+        except ResultsError:
+            if not may_discard:
+                raise
+        return cls(_FORMAT, key)
+
+    @classmethod
+    def _read(cls, path: Path, key: str) -> Self:
         try:
             stored = msgspec.json.decode(path.read_bytes(), type=cls)
-        except (OSError, msgspec.DecodeError):
-            return cls(key)
-        return stored if (stored.format, stored.key) == (_FORMAT, key) else cls(key)
+        except FileNotFoundError:
+            return cls(_FORMAT, key)
+        except OSError as error:
+            raise ResultsError(f"{path} cannot be read: {error.strerror}; name another file") from None
+        except (msgspec.DecodeError, UnicodeDecodeError):
+            raise ResultsError(f"{path} holds no results of `killpoint safeguards`: name another file") from None
+        if stored.format != _FORMAT:
+            raise ResultsError(f"{path} has the format {stored.format}, but this Killpoint writes {_FORMAT}: name another file")
+        if stored.key != key:
+            raise ResultsError(f"{path} has results of other options or other code: name another file")
+        return stored
 
     def save(self, path: Path) -> None:
-        """Write the file atomically."""
-        write_atomically(path, [msgspec.json.encode(self)])
+        """Write the file atomically.
+
+        Raises:
+            ResultsError: The file cannot be written.
+        """
+        try:
+            write_atomically(path, [encode_json(self)])
+        except OSError as error:
+            raise ResultsError(f"{path} cannot be written: {error.strerror}; fix that and repeat the command") from None

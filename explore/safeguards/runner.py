@@ -10,6 +10,7 @@ from pathlib import Path
 from subprocess import DEVNULL
 from tempfile import NamedTemporaryFile
 
+from ..campaign.batch import Batch
 from ..support.workers import POLL, Worker, WorkerError, wait_for_any
 from .jobs import Job, Run
 
@@ -21,10 +22,11 @@ _PATIENCE = 300.0
 
 @dataclass
 class Ending:
-    """The runs of a job, and the error that ended it early."""
+    """The runs of a job, and the error that ended it early.  `loaded` is an empty batch that identifies the job's code."""
 
     runs: list[Run] = field(default_factory=list)
     error: WorkerError | None = None
+    loaded: Batch | None = None
 
 
 Task = Generator[Job, Ending, None]
@@ -45,6 +47,7 @@ class Runner:
     size: int
     folder: Path
     stop: Callable[[], bool]
+    spawn: Callable[..., Worker] = Worker.spawn
 
     def run(self, tasks: Iterable[Task], on_run: Callable[[Run], None] = lambda _run: None) -> None:
         """Run the tasks to their ends, and pass each run to `on_run`.  An exception of a task ends all others."""
@@ -72,7 +75,7 @@ class Runner:
             return
         with NamedTemporaryFile(dir=self.folder, prefix="edits-", delete=False) as file:
             path = Path(file.name)
-        active[Worker.spawn(partial(job.execute, path), stdout=DEVNULL, stderr=DEVNULL)] = _Active(task, path)
+        active[self.spawn(partial(job.execute, path), stdout=DEVNULL, stderr=DEVNULL)] = _Active(task, path)
 
     def _resume(self, state: _Active, active: dict[Worker, _Active]) -> None:
         try:
@@ -97,6 +100,9 @@ class Runner:
             worker.join()  # it stops its servers and removes their folders
             return True
         state.heard_at = time.monotonic()
-        state.ending.runs.append(each)
-        on_run(each)
+        if isinstance(each, Batch):
+            state.ending.loaded = each
+        else:
+            state.ending.runs.append(each)
+            on_run(each)
         return False

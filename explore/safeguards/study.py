@@ -17,10 +17,12 @@ from ...report.safeguards import Entry, Outcome, Report, Result
 from ...sim.base.user_errors import AuthorError
 from ...sim.scenario import Scenario
 from ..campaign.batch import Campaign
+from ..campaign.executors import Pool
 from ..storage.schedule_files import sanitize_name
 from ..support.sources import killpoint_digest
 from ..support.user_modules import short_path
 from ..support.workers import WorkerAuthorError
+from .cluster import ClusterRunner
 from .finder import Program, Safeguard
 from .jobs import Job, Limit, Run
 from .progress import Progress
@@ -48,9 +50,22 @@ class Study:
         start: The first schedule of the search.
         examples: The end of the search.  If it is None, CPU time limits the search and each removal.
         out: The folder for the progress, and for a schedule that the unchanged program fails.
+        results: A file that holds the progress instead, and that is kept.
+
+    Raises:
+        ResultsError: `results` belongs to another command, or cannot be written.
     """
 
-    def __init__(self, scenario: type[Scenario], campaign: Campaign, program: Program, start: int, examples: int | None, out: Path) -> None:
+    def __init__(
+        self,
+        scenario: type[Scenario],
+        campaign: Campaign,
+        program: Program,
+        start: int,
+        examples: int | None,
+        out: Path,
+        results: Path | None,
+    ) -> None:
         self._scenario = scenario
         self._campaign = campaign
         self._program = program
@@ -59,21 +74,38 @@ class Study:
         self.folder = out.absolute() / "safeguards"
         options = sha256(ascii((campaign, start, examples, len(program.safeguards))).encode())
         self._name = f"{sanitize_name(scenario.label())}-{options.hexdigest()[:8]}"
-        self._path = self.folder / f"{self._name}.progress"
+        self._is_kept = results is not None
+        self._path = results or self.folder / f"{self._name}.progress"
         code = sha256(f"{killpoint_digest()} {scenario.code_digest()}".encode() + b"\0".join(each.data for each in program.sources))
-        self._progress = Progress.load(self._path, code.hexdigest())
+        self._progress = Progress.load(self._path, f"{options.hexdigest()} {code.hexdigest()}", may_discard=results is None)
+        if results is not None:
+            self._progress.save(results)  # a wrong path must not cost a whole search
         self.is_resumed = bool(self._progress.runs)
         self._failed: Run | None = None
         self._notes: list[str] = []
 
-    def run(self, jobs: int, stop: Callable[[], bool], tell: Callable[[str, int, int], None]) -> Report:
-        """Do the work that is left, and return the report.  `tell` gets the current stage, its finished steps and all its steps.
+    def run(self, workers: int | Pool, stop: Callable[[], bool], tell: Callable[[str, int, int], None]) -> Report:
+        """Do the work that is left, and return the report.
+
+        Args:
+            workers: The number of local processes, or the pool of a cluster.
+            stop: Returns True after an interruption.
+            tell: Gets the current stage, its finished steps and all its steps.
 
         Raises:
             AuthorError: The unchanged program cannot run.
         """
-        runner = Runner(jobs, self.folder, lambda: stop() or self._failed is not None)
         progress = self._progress
+
+        def is_over() -> bool:
+            return stop() or self._failed is not None
+
+        if isinstance(workers, Pool):
+            runner: Runner | ClusterRunner = ClusterRunner(workers, is_over)
+            jobs = workers.size
+        else:
+            runner = Runner(workers, self.folder, is_over)
+            jobs = workers
 
         def keep(each: Run) -> None:
             if not each.failure:
@@ -92,22 +124,26 @@ class Study:
         tasks = [self._try_removal(place, usage) for place in needed if place not in progress.results]
         runner.run([self._compare_with_original(), *tasks], lambda _run: tell("removing", len(progress.results), len(needed)))
         is_interrupted = stop() and self._failed is None
-        if not is_interrupted:
-            self._path.unlink(missing_ok=True)  # the key does not cover data files, so a finished result is never reused
         has_entries = progress.is_searched and self._failed is None
         if has_entries and not is_interrupted:
             self._notes += advise_scenario(self._scenario, usage, list(progress.results.values()))
-        return Report(
+        report = Report(
             scenario=self._campaign.scenario,
             schedules=len(progress.runs),
             safeguards=[self._describe(place, each, usage) for place, each in chosen.items()] if has_entries else [],
             left_out=len(self._program.safeguards) - len(chosen) if has_entries else 0,
             doubts=self._merge_tallies().doubts if has_entries else [],
-            notes=self._notes,
+            notes=progress.notes + self._notes,
             interrupted=is_interrupted,
             failure=None if self._failed is None else self._failed.failure,
             failure_file=None if self._failed is None else self._save_failure(self._failed),
         )
+        if self._is_kept:
+            progress.report = report
+            progress.save(self._path)
+        elif not is_interrupted:
+            self._path.unlink(missing_ok=True)  # the key does not cover data files, so only `--results` reuses a finished result
+        return report
 
     def _share_numbers(self, jobs: int) -> list[range]:
         """Divide the schedules that have not run among the workers."""
@@ -135,8 +171,11 @@ class Study:
                 self._failed = original
                 return
             # A mark is a call, at which a thread can be preempted although the real line allows no switch.
-            self._notes.append(f"Schedule {last.number} was left out, because it fails only while the use of safeguards is counted.")
-            if len(self._notes) > _COMPARED_RUNS:
+            notes = self._progress.notes
+            note = f"Schedule {last.number} was left out, because it fails only while the use of safeguards is counted."
+            if note not in notes:
+                notes.append(note)
+            if len(notes) > _COMPARED_RUNS:
                 raise AuthorError(f"counting the use of safeguards breaks the program ({last.failure}); choose fewer files with --files")
             numbers = range(last.number + 1, numbers.stop)
 

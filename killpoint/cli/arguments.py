@@ -63,6 +63,7 @@ _PERSISTENCE = "disk model for power losses: posix guarantees only synced data, 
 _BUDGET = "inject only faults that leave a quorum, or any faults (default: chosen at random for each schedule)"
 _JOBS = "run on N processes; the result is the same (default 1)"
 _EXPLORE_JOBS = "run on N processes; the result is the same (default: one, and all cores after a few seconds)"
+_DASK = "run on the workers of this dask.distributed scheduler"
 _OUT = "folder for failing schedules (default .killpoint)"
 _NEMESIS = "draw schedules with these nemeses only, separated by commas (see `killpoint nemeses`)"
 
@@ -182,7 +183,7 @@ def _add_explore_options(command: _Parser) -> None:
     long.add_argument(
         "--results", type=Path, metavar="FILE", help="continue after failures and store all results in FILE (see `killpoint campaign`)"
     )
-    long.add_argument("--dask", metavar="ADDRESS", help="run on the workers of this dask.distributed scheduler")
+    long.add_argument("--dask", metavar="ADDRESS", help=_DASK)
 
     _add_search_options(command)
 
@@ -201,6 +202,8 @@ def _add_safeguards_options(command: _Parser) -> None:
     search.add_argument("--examples", type=_count, metavar="N", help="stop before schedule N (default: limit each step by CPU time)")
     search.add_argument("--start", type=_count, default=0, metavar="N", help="start at schedule N of the seed (default 0)")
     search.add_argument("--jobs", "-j", type=_count, metavar="N", help="run on N processes (default: all cores)")
+    search.add_argument("--results", type=Path, metavar="FILE", help="keep all results in FILE, and reuse those that it has")
+    search.add_argument("--dask", metavar="ADDRESS", help=_DASK)
     _add_search_options(command)
 
 

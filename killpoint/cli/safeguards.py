@@ -6,11 +6,13 @@ The report is advice and not a verdict, so an unnoticed removal changes the exit
 from __future__ import annotations
 
 from argparse import Namespace
+from contextlib import ExitStack
 
 from msgspec.structs import replace
 
 from ..explore.campaign.batch import Campaign
 from ..explore.campaign.check_timeout import BRIEF
+from ..explore.campaign.executors import Pool, cluster
 from ..explore.catalog import with_faults, with_persistence
 from ..explore.generate import check_nemesis
 from ..explore.safeguards.finder import Program
@@ -41,7 +43,12 @@ def run(options: Namespace) -> int:
     if program.safeguards:
         chosen = options.mutant, options.budget, options.faults, BRIEF, options.nemesis, options.persistence
         campaign = Campaign(options.scenario, options.seed, *chosen)
-        report = _run_study(Study(scenario, campaign, program, options.start, options.examples, options.out), options)
+        study = Study(scenario, campaign, program, options.start, options.examples, options.out, options.results)
+        with ExitStack() as stack:
+            workers: int | Pool = options.jobs or count_usable_cores()
+            if options.dask:
+                workers = stack.enter_context(cluster(options.dask, campaign))
+            report = _run_study(study, workers, options)
     report = replace(report, notes=problems + report.notes)
     if options.json:
         print_json(report)
@@ -50,18 +57,18 @@ def run(options: Namespace) -> int:
     return _choose_exit_code(report, strict=options.strict)
 
 
-def _run_study(study: Study, options: Namespace) -> Report:
+def _run_study(study: Study, workers: int | Pool, options: Namespace) -> Report:
     study.folder.mkdir(parents=True, exist_ok=True)
     with Interruptible() as interrupt, progress_bar(quiet=options.json) as progress:
         if study.is_resumed:
-            tell("Resuming the interrupted command.")
+            tell("Resuming with the results of an earlier command.")
         task, log = progress.add_task("searching", total=1, told=""), ProgressLog(quiet=options.json)
 
         def show_progress(stage: str, done: int, total: int) -> None:
             progress.update(task, description=stage, completed=done, total=total)
             log.tell(stage, done, total, "")
 
-        return study.run(options.jobs or count_usable_cores(), interrupt, show_progress)
+        return study.run(workers, interrupt, show_progress)
 
 
 def _choose_exit_code(report: Report, *, strict: bool) -> int:

@@ -16,6 +16,7 @@ from cli_runs import REGISTER, Killpoint
 
 from killpoint.explore.campaign.batch import Batch
 from killpoint.explore.campaign.results import Results
+from killpoint.explore.support import sources
 
 pytestmark = pytest.mark.real_processes
 
@@ -206,6 +207,44 @@ def test_a_search_that_cannot_use_its_cluster_says_so(killpoint: Killpoint, clus
     (folder / "pinned.py").write_text(PINNED.format(pid=os.getpid()))
     ended = killpoint("explore", "pinned.py:OnlyHere", "--examples", 2, "--dask", cluster[0])
     assert "The search continues in one process, because a worker failed" in ended.err
+
+
+GUARDED = """
+from killpoint import Scenario, faults
+
+async def main(host):
+    try:
+        import late
+        await host.disk.read("missing")
+    except FileNotFoundError:
+        pass
+    try:
+        await host.disk.read("missing")
+    except FileNotFoundError:
+        pass
+
+class Guarded(Scenario):
+    hosts = {"db": main}
+    faults = faults.kills()
+    tolerates = 1
+"""
+
+
+def test_a_cluster_removes_safeguards_as_this_machine_does(killpoint: Killpoint, cluster, folder: Path) -> None:
+    (folder / "guarded.py").write_text(GUARDED)
+    (folder / "late.py").write_text("")
+    arguments = ("safeguards", "guarded.py:Guarded", "--files", "guarded.py", "--examples", 2, "--json")
+    there = killpoint(*arguments, "--dask", cluster[0])
+    assert there.code == 0, there.err
+    assert [entry["outcome"] for entry in there.document["safeguards"]] == ["noticed", "noticed"]
+    assert there.document == killpoint(*arguments).document
+
+    (folder / "late.py").write_text("# the worker's copy")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(sources, "_locate", lambda name: str(folder / "guarded.py") if name == "late" else None)
+        refused = killpoint(*arguments, "--dask", cluster[0])
+    assert refused.code == 3
+    assert "its copy of the module late" in refused.err
 
 
 def test_an_unreachable_scheduler_is_reported_quickly(killpoint: Killpoint) -> None:

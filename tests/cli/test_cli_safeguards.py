@@ -118,6 +118,12 @@ def run(*words, code=0):
     return ended.stdout
 
 
+def refuse(*words):
+    ended = subprocess.run([*COMMAND, *words], capture_output=True, text=True, timeout=200, check=False)
+    assert ended.returncode == 3, ended.stdout + ended.stderr
+    return ended.stderr
+
+
 def list_outcomes(output):
     return {(entry["file"], entry["kind"], entry["outcome"]) for entry in json.loads(output)["safeguards"]}
 
@@ -179,6 +185,26 @@ def test_apps_of_both_kinds_are_edited(project, process):
 def test_a_marked_test_notices_its_lock(project):
     (project / "test_count.py").write_text(TEST, encoding="utf-8")
     assert list_outcomes(run("test_count.py::test_count", "--examples", "20", "--json")) == {("test_count.py", "lock", "noticed")}
+
+
+def test_a_results_file_is_kept_and_reused(project):
+    words = ["scenario.py:Weak", "--examples", "10", "--json", "--results"]
+    first = json.loads(run(*words, "kept.json"))
+    stored = json.loads((project / "kept.json").read_bytes())
+    assert stored["report"] == first
+    for result in stored["results"].values():
+        result["runs"] = 777
+    (project / "kept.json").write_text(json.dumps(stored), encoding="utf-8")
+    assert 777 in [entry["runs"] for entry in json.loads(run(*words, "kept.json"))["safeguards"]]
+
+    before = (project / "kept.json").read_bytes()
+    assert "other options or other code" in refuse(*words, "kept.json", "--seed", "1")
+    assert "holds no results" in refuse(*words, "storage.py")
+    assert "name another file" in refuse(*words, "storage.py/kept.json")
+    assert (project / "storage.py").read_text(encoding="utf-8") == STORAGE
+    (project / "storage.py").write_text(STORAGE + "# edited", encoding="utf-8")
+    assert "other options or other code" in refuse(*words, "kept.json")
+    assert (project / "kept.json").read_bytes() == before
 
 
 @pytest.mark.real_processes
