@@ -152,7 +152,9 @@ class Program:
             return
         text, dropped = source.quote(node), source.replace(node, "None")
         if is_sync(node):
-            self._add(Kind.SYNC, Need.POWER_LOSS, scope, node, dropped)
+            mark = next(self._marks)
+            self.probes += source.wrap(node, f"({HELPERS}.mark_sync({mark}) or (", "))")
+            self._add(Kind.SYNC, Need.POWER_LOSS, scope, node, dropped, mark=mark)
         elif self._writers.is_writer_call(node):
             if self._writers.is_wrapper(scope.node):
                 return  # its callers have the same safeguard
@@ -160,7 +162,10 @@ class Program:
                 self._add(Kind.PERSIST, Need.RESTART, scope, node, dropped)
             elif self._writers.calls[name] > 1:  # dropping the call would drop its change in memory too, which any test notices
                 unsynced = source.wrap(node, f"{_SWITCH}.set(True); ", f"; {_SWITCH}.set(False)")
-                self._add(Kind.SYNC, Need.POWER_LOSS, scope, node, unsynced + self._switches).text = f"the syncs in {text}"
+                # A call may sync only rarely, as at a compaction.  Only those runs are worth replaying.
+                mark = next(self._marks)
+                self.probes += source.wrap(node, f"{HELPERS}.leave({mark}, {HELPERS}.enter({mark}) or (", "))")
+                self._add(Kind.SYNC, Need.POWER_LOSS, scope, node, unsynced + self._switches, mark=mark).text = f"the syncs in {text}"
         elif self._writers.is_library_write(node):
             self._add(Kind.PERSIST, Need.NOTHING, scope, node, dropped)
         elif _LOCK_STATEMENT.search(text) or (name in ("flock", "lockf") and "LOCK_UN" not in text):

@@ -59,8 +59,9 @@ def advise_unneeded(safeguard: Safeguard, usage: Usage) -> str:
             return "The check never had both results.  Let a client retry a call with the same id, or add faults.duplicates()."
         return "The comparison never had both results.  Add the operation or the fault that makes a message or a value stale."
     if not usage.is_passed(safeguard.mark):
+        place = "sync" if safeguard.kind is Kind.SYNC else "line"
         faults = "the fault" if has_restarts else "the crash (faults.kills())"
-        return f"No run reached this line.  Add the operation, the argument or {faults} that leads to it, or lower a size limit."
+        return f"No run reached this {place}.  Add the operation, the argument or {faults} that leads to it, or lower a size limit."
     return _POWER if safeguard.need is Need.POWER_LOSS else _CRASHES
 
 

@@ -140,6 +140,23 @@ def test_a_scenario_without_power_losses_is_told_to_add_them(project):
     assert json.loads(output)["notes"] == []
 
 
+def test_a_call_is_needed_only_by_the_runs_in_which_it_syncs(project):
+    store = """
+async def remember(disk, items, item, limit):
+    items.append(item)
+    if len(items) > limit:
+        await append(disk, item)
+"""
+    (project / "storage.py").write_text(STORAGE + store, encoding="utf-8")
+    calls = "await storage.remember(host.disk, items, message.body, 0)\n            await storage.remember(host.disk, [], 0, 5)"
+    changed = SCENARIO.replace("await storage.append(host.disk, message.body)\n            items.append(message.body)", calls)
+    (project / "scenario.py").write_text(changed, encoding="utf-8")
+    report = json.loads(run("scenario.py:Weak", "--examples", "20", "--faults", "power-loss", "--json"))
+    often, never = [entry for entry in report["safeguards"] if entry["code"].startswith("the syncs in")]
+    assert (often["outcome"], never["outcome"]) == ("noticed", "unneeded")
+    assert never["remedy"].startswith("No run reached this sync")
+
+
 def test_a_weak_property_and_a_single_client_are_named(project):
     weaker = SCENARIO.replace('properties = (Durable("add", "read"),)', "clients = 1").replace("kills()", "power_losses()")
     (project / "scenario.py").write_text(weaker, encoding="utf-8")

@@ -20,7 +20,7 @@ VARIABLE = "KILLPOINT_EDITS"
 """The environment variable with the path of the edits."""
 FORMAT = 1
 HELPERS = "__killpoint__"
-"""The built-in name through which edited code reaches `mark`, `test`, `watch` and `unsynced`."""
+"""The built-in name through which edited code reaches the helpers of `_create_helpers`."""
 
 
 def install(path: str, mark: Callable[[int], None]) -> None:
@@ -69,6 +69,19 @@ def _create_helpers(mark: Callable[[int], None]) -> SimpleNamespace:
         mark(if_true if value else if_false)
         return value
 
+    callers: ContextVar[frozenset[int]] = ContextVar("callers", default=frozenset())
+
+    def enter(number: int) -> None:
+        """Begin a call whose mark is passed only if it syncs.  After an exception the call stays open, which only adds marks."""
+        callers.set(callers.get() | {number})
+
+    def leave(number: int, _result: object) -> None:
+        callers.set(callers.get() - {number})
+
+    def mark_sync(number: int) -> None:
+        for each in (number, *sorted(callers.get())):
+            mark(each)
+
     class Watch:
         """A context manager that marks a passing exception."""
 
@@ -82,7 +95,8 @@ def _create_helpers(mark: Callable[[int], None]) -> SimpleNamespace:
             if kind is not None:
                 mark(self._number)
 
-    return SimpleNamespace(mark=mark, test=test, watch=Watch, unsynced=ContextVar("unsynced", default=False))
+    unsynced = ContextVar("unsynced", default=False)
+    return SimpleNamespace(mark=mark, test=test, watch=Watch, enter=enter, leave=leave, mark_sync=mark_sync, unsynced=unsynced)
 
 
 def install_in_guest(note: Callable[[str, str], None]) -> None:
