@@ -17,7 +17,8 @@ from ...sim.recording.trace import TraceEvent
 from ...sim.rerun import Observer, look_before
 from ...sim.scenario import Scenario
 from ...sim.schedule import Call
-from ...sim.workload.stuck import describe_unanswered, is_answered
+from ...sim.workload.awaited import Awaited
+from ...sim.workload.stuck import is_answered
 from ...sim.world import World
 from .recording import observe_run
 
@@ -78,12 +79,13 @@ class _StackObserver(Observer):
         self.call_stack: list[str] = []
         self._hung = hung
         self._client = ""
+        self._awaited: Awaited | None = None
         self._engines: dict[ProcessHostEngine, str] = {}
 
     def event(self, world: World, event: TraceEvent) -> None:
         hung = self._hung
         if hung is not None and event.index == hung.invoked:
-            self._client = str(event.host)
+            self._client, self._awaited = str(event.host), Awaited(world)
             if hung.completed_at is not None:
                 look_before(world, hung.completed_at, self._keep_call_stack)  # the timeout unwinds the stack
         elif hung is not None and event.kind == "complete" and event.cause == hung.invoked:
@@ -102,8 +104,8 @@ class _StackObserver(Observer):
                 self.sites[strike][host] = lines
 
     def _keep_call_stack(self, world: World) -> None:
-        if self._hung is not None and self._client:
-            self.call_stack = describe_unanswered(world.machines[self._client], self._hung)
+        if self._hung is not None and self._awaited is not None:
+            self.call_stack = self._awaited.describe_call(world.machines[self._client], self._hung)
 
     def _keep_sites(self, world: World, event: TraceEvent) -> None:
         machine = world.machines[str(event.host)]

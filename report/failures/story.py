@@ -10,7 +10,7 @@ from msgspec import Struct
 
 from ..cells import name_cells
 from ..formatting import clean, format_count, seconds, short
-from .fitting import WIDTH, wrap_line
+from .fitting import WIDTH, abridge_line, wrap_line
 from .statements import StatementReport, statement_report_lines
 
 __all__ = ["MAIN_ROWS", "RaisedError", "SourceLine", "Story", "StoryRow", "fact_lines", "fit_story", "story_heading", "story_lines"]
@@ -76,6 +76,8 @@ class StoryRow(Struct, frozen=True):
     """The place of the row by importance, from 0.  A short report has the rows of the lowest ranks."""
     others: tuple[str, ...] = ()
     """The other hosts that did the same, at this time or later."""
+    is_whole: bool = False
+    """Whether a short report must wrap the text instead of cutting it, because its end is an error or the fate of a connection."""
 
     def summarize(self) -> str:
         """Return the most important part of `describe`."""
@@ -164,20 +166,35 @@ def _format_rows(story: Story, tabled: Collection[int] = ()) -> list[str]:
 
 
 def fit_story(story: Story | None, room: int) -> list[str]:
-    """Return a heading and the main rows in `room` lines.  Spare lines go to the most important rows that would be cut."""
+    """Return a heading and the main rows in `room` lines.
+
+    An error takes the lines that it needs from the least important rows.  Spare lines go to the most important rows that would be cut.
+    """
     if story is None or not story.rows:
         return []
-    rows = story.list_main_rows(min(room, MAIN_ROWS))
+    for count in range(min(room, MAIN_ROWS), 0, -1):
+        rows = story.list_main_rows(count)
+        lines = _fit_rows(rows, room)
+        if sum(map(len, lines.values())) <= room:
+            break
+    else:
+        rows = story.list_main_rows(1)
+        lines = _fit_rows(rows, room)
+    hint = f"{len(rows)} of {len(story.rows)} rows; -v shows all" if len(rows) < len(story.rows) else "-v shows details"
+    return [f"{story_heading(story)} ({hint}):", *(line for number, _ in rows for line in lines[number])]
+
+
+def _fit_rows(rows: list[tuple[int, StoryRow]], room: int) -> dict[int, list[str]]:
+    """Return the lines of each row, by its number."""
     times = max(len(seconds(row.time)) for _, row in rows)
     hosts = max(len(short(row.name_hosts(), 20)) for _, row in rows)
     spare = room - len(rows)
     lines = {}
-    for number, row in sorted(rows, key=lambda entry: entry[1].rank):
+    for number, row in sorted(rows, key=lambda entry: (not entry[1].is_whole, entry[1].rank)):
         start = f"{number:>4}  {seconds(row.time):>{times}}  {short(row.name_hosts(), 20):{hosts}}  "
         lines[number] = _fit_row(start, row, can_wrap=spare > 0)
         spare -= len(lines[number]) - 1
-    hint = f"{len(rows)} of {len(story.rows)} rows; -v shows all" if len(rows) < len(story.rows) else "-v shows details"
-    return [f"{story_heading(story)} ({hint}):", *(line for number, _ in rows for line in lines[number])]
+    return lines
 
 
 def _fit_row(start: str, row: StoryRow, *, can_wrap: bool) -> list[str]:
@@ -195,6 +212,8 @@ def _fit_row(start: str, row: StoryRow, *, can_wrap: bool) -> list[str]:
         if len(start + line) <= WIDTH:
             return [start + line]
     indent = len(start) + 2
+    if row.is_whole:
+        return abridge_line(start + text + place, indent=indent)
     lines = wrap_line(start + text, 2 if can_wrap else 1, indent=indent)
     if can_wrap and len(lines) == 1:
         lines.append(" " * (indent - 1))

@@ -184,7 +184,7 @@ def describe_connections(trace: Sequence[TraceEvent]) -> Iterator[list[Connectio
 
 
 def _make_row(topic: _Topic, event: TraceEvent, text: str, data: bytes = b"", later: Sequence[int] = ()) -> ConnectionRow:
-    row = StoryRow(event.time, event.index, str(event.host), "connection", text=text, events=(event.index, *later))
+    row = StoryRow(event.time, event.index, str(event.host), "connection", text=text, events=(event.index, *later), is_whole=True)
     return ConnectionRow(topic, row, data)
 
 
@@ -219,7 +219,7 @@ def _describe_trouble(connection: _Connection, last: TraceEvent, *, has_replies:
     if is_silent:
         quiet = duration(last.time - (client.heard or connection.opened).time)
         text = f"still has {client.name} open, and has received nothing on it for {quiet}"
-        rows.append(ConnectionRow("silent", StoryRow(last.time, last.index - 1, client.host, "connection", text=text)))
+        rows.append(ConnectionRow("silent", StoryRow(last.time, last.index - 1, client.host, "connection", text=text, is_whole=True)))
     closers = [(end, end.closed) for end in (client, server) if end.closed is not None]
     for end, closed in sorted(closers, key=lambda entry: entry[1].index):
         text = f"{'resets' if _is_reset(closed) else 'closes'} {end.name}"
@@ -265,7 +265,7 @@ def _describe_failure(end: _End) -> Iterator[ConnectionRow]:
     ending = end.ending
     if ending is not None and ending.error:
         text = f"{end.name} {'times out' if ending.error == 'ETIMEDOUT' else 'is reset after a probe'} ({ending.error})"
-        yield ConnectionRow("failed", StoryRow(ending.time, ending.index, end.host, "connection", text=text))
+        yield ConnectionRow("failed", StoryRow(ending.time, ending.index, end.host, "connection", text=text, is_whole=True))
 
 
 def _describe_retry(troubled: _Connection, series: Sequence[_Connection]) -> Iterator[ConnectionRow]:

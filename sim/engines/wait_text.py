@@ -10,7 +10,7 @@ from typing import Any
 from ..base.frames import is_installed, is_program
 from .stacks import list_program_entries
 from .variable_names import list_variables
-from .waits import IDLE, Wait
+from .waits import FUTURES, IDLE, Wait
 
 __all__ = ["WaitText"]
 
@@ -39,6 +39,15 @@ class WaitText:
         calls = [wait for wait in newest_first if any(frame.f_code.co_name == function for frame in _list_program_frames(wait))]
         return self._add_awaited(calls, wakers=True)
 
+    def select_awaited(self, waits: Sequence[Wait]) -> list[Wait]:
+        """Return `waits` and the waiters that they wait for.  Return none if one of them waits for an unknown thread or task."""
+        shown = self._add_awaited(waits, wakers=True)
+        for wait in shown:
+            is_local = bool(wait.goal.wakers) or wait.goal is FUTURES
+            if is_local and not wait.blockers and not any(True for _ in self._find_wakers(wait)):
+                return []
+        return shown
+
     def _add_awaited(self, waits: Sequence[Wait], *, wakers: bool = False) -> list[Wait]:
         shown = list(waits)
         seen = {wait.waiter for wait in shown}
@@ -61,13 +70,23 @@ class WaitText:
             held = id(wait.resource) if wait.blockers else None
             groups.setdefault((places, wait.goal, held, *wait.blockers), []).append(wait)
         lines = []
-        for first, *others in list(groups.values())[:_STACKS]:
-            more = f" (and {len(others)} more)" if others else ""
-            lines.append(f"{prefix}{first.name}{more} {self._describe_goal(first)}")
-            lines += _describe_stack(first)
+        for group in list(groups.values())[:_STACKS]:
+            lines.append(f"{prefix}{_name_group([wait.name for wait in group])} {self._describe_goal(group[0])}")
+            lines += _describe_stack(group[0])
         if len(groups) > _STACKS:
             lines.append(f"{prefix}{len(groups) - _STACKS} more stacks are not shown")
         return lines
+
+    def summarize(self, waits: Sequence[Wait], prefix: str = "") -> list[str]:
+        """Return one line for each wait, with the program's innermost frame and the user's own.  Equal waits share a line."""
+        names: dict[str, list[str]] = {}
+        for wait in waits:
+            entries = list_program_entries(reversed(wait.frames))
+            own = [entry for entry in entries if not is_installed(entry.frame.f_code.co_filename)]
+            places = " < ".join(dict.fromkeys(map(str, [*entries[:1], *own[:1]])))
+            if places:
+                names.setdefault(f"{self._describe_goal(wait)} at {places}", []).append(wait.name)
+        return [f"{prefix}{_name_group(group)} {summary}" for summary, group in list(names.items())[:_STACKS]]
 
     def summarize_idle(self, wait: Wait) -> str:
         """Return one line for a waiter that sleeps or waits for work.  Return "" for any other, and for one that holds up another."""
@@ -133,6 +152,10 @@ class WaitText:
         if frame not in self._variables:
             self._variables[frame] = list_variables(frame)
         return self._variables[frame]
+
+
+def _name_group(names: Sequence[str]) -> str:
+    return names[0] if len(names) == 1 else f"{names[0]} (and {len(names) - 1} more)"
 
 
 def _is_same_resource(value: Any, resource: Any) -> bool:

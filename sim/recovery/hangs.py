@@ -20,8 +20,8 @@ from ...properties.history import FAIL, Event, Incident, Operation, Value
 from ...properties.verdict import Evidence, Status, Verdict
 from ..record import Doubt, Record, Severity
 from ..schedule import Schedule
+from ..workload.awaited import Awaited
 from ..workload.clients import Overdue
-from ..workload.stuck import describe_waits
 from .caller import Caller, Result
 from .control import Excuses, call_control_rounds, call_suspects, list_due_keys, make_control
 from .glances import is_glance, limit_wait
@@ -107,16 +107,16 @@ class HangCheck:
         """Return an invalid verdict if a system that answered at first now replies to no probe."""
         caller, deadline = self._caller, self._terms.deadline
         success = caller.clients.last_success
-        waits = describe_waits(caller.world.machines.values())  # probes add waiting threads of their own
         with caller.detach() as events:
             if success is None:
                 return None
-            symptoms = Symptoms(caller.world, events)
+            symptoms, awaited = Symptoms(caller.world, events), Awaited(caller.world)
             last = Round(0.0, is_complete=False)
             for last in self._rounds.call_all(caller, list_starts(deadline), deadline):
                 if not last.is_dead or any(result.outcome is FAIL and result.has_reply for result in last.results):
                     return None
             errors = self._describe_errors(Excuses().list_unexcused(last))
+            waits = awaited.describe_unanswered()
         if any(result.has_reply for result in last.results):
             return _doubt_exhaustion(errors[0])
         reason = f"the system stopped answering after {success.time:.3f} s, in a run without faults or lost messages"
@@ -153,6 +153,7 @@ class HangCheck:
         """Call rounds until the deadline.  Return None as soon as the system works."""
         world, deadline = caller.world, self._terms.deadline
         began, symptoms, stall = world.now, Symptoms(world, events), _Stall()
+        awaited = None
         for each in self._rounds.call_all(caller, list_starts(deadline), deadline, self._work):
             stall.rounds.append(each)
             self._excuses.recovered.update(result.probe.identity for result in each.results if result.is_answered)
@@ -161,15 +162,18 @@ class HangCheck:
             if may_stop_early and each.has_success and len(stall.rounds) > 1:
                 stall.is_provisional = True
                 return stall
+            if len(stall.rounds) == 2:  # not earlier, because most runs end before it
+                awaited = Awaited(world)
         if not stall.rounds:
             stall.rounds.append(Round(0.0, is_complete=False))
         if not self._terms.is_owed or not self._has_reached_deadline(stall.rounds[-1]):
             return stall
         stall.symptoms = symptoms.describe()
+        awaited = awaited or Awaited(world)
         if not stall.symptoms and not any(result.has_reply for result in self._excuses.list_unexcused(stall.rounds[-1])):
-            stall.symptoms = describe_waits([each for each in world.machines.values() if each.role != "client"], fold_idle=True)
+            stall.symptoms = awaited.describe_unanswered()
         else:  # the errors come last, because a short report leaves out the middle
-            stall.symptoms = symptoms.describe_background() + stall.symptoms
+            stall.symptoms = awaited.describe_background() + stall.symptoms
         for start in (factor * deadline for factor in _OVERTIME if not is_glance()):
             if caller.wait(began + start - world.now, _OPTIONAL_WORK):
                 stall.overtime.append(self._rounds.call_long(caller, Round(start)))

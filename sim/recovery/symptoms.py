@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ...properties.history import Event, Incident
-from ..engines.wait_text import WaitText
-from ..engines.waits import IDLE, JOIN, SLEEP
 from ..record import Handling
 from ..recording.last_output import list_last_output
 from ..world import World
@@ -42,16 +40,3 @@ class Symptoms:
                 output = list_last_output(name, (), world.event_log.logs)
                 lines.append("; its last output: ".join([f"{name} is not running", *output[-1:]]))
         return list(dict.fromkeys(lines))
-
-    def describe_background(self) -> list[str]:
-        """Return the stacks of the tasks and threads that wait in the middle of their work, and then a line for each that sleeps."""
-        lines, sleepers = [], []
-        for machine in self._world.machines.values():
-            if machine.role == "client" or machine.engine is None or machine.processes is not None:
-                continue
-            text = WaitText(machine.engine.list_waits())
-            waits = text.select_relevant()
-            lines += text.describe([wait for wait in waits if wait.goal not in (*IDLE, JOIN)], prefix=f"{machine.name}: ")
-            summaries = (text.summarize_idle(wait) for wait in waits if wait.goal is SLEEP)
-            sleepers += [f"{machine.name}: {summary}" for summary in summaries if summary]
-        return lines + list(dict.fromkeys(sleepers))

@@ -12,7 +12,6 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
-from ...properties.history import INFO, Operation
 from ..engines.wait_cycles import find_deadlocked, report_cycle
 from ..engines.wait_text import WaitText
 from ..engines.waits import SLEEP
@@ -20,32 +19,22 @@ from ..engines.waits import SLEEP
 if TYPE_CHECKING:
     from ..machine import Machine
 
-__all__ = ["CycleWatch", "describe_call", "describe_unanswered", "describe_waits", "is_answered", "report_busy", "report_stuck"]
+__all__ = ["CycleWatch", "describe_call", "describe_waits", "is_answered", "report_busy", "report_stuck"]
 
 PATIENCE = 60.0
 """The virtual seconds for which a cycle must last if a third party could end it, for example by cancelling a task."""
 
 
-def describe_waits(machines: Iterable[Machine], *, fold_idle: bool = False) -> list[str]:
-    """Return lines that say what each thread and task of the hosts' programs waits for, with its stack.
-
-    With `fold_idle`, all that sleep or wait for work at the same place share one line at the end.
-    """
+def describe_waits(machines: Iterable[Machine]) -> list[str]:
+    """Return lines that say what each thread and task of the hosts' programs waits for, with its stack."""
     lines = []
-    idle: dict[str, list[str]] = {}
     for machine in machines:
         if machine.engine is not None and machine.processes is not None:
             lines += machine.processes.describe_stacks()
         elif machine.engine is not None:
             text = WaitText(machine.engine.list_waits())
-            busy = []
-            for wait in text.select_relevant():
-                if fold_idle and (summary := text.summarize_idle(wait)):
-                    idle.setdefault(summary, []).append(machine.name)
-                else:
-                    busy.append(wait)
-            lines += text.describe(busy, prefix=f"{machine.name}: ")
-    return lines + [f"{', '.join(dict.fromkeys(hosts))}: {summary}" for summary, hosts in idle.items()]
+            lines += text.describe(text.select_relevant(), prefix=f"{machine.name}: ")
+    return lines
 
 
 def is_answered(client: Machine, invoked_at: float) -> bool:
@@ -69,23 +58,6 @@ def describe_call(client: Machine, function: str, *, sleeps: bool = True) -> lis
     if not sleeps and all(wait.goal is SLEEP for wait in waits):
         return []
     return text.describe(waits, prefix=f"{client.name}: ")
-
-
-def describe_unanswered(client: Machine, call: Operation) -> list[str]:
-    """Return the waits of an open call in a traced run: its own, and those of the hosts that a chain of messages has reached since."""
-    machines = client.world.machines
-    reached = {client.name: client}
-    for event in client.world.event_log.trace or ():
-        if event.kind == "send" and event.index > call.invoked and event.host in reached:
-            target = machines.get(str(event.detail["to"]))
-            if target is not None and target.role != "client":
-                reached[target.name] = target
-    del reached[client.name]
-    # A call that gives up by itself has only slept between its retries.
-    is_cut_off = call.completed_at is None or call.error == "timed out"
-    # A refused call does not wait, but the stacks of its host show why that host does not listen.
-    own = describe_call(client, call.function, sleeps=is_cut_off) if call.outcome is INFO else []
-    return own + describe_waits(reached.values(), fold_idle=True)
 
 
 def report_stuck(machine: Machine, *others: Machine, advice: str = "") -> None:

@@ -6,7 +6,7 @@ import threading
 import pytest
 import trio
 
-from killpoint import Scenario, Schedule, Unknown, operation, set_up
+from killpoint import Inject, Scenario, Schedule, Unknown, faults, operation, set_up
 from killpoint.explore.explain.annotate import annotate_run
 from killpoint.properties import Progress
 from killpoint.sim.session import run
@@ -112,6 +112,65 @@ def test_other_threads_of_the_client_are_left_out():
     text = "\n".join(list_evidence(Locked))
     assert "holder: threading.Event().wait()" in text
     assert "unrelated" not in text
+
+
+async def hold_for_ever(lock):
+    async with lock:
+        await trio.sleep_forever()
+
+
+async def watch_config():
+    await trio.Event().wait()
+
+
+def make_server(wait):
+    async def handle(message, lock, incarnation):
+        if incarnation > 1:
+            await wait(lock)
+        message.reply(None)
+
+    async def server(host):
+        lock = trio.Lock()
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(hold_for_ever, lock)
+            nursery.start_soon(watch_config)
+            while True:
+                nursery.start_soon(handle, await host.receive(), lock, host.incarnation)
+
+    return server
+
+
+def list_stack_lines(wait, name):
+    class Stalls(Scenario):
+        hosts = {"db": make_server(wait), "bystander": block}  # noqa: RUF012
+        properties = (Progress(),) if name == "Progress" else ()
+        tolerates = 1
+
+        @operation(final=True)
+        async def read(self, client):
+            await client.request("db", None, timeout=1)
+
+    failure = annotate_run(run(Schedule("hang", 0, (Inject(1.0, faults.Kill(target="db", duration=0.1)),)), Stalls), Stalls).failure
+    assert failure.name == name
+    frames = [line for line in failure.evidence.lines if line.startswith("    at ")]
+    return "\n".join(frames), "\n".join(line for line in failure.evidence.lines if line not in frames)
+
+
+@pytest.mark.parametrize("name", ["Progress", "NoHang"])
+def test_only_the_handler_and_the_holder_of_its_lock_have_stacks(name):
+    stacks, others = list_stack_lines(lambda lock: lock.acquire(), name)
+    assert "handle: await wait(lock)" in stacks
+    assert "hold_for_ever" in stacks
+    assert "watch_config" not in stacks
+    assert "in block" not in stacks
+    assert "in watch_config" in others
+
+
+@pytest.mark.parametrize("name", ["Progress", "NoHang"])
+def test_all_tasks_of_a_host_have_stacks_if_any_could_end_the_wait(name):
+    stacks, _ = list_stack_lines(lambda _lock: trio.Event().wait(), name)
+    assert "watch_config" in stacks
+    assert "in block" not in stacks
 
 
 @pytest.mark.parametrize("is_cycle", [False, True])

@@ -248,3 +248,21 @@ def test_the_wake_ups_and_the_connection_objects_of_a_library_are_left_out(tmp_p
     assert "`item == link.limit` is false" in text
     assert "!" not in text
     assert "written 3 -> 6" not in text
+
+
+def test_a_connection_object_of_a_library_shows_only_its_class(tmp_path):
+    path = tmp_path / "site-packages" / "library" / "link.py"
+    path.parent.mkdir(parents=True)
+    path.write_text(LINK)
+    link_class = runpy.run_path(str(path), run_name="library.link")["Link"]
+
+    class Library(Forgets):
+        @operation(item=unique)
+        def add(self, client, item):
+            if "link" not in client.memory:
+                client.memory["link"] = link_class(socket.create_connection(ADDRESS))
+            client.memory["link"].write(b"%d " % item)
+
+    text = report(Library, Kill(target="store", duration=0.2), verbose=True)
+    assert "client.memory['link'] = <Link>" in text
+    assert "limit=99" not in text

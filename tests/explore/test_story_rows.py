@@ -8,10 +8,11 @@ import threading
 import pytest
 import trio
 
-from killpoint import Boundary, Call, Inject, Scenario, Schedule, faults, operation, unique
+from killpoint import Boundary, Call, Inject, Scenario, Schedule, Unknown, faults, operation, unique
 from killpoint.explore.explain.changes import record_changes
 from killpoint.explore.explain.story import build_story
-from killpoint.properties import Durable
+from killpoint.properties import Durable, Progress
+from killpoint.report.failures.story import Story, StoryRow, fit_story
 from killpoint.sim.session import run
 
 stored = ()
@@ -291,3 +292,52 @@ def test_a_forgotten_hint_that_only_avoids_another_bug_is_not_a_fact(asks_client
     record = run(Schedule("routed", seed=0, actions=(call, Inject(0.2, faults.Kill(target="router", duration=0.1)))), Routed)
     assert record.failure
     assert not build_story(record, Routed).facts
+
+
+@pytest.mark.parametrize("room", [4, 12])
+def test_an_error_takes_the_lines_that_it_needs_from_other_rows(room):
+    error = "the health check failed ten times, because " + "the pool is empty and " * 4 + "nothing refills it"
+    rows = [StoryRow(0.1, place, "n1", "change", text=f"count -> {place}", rank=place + 1) for place in range(11)]
+    rows.append(StoryRow(0.2, 11, "c1", "call", text=f"check() has an unknown outcome ({error})", is_whole=True))
+    _heading, *lines = fit_story(Story(tuple(rows)), room)
+    assert len(lines) == room
+    assert error in " ".join(" ".join(lines).split())
+
+
+def test_the_error_of_a_call_is_whole_in_its_row():
+    error = "the health check failed ten times, because the pool is empty and nothing refills it"
+
+    class Sick(Scenario):
+        hosts = {"n1": write_and_count}  # noqa: RUF012
+        properties = (Progress(),)
+
+        @operation(final=True)
+        async def check(self, _client):
+            raise Unknown(error)
+
+    lines = fit_story(build_story(run(Schedule("sick", 0, ()), Sick), Sick), 12)
+    assert error in " ".join(" ".join(lines).split())
+
+
+@pytest.mark.parametrize("is_tested", [False, True])
+def test_a_value_that_the_recovery_has_tested_and_dropped_is_not_a_fact(is_tested):
+    class Keeper:
+        def __init__(self):
+            self.value = "nothing"
+
+        async def serve(self, host):
+            saved = (await host.disk.read("value")).decode() if await host.disk.exists("value") else None
+            previous = saved if is_tested else None
+            if previous is not None:
+                host.observe(role="recovering")
+            while True:
+                message = await host.receive()
+                if message.body is not None:
+                    self.value = message.body
+                    await host.disk.write("value", message.body.encode())
+                message.reply((self.value,))
+
+    async def program(host):
+        await Keeper().serve(host)
+
+    assert bool(build_story(*fail(program, "apple")).facts) != is_tested

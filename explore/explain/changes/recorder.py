@@ -34,7 +34,7 @@ from ..races.files import is_observed
 from ..races.instructions import trace_all_threads
 from ..recording import observe_run
 from .places import Layouts, Place, Scope
-from .snapshots import MISSING, Copier, Node, describe_change, is_opaque
+from .snapshots import DRIVERS, MISSING, Copier, Node, describe_change, is_opaque
 from .standard_types import QUEUES
 from .statements import Path, Statement, index_statements
 from .windows import SHORTEST_ENDING, Windows
@@ -50,10 +50,7 @@ _RETRIES = SHORTEST_ENDING, 10
 """The fewest events of each further run that records the end."""
 _LISTED = 3
 """The most periods in a note."""
-_DRIVERS = re.compile(
-    r"-packages/(?:redis|valkey|psycopg2?|asyncpg|pg8000|celery|kombu|vine|httpx|httpcore|h11|requests|urllib3|anyio/_backends)/"
-)
-"""The packages whose traffic is decoded.  Their variables add only buffers, handshakes and passwords."""
+_DRIVERS = re.compile(f"-packages/(?:{DRIVERS}|anyio/_backends)/")
 _PACKAGES_SHARE = 0.9
 """The share of the limit after which new calls of installed packages are not traced, so that the user's own code still is."""
 _REPEATS = 3

@@ -17,7 +17,7 @@ from ....sim.state import FROZEN_DICTS
 from .places import Layouts
 from .standard_types import BUFFERS, QUEUES, WRAPPERS, format_standard, read_content
 
-__all__ = ["MISSING", "Copier", "Node", "describe_change", "format_snapshot", "is_opaque", "list_leaves"]
+__all__ = ["DRIVERS", "MISSING", "Copier", "Node", "describe_change", "format_snapshot", "is_opaque", "list_leaves"]
 
 MAX_ITEMS = 300
 """The most items of a container that `Copier.copy` copies.  Of a longer one, only the length is kept."""
@@ -34,7 +34,9 @@ _DEPTH = 5
 _LONGEST_TEXT = 4096
 _SCALARS = frozenset(map(id, (type(None), bool, int, float, str, bytes)))
 _CONTAINERS: tuple[Any, ...] = dict, list, tuple, set, frozenset, deque, *FROZEN_DICTS
-_RUNTIME = sys.stdlib_module_names - {"types", "argparse"} | {"trio", "anyio", "killpoint"}
+DRIVERS = "redis|valkey|psycopg|psycopg2|asyncpg|pg8000|celery|kombu|vine|httpx|httpcore|h11|requests|urllib3"
+"""The packages whose traffic is decoded.  Their variables add only buffers, handshakes and passwords."""
+_RUNTIME = sys.stdlib_module_names - {"types", "argparse"} | {"trio", "anyio", "killpoint", *DRIVERS.split("|")}
 _BRACKETS = {"list": "[]", "deque": "[]", "tuple": "()", "object": "()"}
 
 
@@ -42,12 +44,13 @@ class Node(NamedTuple):
     """The copy of anything but a scalar.
 
     `kind` is the name of a built-in container, `object`, `constant`, `opaque`, or `omitted` for a container of which only the length
-    is known.  The items of a dict or an object are pairs.
+    is known.  The items of a dict or an object are pairs, and `module` defines the class of an object.
     """
 
     kind: str
     name: str = ""
     items: tuple[Any, ...] = ()
+    module: object = ""
 
 
 MISSING = Node("constant", "unset")
@@ -133,7 +136,7 @@ class Copier:
             fields = self._layouts.read_all(value)
         if not fields:
             return Node("opaque", layout.name)
-        return Node("object", layout.name, tuple((name, self.copy(each, depth - 2)) for name, each in fields.items()))
+        return Node("object", layout.name, tuple((name, self.copy(each, depth - 2)) for name, each in fields.items()), layout.module)
 
     def _admit(self, size: int) -> bool:
         """Return True if a container of this size may be copied, and otherwise count it."""

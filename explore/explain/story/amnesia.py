@@ -2,6 +2,7 @@
 
 Almost any change of timing makes a fragile failure vanish.  So a pass counts only if the variable held one of the violation's items, or
 if it first changes the content of an answer.  A hint that only sends a request elsewhere, such as the last known leader, does not count.
+Nor does a value that the recovery has read and tested: the program has then chosen not to keep it.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from ....sim.recording.trace import TraceEvent
 from ....sim.scenario import Scenario
 from ....sim.world import World
 from ..changes.places import Place
-from ..changes.recorder import Change, ChangeRecorder, Recording
+from ..changes.recorder import Change, ChangeRecorder, Decision, Recording
 from ..changes.snapshots import MISSING, format_snapshot, is_opaque, list_leaves
 from .selection import Context
 
@@ -116,11 +117,14 @@ def _list_forgotten(recording: Recording) -> Iterator[Forgotten]:
         after = changes[restart.host, restart.detail["incarnation"]]
         resets = {change.variable: change for change in after if change.index < busy.index and change.time <= restart.time + _RECOVERY}
         before = {change.variable: change for change in changes[restart.host, after[0].incarnation - 1]} if after else {}
+        decisions = [each for each in recording.effects if isinstance(each, Decision) and restart.index <= each.index < busy.index]
+        tested = [value for each in decisions if each.host == restart.host for _, value in each.operands]
         for variable, reset in resets.items():
             written = before.get(variable)
             if written is None or not recording.skipped.isdisjoint(range(written.index, restart.index)):  # a later write may be missing
                 continue
-            if written.new != reset.new and _is_state(written):
+            is_known = written.new in tested and not isinstance(written.new, int | None)  # these are often equal by chance
+            if written.new != reset.new and _is_state(written) and not is_known:
                 yield Forgotten(written, restart, reset, busy.index)
 
 

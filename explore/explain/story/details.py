@@ -13,7 +13,7 @@ from ....sim.base.frames import is_installed
 from ....sim.recording.trace import ServerSegment, TraceEvent
 from ..changes.recorder import Change, Decision, Effect, Output, Recording
 from ..changes.snapshots import MISSING, Node, describe_change, format_snapshot, is_opaque, list_leaves
-from .libraries import find_library_routine
+from .libraries import close_connection_objects, find_library_routine
 from .locks import find_lock_files
 from .selection import ESSENTIAL, FAULT, ITEM, RARE, Context
 
@@ -44,7 +44,7 @@ def weigh_effects(context: Context, recording: Recording) -> list[Detail]:
     requests = {(request.sent.host, index) for request in context.requests for index in request.events}  # they have their own rows
     requests |= {(row.host, row.index) for rows in context.connections for _, row, _ in rows if row.host in context.clients}
     details = []
-    for effect in recording.effects:
+    for effect in close_connection_objects(recording.effects):
         if effect.index >= last.index and last.kind in ("complete", "crash"):
             break
         kind = _classify(effect, roles) if effect.stack else ""
@@ -64,7 +64,7 @@ def weigh_effects(context: Context, recording: Recording) -> list[Detail]:
             details[place] = detail._replace(kind="event", topic="violation", weight=ESSENTIAL)
         elif isinstance(effect, Output) and effect.stack and effect.index in locks:
             details[place] = detail._replace(kind="file", topic="lock", weight=FAULT)
-        elif effect is context.forgotten:
+        elif recording.effects[place] is context.forgotten:
             details[place] = detail._replace(kind="change", topic="forgotten", weight=FAULT)
         elif isinstance(effect, Output) and detail.kind and effect.index in unsynced:
             details[place] = detail._replace(kind="unsynced", topic="unsynced", weight=2 * ITEM)
@@ -112,7 +112,7 @@ def _weigh(detail: Detail, count: int, moves: Mapping[int | str, int], moved: Co
 def _classify(effect: Effect, roles: dict[tuple[str, int], object]) -> str:
     """Return the kind of an effect, or "" for an effect that is not worth showing."""
     if isinstance(effect, Change):
-        if effect.initial or _is_plumbing(effect.old) or _is_plumbing(effect.new):
+        if effect.initial or effect.old == effect.new or _is_plumbing(effect.old) or _is_plumbing(effect.new):
             return ""
         return "time" if isinstance(effect.new, float) else "change"
     if isinstance(effect, Decision):

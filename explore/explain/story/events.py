@@ -14,6 +14,7 @@ from ....report.failures.story_connections import describe_message
 from ....report.formatting import (
     CONNECTION_FAULTS,
     call_text,
+    clean,
     connection_fault_text,
     event_text,
     kept_text,
@@ -37,8 +38,8 @@ _FEW_MESSAGES = 4
 """The most messages of a type for which a loss gets its own row.  The summary of the sender's reaction may not mention it."""
 
 
-def _make_row(event: TraceEvent, kind: str, text: str, *others: int) -> StoryRow:
-    return StoryRow(event.time, event.index, event.host or "", kind, text=text, events=(event.index, *others))
+def _make_row(event: TraceEvent, kind: str, text: str, *others: int, is_whole: bool = False) -> StoryRow:
+    return StoryRow(event.time, event.index, event.host or "", kind, text=text, events=(event.index, *others), is_whole=is_whole)
 
 
 def propose_faults(context: Context) -> Iterator[Candidate]:
@@ -100,16 +101,18 @@ def propose_calls(context: Context) -> Iterator[Candidate]:
             outcome = f"returns {short(render(operation.result), 80)}"
         else:
             outcome = "has an unknown outcome" if operation.pending else "fails"
-            outcome += f" ({short(operation.error, 60)})" if operation.error else ""
+            outcome += f" ({clean(operation.error, 200)})" if operation.error else ""
         client = operation.process.partition(".")[0]
         if client != start.host:  # clients with shared memory have one host
             call += f" as {client}"
         if end is None:
             row = _make_row(start, "call", f"calls {call}, which has not returned")
         elif end is context.trace[-1]:
-            row = _make_row(end, "call", f"{call}, called at {seconds(start.time)}, {outcome}", start.index)
+            row = _make_row(end, "call", f"{call}, called at {seconds(start.time)}, {outcome}", start.index, is_whole=bool(operation.error))
         else:
-            row = _make_row(start, "call", f"calls {call}, which {outcome} at {seconds(end.time)}", end.index)
+            row = _make_row(
+                start, "call", f"calls {call}, which {outcome} at {seconds(end.time)}", end.index, is_whole=bool(operation.error)
+            )
         if context.trace[-1].index in row.events:
             yield Candidate(row, {"violation": ESSENTIAL})
         elif operation.invoked in related:
@@ -127,8 +130,8 @@ def propose_events(context: Context) -> Iterator[Candidate]:
         if event.kind == "crash":
             yield Candidate(_make_row(event, "crash", f"crashes: {value_text(event.detail.get('error'), 160)}"), {"crash": ESSENTIAL})
         elif event.kind == "exit" and "error" in event.detail:
-            text = f"exits and will be restarted: {value_text(event.detail['error'], 160)}"
-            yield Candidate(_make_row(event, "event", text), {("exit", event.host): FAULT})
+            text = f"exits and will be restarted: {clean(str(event.detail['error']), 200)}"
+            yield Candidate(_make_row(event, "event", text, is_whole=True), {("exit", event.host): FAULT})
         elif event.index in context.named:
             yield Candidate(_make_row(event, "event", f"{event.kind} {event_text(event)}".strip()), {"violation": ESSENTIAL})
         elif event.kind == "observe" and "role" in event.detail:

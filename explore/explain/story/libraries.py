@@ -4,21 +4,24 @@ A library's internals are shown only in the functions that handle the violation'
 not a library.  It is recognized by what it does: it speaks a protocol that is not decoded, writes files itself, or crashes.  A stall has no
 values, so it shows the counters and flags of the objects that a server's own code calls, such as a lock or a pool.  A package
 that speaks only to process hosts is a client library.  The buffers and states of a client library's connections are left out, because
-connections have their own rows.
+connections have their own rows.  For the same reason, an object of a module that has sent for a client library shows only its class.
 """
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable, Iterator, Sequence
+
+from msgspec.structs import replace
 
 from ....report.segments import is_bare, segment_of
 from ....sim.base.frames import is_installed, strip_site_packages
 from ....sim.recording.trace import ServerSegment
 from ..changes.recorder import Change, Decision, Effect, Output
+from ..changes.snapshots import Node
 from .items import handles_value
 from .selection import Context
 
-__all__ = ["find_library_routine"]
+__all__ = ["close_connection_objects", "find_library_routine"]
 
 
 def find_library_routine(context: Context, effects: Sequence[Effect]) -> set[int]:
@@ -29,7 +32,7 @@ def find_library_routine(context: Context, effects: Sequence[Effect]) -> set[int
     kept = {event.index for event in context.trace}  # without wake-ups
     outputs = [effect for effect in effects if isinstance(effect, Output) and effect.index in kept and effect.index not in requests]
     tested = {package for output in outputs for package in _list_authors(output, process_hosts)}
-    transports = _find_transports(outputs, effects)
+    transports = {files[0] for files in _list_client_senders(effects) if len(set(files)) > 1}  # they write for other files
     installed = {place: effect for place, effect in enumerate(effects) if effect.stack and is_installed(effect.stack[0].file)}
     handling = {place for place, effect in installed.items() if _handles_item(context, place, effect)}
     handlers = {_identify_call(effects[place]) for place in handling}
@@ -75,19 +78,35 @@ def _handles_item(context: Context, place: int, effect: Effect) -> bool:
     return bool(moved) and isinstance(effect, Change) and not effect.initial and handles_value(effect, moved)
 
 
-def _find_transports(outputs: Sequence[Output], effects: Sequence[Effect]) -> set[str]:
-    """Return the files of client libraries that write to sockets for other files of their package."""
+def _list_client_senders(effects: Sequence[Effect]) -> Iterator[list[str]]:
+    """Yield the files on the stack of each send that belong to the sending package, if the receiver does not run that package."""
     users = {(effect.host, _name_package(effect.stack[0].file)) for effect in effects if effect.stack}
-    found = set()
-    for output in outputs:
-        if output.event.kind != "send" or not output.stack:
-            continue
-        file = output.stack[0].file
-        package = _name_package(file)
-        is_client = (output.event.detail["to"], package) not in users
-        if is_client and any(line.file != file and _name_package(line.file) == package for line in output.stack):
-            found.add(file)
-    return found
+    for effect in effects:
+        if isinstance(effect, Output) and effect.event.kind == "send" and effect.stack:
+            package = _name_package(effect.stack[0].file)
+            if package and (effect.event.detail["to"], package) not in users:
+                yield [line.file for line in effect.stack if _name_package(line.file) == package]
+
+
+def close_connection_objects(effects: Sequence[Effect]) -> Iterator[Effect]:
+    """Yield the effects, with the names of their classes in place of the connection objects of client libraries."""
+    files = {file for files in _list_client_senders(effects) for file in files}
+    modules = {strip_site_packages(file).removesuffix(".py").removesuffix("/__init__").replace("/", ".") for file in files}
+
+    def close(value: object) -> object:
+        if not isinstance(value, Node):
+            return tuple(map(close, value)) if isinstance(value, tuple) else value
+        if value.module in modules:
+            return Node("constant", f"<{value.name}>")
+        return value._replace(items=tuple(map(close, value.items)))
+
+    for effect in effects:
+        if modules and isinstance(effect, Change):
+            yield replace(effect, old=close(effect.old), new=close(effect.new))
+        elif modules and isinstance(effect, Decision):
+            yield replace(effect, outcome=close(effect.outcome))
+        else:
+            yield effect
 
 
 def _list_authors(effect: Output, process_hosts: set[str | None]) -> list[str]:
