@@ -267,16 +267,38 @@ class LongRun:
 
     def _black_out(self) -> None:
         """Make all hosts recover from their disks at once, just after writes that the next reads will check."""
-        failover = self._settling / _SETTLE_UNITS
-        self._traffic.write_old_keys()
+        run, failover = self._run, self._settling / _SETTLE_UNITS
+        uninformed, late = self._divide_around_unsynced()
+        for host in uninformed:
+            if fault := self._allowed.draw_for(host, "crash", self._settling):
+                run.begin(fault)
+        if uninformed:
+            run.wait(self._settling)
+        self._traffic.write_old_keys(uninformed)
         for host in self._ctx.hosts:
+            downtime = 2 * self._settling if host in late else _DOWNTIME
             # One host that keeps its unsynced changes would repair all others.
-            fault = max((self._allowed.draw_for(host, "crash", _DOWNTIME) for _ in range(_MANY_CANDIDATES)), key=_loses_all_unsynced)
-            if fault is not None:
-                self._run.inject(fault)
+            fault = max((self._allowed.draw_for(host, "crash", downtime) for _ in range(_MANY_CANDIDATES)), key=_loses_all_unsynced)
+            if fault is not None and host not in uninformed:
+                run.inject(fault)
+        if uninformed:
+            run.close(_DOWNTIME)
         for _ in range(_SETTLE_UNITS):
             self._run.wait(failover)
             self._traffic.read_old_keys()
+
+    def _divide_around_unsynced(self) -> tuple[Sequence[str], Sequence[str]]:
+        """Return the hosts that miss the last writes, and those that return late.  Both are empty unless only some have unsynced changes.
+
+        The intact hosts would hide the loss.  So the majority before the blackout and the one after it share only a damaged host.
+        """
+        world, hosts = self._run.world, self._ctx.hosts
+        damaged = [host for host in hosts if world.targeting.has_unsynced(world.machines[host])]
+        minority = (len(hosts) - 1) // 2
+        if not minority or len(damaged) in (0, len(hosts)):
+            return (), ()
+        others = [host for host in hosts if host != damaged[0]]
+        return others[:minority], others[minority:]
 
     def _restart_all(self) -> None:
         """Make each host recover from its disk, one after the other."""

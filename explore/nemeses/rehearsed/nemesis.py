@@ -36,7 +36,7 @@ class _Player(NamedTuple):
 
 @built_in("operations, and a fault tagged crash")
 def recovery_faults(ctx: Context) -> Sequence[Action] | None:
-    """Crash a host during its work, and aim a second fault at a site that only its recovery reaches."""
+    """Crash a host during its work, and aim a second fault at a site that only its recovery or its catching up reaches."""
     return _run_schedule(ctx, REHEARSED["recovery-faults"])
 
 

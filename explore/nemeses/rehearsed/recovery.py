@@ -18,6 +18,7 @@ from ....sim.schedule import Boundary
 from ...calibration import log_uniform
 from ..context import Context
 from ..director.calls import Attempt
+from .catch_up import FEWEST_REPLICAS, interrupt_catch_up, list_writers
 from .rehearsal import CLIENT, Rehearsal, Site, sample_faults
 
 __all__ = ["can_crash", "play_recoveries"]
@@ -87,9 +88,11 @@ def play_recoveries(rehearsal: Rehearsal, rounds: int) -> None:
     """Interrupt the recoveries of up to `rounds` hosts.  Each gets one round, because its next recovery could repair the damage."""
     player = _Recoveries(rehearsal)
     player.learn_service()
-    for host in player.draw_hosts()[:rounds]:
+    hosts = player.draw_hosts()[:rounds]
+    for host in hosts:
         if not rehearsal.run.is_over:
             player.play_round(host)
+    player.play_catch_up(spared=hosts)
 
 
 class _Recoveries:
@@ -148,6 +151,11 @@ class _Recoveries:
                 break
         rehearsal.finish(rehearsal.read(self._written))
         self._write_and_read()
+
+    def play_catch_up(self, spared: Sequence[str]) -> None:
+        """Interrupt a replica that catches up, if the system has replicas.  No call follows, because it could repair the damage."""
+        if len(list_writers(self._usual)) >= FEWEST_REPLICAS and not self._run.is_over:
+            interrupt_catch_up(self._rehearsal, spared, self._window)
 
     def _prefers(self) -> bool:
         return self._random.random() < _PREFERENCE
