@@ -44,7 +44,7 @@ class Isolation:
     why each must precede the next, and which levels are ruled out.
 
     Cost: linear for lists without cycles and for registers with a serial order.  Other register histories take transactions times sessions,
-    plus a search with a budget.  Sources: Adya 1999; Kingsbury & Alvaro 2020.
+    plus a search with a step limit.  Sources: Adya 1999; Kingsbury & Alvaro 2020.
 
     Args:
         level: The isolation level, such as "serializable" or "snapshot-isolation".  See docs/reference/consistency.md.

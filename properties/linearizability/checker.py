@@ -313,7 +313,7 @@ class Linearizable:
 
     Attributes:
         specification: The sequential model, as an instance.
-        budget: The most search steps over all parts, or None for no limit.  The verdict is `unknown` if the budget runs out.
+        budget: The most search steps over all parts, or None for no limit.  The verdict is `unknown` at this limit.
         functions: Monitor only the operations with these names.  None checks all.
         places: A function that gives the operations' locations in their file, for the evidence.
 
