@@ -9,6 +9,9 @@ writes than an ordinary schedule has, and then a power loss at one exact point. 
 
 Other rounds overlap two writes on a slow disk, and crash as soon as one is acknowledged.  That finds a missing lock around a sync.
 Half of them write one key twice.
+
+Two kinds of code run only after another fault, and a power loss must follow them at once.  So a round may first make one write fail with a
+disk error of the mix, and a run may begin with kills at the syncs of the first start.
 """
 
 from __future__ import annotations
@@ -17,7 +20,7 @@ from itertools import pairwise
 
 from ....sim.budget import affords
 from ....sim.fault import AT_ONCE, Fault, vary_fault
-from ....sim.faults import PowerLoss, SlowDisk
+from ....sim.faults import DiskFull, FsyncError, Kill, PowerLoss, SlowDisk, WriteError
 from ....sim.machine import Machine
 from ....sim.schedule import Boundary
 from ...calibration import log_uniform
@@ -41,6 +44,10 @@ _AT_RENAME = 0.3
 """The probability of cutting at once after a rename.  Otherwise the write is acknowledged first."""
 _OVERLAPS = 0.3
 """The share of rounds that overlap two writes."""
+_AFTER_ERROR, _ERROR_SECONDS = 0.3, 0.05
+"""The share of rounds that begin with a disk error, if the mix has one, and the length of that error."""
+_KILLED_START, _START_KILLS, _EXPENSIVE_START_KILLS = 0.5, 10, 2
+"""The share of runs in which one host's first start is interrupted, and the most kills."""
 _SLOWNESS, _SLOW_STEPS = (0.002, 0.03), 4
 """The range of seconds that a slow disk adds to each operation, and the operations within which the second write begins."""
 
@@ -53,7 +60,10 @@ def can_lose_writes(ctx: Context) -> bool:
 def play_unsynced(rehearsal: Rehearsal, rounds: int) -> None:
     """Play rounds that each end with a crash and reads, and restart all hosts at the end."""
     player = _Unsynced(rehearsal)
+    was_killed = player.interrupt_first_start()
     rehearsal.await_service()
+    if was_killed:
+        player.write_and_crash()
     for _ in range(rounds):
         if not rehearsal.run.is_over:
             player.play_round()
@@ -75,10 +85,52 @@ class _Unsynced:
         self._renaming: set[str] = set()
         self._has_renamed = False
         self._recent: list[Attempt | None] = []
+        self._errors = [fault for fault in rehearsal.faults if isinstance(fault, DiskFull | FsyncError | WriteError)]
+
+    def interrupt_first_start(self) -> bool:
+        """Perhaps kill a host before a later sync of each start, so that the next one finds unsynced files.  Return True if it did."""
+        rehearsal, run = self._rehearsal, self._run
+        random = rehearsal.ctx.stream("first start")
+        kills = [fault for host in self._hosts for fault in rehearsal.list_faults(host) if isinstance(fault, Kill) and fault.target == host]
+        if run.world.now or not kills or not self._cuts_power or random.random() >= _KILLED_START:
+            return False
+        kill = vary_fault(random.choice(kills), duration=AT_ONCE)
+        remaining = ordinal = 0
+
+        def kill_if_due(site: Site, boundary: Boundary) -> bool:
+            nonlocal remaining
+            remaining -= site.host == kill.target and site.event.startswith("disk:fsync")
+            if not remaining:
+                run.inject_here(kill, boundary)
+            return not remaining
+
+        for _ in range(_EXPENSIVE_START_KILLS if is_expensive(rehearsal.ctx.scenario) else _START_KILLS):
+            remaining = ordinal = ordinal + random.choice((1, 1, 2))
+            rehearsal.aim(kill_if_due)
+            rehearsal.watch(rehearsal.timeout, rehearsal.has_hit)
+            if remaining:
+                break
+        rehearsal.aim(None)
+        return True
+
+    def write_and_crash(self, error: Fault | None = None) -> None:
+        """Make a write, during a disk error if one is given, and then crash all hosts."""
+        rehearsal = self._rehearsal
+        if error is not None:
+            self._run.inject(vary_fault(error, duration=_ERROR_SECONDS))
+        self._recent.append(rehearsal.write())
+        rehearsal.finish(self._recent[-1])
+        if error is not None and self._random.choice((False, True)):  # a later write may be lost with the repair
+            self._run.wait(_ERROR_SECONDS)
+            self.write_and_crash()
+        else:
+            self.crash(*self._hosts)
 
     def play_round(self) -> None:
         """Crash once at a fragile moment, if the writes reach one."""
-        if not self._cuts_power or self._random.random() < _OVERLAPS:
+        if self._cuts_power and self._errors and self._random.random() < _AFTER_ERROR:
+            self.write_and_crash(self._random.choice(self._errors))
+        elif not self._cuts_power or self._random.random() < _OVERLAPS:
             self._overlap_writes()
         else:
             self._write_until_fragile()
