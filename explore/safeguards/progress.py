@@ -22,7 +22,8 @@ class Progress(msgspec.Struct):
     """The finished work of a command.
 
     Attributes:
-        key: The digest of the options and the code.
+        options: The digest of the search's options.
+        code: The digest of the program, the scenario and Killpoint.
         report: The report of the last command.  Only a `--results` file has it.
         runs: The runs of the passing search.
         is_searched: Whether that search is complete.
@@ -31,7 +32,8 @@ class Progress(msgspec.Struct):
     """
 
     format: str
-    key: str
+    options: str
+    code: str
     report: Report | None = None
     runs: list[Run] = []
     is_searched: bool = False
@@ -39,33 +41,37 @@ class Progress(msgspec.Struct):
     notes: list[str] = []
 
     @classmethod
-    def load(cls, path: Path, key: str, *, may_discard: bool) -> Self:
+    def load(cls, path: Path, options: str, code: str, *, may_discard: bool) -> Self:
         """Return the stored progress, which is empty if the file is missing.
 
         Raises:
             ResultsError: The file is damaged, or is for other options or code.  With `may_discard`, the progress is empty instead.
         """
+        empty = cls(_FORMAT, options, code)
         try:
-            return cls._read(path, key)
+            return empty._read(path)
         except ResultsError:
             if not may_discard:
                 raise
-        return cls(_FORMAT, key)
+        return empty
 
-    @classmethod
-    def _read(cls, path: Path, key: str) -> Self:
+    def _read(self, path: Path) -> Self:
         try:
-            stored = msgspec.json.decode(path.read_bytes(), type=cls)
+            stored = msgspec.json.decode(path.read_bytes(), type=type(self))
         except FileNotFoundError:
-            return cls(_FORMAT, key)
+            return self
         except OSError as error:
             raise ResultsError(f"{path} cannot be read: {error.strerror}; name another file") from None
         except (msgspec.DecodeError, UnicodeDecodeError):
             raise ResultsError(f"{path} holds no results of `killpoint safeguards`: name another file") from None
         if stored.format != _FORMAT:
             raise ResultsError(f"{path} has the format {stored.format}, but this Killpoint writes {_FORMAT}: name another file")
-        if stored.key != key:
-            raise ResultsError(f"{path} has results of other options or other code: name another file")
+        if stored.report is not None and stored.report.failure is not None:  # it has no removals, and the user was asked for a fix
+            return self
+        if stored.code != self.code:
+            raise ResultsError(f"{path} has results of other code, since the program or Killpoint has changed: name another file")
+        if stored.options != self.options:
+            raise ResultsError(f"{path} has results of another scenario or other options: name another file")
         return stored
 
     def save(self, path: Path) -> None:

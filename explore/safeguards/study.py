@@ -77,7 +77,7 @@ class Study:
         self._is_kept = results is not None
         self._path = results or self.folder / f"{self._name}.progress"
         code = sha256(f"{killpoint_digest()} {scenario.code_digest()}".encode() + b"\0".join(each.data for each in program.sources))
-        self._progress = Progress.load(self._path, f"{options.hexdigest()} {code.hexdigest()}", may_discard=results is None)
+        self._progress = Progress.load(self._path, options.hexdigest(), code.hexdigest(), may_discard=results is None)
         if results is not None:
             self._progress.save(results)  # a wrong path must not cost a whole search
         self.is_resumed = bool(self._progress.runs)
@@ -142,7 +142,7 @@ class Study:
             progress.report = report
             progress.save(self._path)
         elif not is_interrupted:
-            self._path.unlink(missing_ok=True)  # the key does not cover data files, so only `--results` reuses a finished result
+            self._path.unlink(missing_ok=True)  # the digests do not cover data files, so only `--results` reuses a finished result
         return report
 
     def _share_numbers(self, jobs: int) -> list[range]:

@@ -177,7 +177,8 @@ def test_an_operation_that_stops_working_is_a_warning(project):
 
 
 def test_a_failing_scenario_gets_its_schedule(project):
-    report = json.loads(run("scenario.py:Broken", "--json", code=1))
+    report = json.loads(run("scenario.py:Broken", "--json", "--results", "kept.json", code=1))
+    run("scenario.py:Weak", "--examples", "1", "--results", "kept.json")
     assert report["failure"].startswith("Durable")
     assert (project / report["failure_file"]).is_file()
 
@@ -215,12 +216,12 @@ def test_a_results_file_is_kept_and_reused(project):
     assert 777 in [entry["runs"] for entry in json.loads(run(*words, "kept.json"))["safeguards"]]
 
     before = (project / "kept.json").read_bytes()
-    assert "other options or other code" in refuse(*words, "kept.json", "--seed", "1")
+    assert "other options" in refuse(*words, "kept.json", "--seed", "1")
     assert "holds no results" in refuse(*words, "storage.py")
     assert "name another file" in refuse(*words, "storage.py/kept.json")
     assert (project / "storage.py").read_text(encoding="utf-8") == STORAGE
     (project / "storage.py").write_text(STORAGE + "# edited", encoding="utf-8")
-    assert "other options or other code" in refuse(*words, "kept.json")
+    assert "other code" in refuse(*words, "kept.json")
     assert (project / "kept.json").read_bytes() == before
 
 
