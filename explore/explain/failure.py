@@ -20,7 +20,7 @@ from ...report.failures.fitting import abridge_line, fit_lines, wrap_line
 from ...report.failures.notes import note_lines
 from ...report.failures.races import RaceReport, race_report_lines
 from ...report.failures.redelivery import Redelivery, redelivery_lines
-from ...report.failures.sections import fit_output, fit_races, fit_schedule, fit_violation
+from ...report.failures.sections import fit_output, fit_races, fit_schedule, fit_violation, has_stacks
 from ...report.failures.shared_state import SharedStateCause, shared_cause_lines
 from ...report.failures.statements import StatementReport, statement_report_lines
 from ...report.failures.story import MAIN_ROWS, Story, fact_lines, fit_story, story_lines
@@ -124,8 +124,9 @@ class FailureReport(msgspec.Struct, frozen=True):
         if self.failed_start:
             del sections["story"], sections["raised"], sections["output"]
         parts = {name: fit(_ROOMS[name]) for name, fit in sections.items()}
+        spared = {"violation": 10} if has_stacks(self.record) else {}  # the stacks of a stall say more than its story
         for cuts in _CUTS:
-            for name, least in cuts.items():
+            for name, least in (cuts if cuts is _CUTS[-1] else cuts | spared).items():
                 room = min(len(parts.get(name, ())), _ROOMS[name])
                 while room > least and sum(map(len, parts.values())) > _HEIGHT:
                     room -= 1

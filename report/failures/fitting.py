@@ -14,7 +14,7 @@ from itertools import accumulate, chain
 from ...properties._secrets.masking import mask
 from ..formatting import format_count
 
-__all__ = ["WIDTH", "abridge_line", "fit_lines", "note_omission", "wrap_line", "wrap_lines"]
+__all__ = ["WIDTH", "abridge_line", "fit_lines", "fit_stacks", "note_omission", "wrap_line", "wrap_lines"]
 
 WIDTH = 100
 """The columns of a short report.  Only a command or a path is longer, so that it can be copied."""
@@ -22,6 +22,8 @@ WIDTH = 100
 _BREAKS = re.compile(r"(?<=[.;]) +|(?<=\w:) +| +(?=<- )"), re.compile(r"(?<=,) +| +(?=\()"), re.compile(" +")
 """The places at which a line may continue on the next one, the best first."""
 _PADDING = re.compile(r"(?<=\S) {3,}")
+_SITE_PACKAGES = re.compile(r"(?<![^\s(\[])/\S*/(?:site|dist)-packages/(?=\S+:\d)")
+"""The part of a frame's path before the name of its package."""
 _OUTER_FOLDERS = re.compile(r"(?<![^\s(\[])/(?:[^\s/]+/)+(?=[^\s/]+/[^\s/:]+:\d)")
 """The absolute path of a frame, without its last folder and its file."""
 
@@ -59,7 +61,7 @@ def abridge_line(line: str, most: int = _ROWS, *, indent: int | None = None) -> 
     """Wrap a line into at most `most` rows.  Shorten the paths of frames first, and then cut the middle of the last row."""
     line = mask(line)
     if len(line) > WIDTH:
-        line = _OUTER_FOLDERS.sub("\u2026/", line)
+        line = _OUTER_FOLDERS.sub("\u2026/", _SITE_PACKAGES.sub("\u2026/", line))
     *rows, last = wrap_line(line, most, indent=indent)
     if len(last) > WIDTH:
         head = WIDTH // 2 if not rows else len(last) - len(last.lstrip()) + WIDTH // 8
@@ -93,6 +95,27 @@ def fit_lines(lines: Sequence[str], room: int, *, indent: int | None = None, few
         return abridge_line(f"{lines[0]} (-v shows {format_count(len(lines) - 1, 'more line')})", fewest, indent=indent)
     head, tail = _choose_gap(lines, [len(rows) for rows in wrapped], room - 1)
     return [*chain.from_iterable(wrapped[:head]), note_omission(tail - head, "more line"), *chain.from_iterable(wrapped[tail:])]
+
+
+def fit_stacks(lines: Sequence[str], room: int, is_frame: Sequence[bool]) -> list[str]:
+    """Return at most `room` rows of lines that include stacks.  A stack is a heading, followed by its frames from the innermost.
+
+    The first line is always kept.  Then come the first frame of each stack with its heading, the second frames, and all other lines.
+    """
+    rows = [abridge_line(line) for line in lines]
+    if sum(map(len, rows)) <= room:
+        return list(chain.from_iterable(rows))
+    headings = [place for place in range(1, len(lines) - 1) if is_frame[place + 1] and not is_frame[place]]
+    groups = [(place, place + 1) for place in headings]
+    groups += [(place + 1, place + 2) for place in headings if any(is_frame[place + 2 : place + 3])]
+    groups += [(place, place) for place in range(len(lines)) if not is_frame[place] and place not in headings]
+    groups += [(place - 1, place) for place in range(1, len(lines)) if is_frame[place] and is_frame[place - 1]]
+    kept = {0}
+    for first, last in groups:
+        is_orphan = is_frame[first] and first not in kept
+        if not is_orphan and sum(len(rows[place]) for place in kept | {first, last}) < room:
+            kept |= {first, last}
+    return [*chain.from_iterable(rows[place] for place in sorted(kept)), note_omission(len(lines) - len(kept), "more line")]
 
 
 def _choose_gap(lines: Sequence[str], sizes: Sequence[int], room: int) -> tuple[int, int]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from itertools import groupby
 
 import msgspec
@@ -15,16 +16,18 @@ from ...sim.recording import is_error_row
 from ..formatting import clean, format_count, seconds
 from ..text import ScheduleRow, explain_process_names, list_run_rows
 from ..verdicts import columns, indent_lines, verdict_lines
-from .fitting import WIDTH, abridge_line, fit_lines, note_omission, wrap_lines
+from .fitting import WIDTH, abridge_line, fit_lines, fit_stacks, note_omission, wrap_lines
 from .races import Interleaving, Interruption, RaceLine, RaceReport, race_report_lines
 from .tracebacks import find_own_frame, fold_tracebacks, read_crash_frames
 
-__all__ = ["fit_output", "fit_races", "fit_schedule", "fit_violation"]
+__all__ = ["fit_output", "fit_races", "fit_schedule", "fit_violation", "has_stacks"]
 
 _OTHER_FAILURES = 3
 """The lines for the other properties that failed."""
 _FEWEST_LINES = 5
 """A lost update needs two reads, two writes and the interruption."""
+_FRAME = "        at "
+"""The start of a frame in the indented evidence."""
 _ERRORS = "error", "critical"
 _OUTPUT_ROWS = 3
 """The most rows for one line of output."""
@@ -44,7 +47,16 @@ def fit_violation(record: Record, room: int) -> list[str]:
         evidence = explained
     others = dict.fromkeys(verdict_lines(verdict)[0] for verdict in record.verdicts if verdict.status is Status.INVALID)
     others.pop(reason, None)
-    return [*abridge_line(reason), *fit_lines(evidence, room), *fit_lines(list(others), _OTHER_FAILURES, fewest=2)]
+    fit = partial(fit_stacks, is_frame=[line.startswith(_FRAME) for line in evidence]) if has_stacks(record) else fit_lines
+    return [*abridge_line(reason), *fit(evidence, room), *fit_lines(list(others), _OTHER_FAILURES, fewest=2)]
+
+
+def has_stacks(record: Record) -> bool:
+    """Return True if a run fails because a call waits, and its evidence has the stacks of that wait."""
+    failure = record.failure
+    if failure is None or failure.evidence is None or failure.evidence.category == "crash":
+        return False
+    return any(line.startswith(_FRAME) for line in indent_lines(failure.evidence.lines))
 
 
 def _describe_exception(failure: Verdict, record: Record) -> list[str]:

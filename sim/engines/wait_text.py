@@ -180,8 +180,10 @@ def _describe_stack(wait: Wait) -> list[str]:
     entries = list_program_entries(reversed(wait.frames))
     callers = entries[1:]
     own = [entry for entry in callers if not is_installed(entry.frame.f_code.co_filename)]
+    if own or not all(is_installed(entry.frame.f_code.co_filename) for entry in entries):
+        callers = own
     lines = []
-    for entry in [*entries[:1], *(own or callers)][:_FRAMES]:
+    for entry in [*entries[:1], *callers][:_FRAMES]:
         source = linecache.getline(entry.frame.f_code.co_filename, entry.line).strip()
         lines.append(f"    at {entry}: {source}" if source else f"    at {entry}")
     return lines

@@ -1,7 +1,8 @@
 """Choose the threads and tasks that an unanswered call waits for.
 
 No record says which thread serves which call.  But a thread that serves a call has reached its place after the call began, and a background
-thread is where it was before.  The other threads keep one line each, because this inference can be wrong.
+thread is where it was before.  A server that has run out of threads has no new waits, but several at one place.
+The other threads keep one line each, because this inference can be wrong.
 """
 
 from __future__ import annotations
@@ -75,13 +76,18 @@ class Awaited:
                     idle.setdefault(summary, []).append(machine.name)
             awaited: list[Wait] = []
             if machine in reached:
-                arrived = _count_places(waits) - self._places.get(machine.name, Counter())
-                awaited = text.select_awaited([wait for wait in busy if _locate(wait) in arrived]) or busy
+                awaited = text.select_awaited(self._find_handlers(machine, busy)) or busy
             waiters = {wait.waiter for wait in awaited}
             rest = [wait for wait in busy if wait.waiter not in waiters and wait.goal is not JOIN]
             stacks += text.describe(awaited, prefix=f"{machine.name}: ")
             others += text.summarize(rest, prefix=f"{machine.name}: ")
         return stacks + others + [f"{', '.join(dict.fromkeys(hosts))}: {summary}" for summary, hosts in idle.items()]
+
+    def _find_handlers(self, machine: Machine, busy: Sequence[Wait]) -> list[Wait]:
+        places = _count_places(busy)
+        earlier = self._places.get(machine.name, Counter())
+        arrived = [wait for wait in busy if places[_locate(wait)] > earlier[_locate(wait)]]
+        return arrived or [wait for wait in busy if places[_locate(wait)] > 1]
 
 
 def _list_servers(world: World) -> list[Machine]:

@@ -2,13 +2,16 @@
 
 import asyncio
 import threading
+from functools import partial
 
 import pytest
 import trio
 
-from killpoint import Inject, Scenario, Schedule, Unknown, faults, operation, set_up
+from killpoint import Call, Inject, Scenario, Schedule, Unknown, faults, operation, set_up
 from killpoint.explore.explain.annotate import annotate_run
+from killpoint.explore.explain.failure import explain_failure
 from killpoint.properties import Progress
+from killpoint.report.failures.fitting import fit_stacks
 from killpoint.sim.session import run
 
 
@@ -171,6 +174,46 @@ def test_all_tasks_of_a_host_have_stacks_if_any_could_end_the_wait(name):
     stacks, _ = list_stack_lines(lambda _lock: trio.Event().wait(), name)
     assert "watch_config" in stacks
     assert "in block" not in stacks
+
+
+@pytest.mark.medium
+def test_the_short_report_of_a_server_without_free_workers_shows_their_lock_and_its_holder():
+    async def work(host, lock):
+        while True:
+            message = await host.receive()
+            async with lock:
+                if host.incarnation > 1:
+                    await host.request("db", None, timeout=10_000)
+            message.reply(None)
+
+    async def server(host):
+        lock = trio.Lock()
+        async with trio.open_nursery() as nursery:
+            for task in (watch_config, *[partial(work, host, lock)] * 3):
+                nursery.start_soon(task)
+
+    class Exhausted(Scenario):
+        hosts = {"web": server, "db": block}  # noqa: RUF012
+        tolerates = 1
+
+        @operation()
+        async def read(self, client):
+            await client.request("web", None, timeout=1)
+
+    calls = [Call(at, "c1", "read", {}) for at in (0.1, 2, 4, 6, 8)]
+    record = run(Schedule("hang", 0, (calls[0], Inject(1.0, faults.Kill(target="web", duration=0.1)), *calls[1:])), Exhausted)
+    text = " ".join(" ".join(explain_failure(record, Exhausted).lines("Schedule")).split())
+    assert "waits for trio.Lock `lock`, held by" in text
+    assert 'work: await host.request("db"' in text
+    assert "watch_config: await" not in text
+
+
+@pytest.mark.parametrize("room", [6, 8])
+def test_each_stack_keeps_its_first_frame_before_any_other_line(room):
+    lines = ["call", "advice", "a waits", " a1", " a2", " a3", "b holds", " b1", " b2", "idle", "idle too"]
+    rows = fit_stacks(lines, room, [line.startswith(" ") for line in lines])
+    assert len(rows) == room
+    assert [row for row in rows[:-1] if not row.endswith("2")] == ["call", "a waits", " a1", "b holds", " b1"]
 
 
 @pytest.mark.parametrize("is_cycle", [False, True])

@@ -54,7 +54,7 @@ _TRIALS = 8
 _DIFFERED = "Only events are shown, because a second run of the schedule, which recorded its variables, differed."
 _TOO_LONG = f"Only events are shown, because the run has more than {_LONGEST:,} of them; run `killpoint shrink` first."
 _STOPPED = "Only events are shown, because the explanation was stopped early."
-_NO_TRACE = "There is no story, because a second run of the schedule differed."
+_NO_TRACE = "There is no story, because a second run of the schedule differed; `killpoint determinism FILE` finds the difference."
 _NOT_FOLLOWED = "The violation's values are not followed in variables, because they look like other small integers."
 
 

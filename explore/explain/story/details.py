@@ -44,7 +44,7 @@ def weigh_effects(context: Context, recording: Recording) -> list[Detail]:
     requests = {(request.sent.host, index) for request in context.requests for index in request.events}  # they have their own rows
     requests |= {(row.host, row.index) for rows in context.connections for _, row, _ in rows if row.host in context.clients}
     details = []
-    for effect in close_connection_objects(recording.effects):
+    for effect in close_connection_objects(context, recording.effects):
         if effect.index >= last.index and last.kind in ("complete", "crash"):
             break
         kind = _classify(effect, roles) if effect.stack else ""

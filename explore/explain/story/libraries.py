@@ -32,7 +32,7 @@ def find_library_routine(context: Context, effects: Sequence[Effect]) -> set[int
     kept = {event.index for event in context.trace}  # without wake-ups
     outputs = [effect for effect in effects if isinstance(effect, Output) and effect.index in kept and effect.index not in requests]
     tested = {package for output in outputs for package in _list_authors(output, process_hosts)}
-    transports = {files[0] for files in _list_client_senders(effects) if len(set(files)) > 1}  # they write for other files
+    transports = {files[0] for files in _list_client_senders(context, effects) if len(set(files)) > 1}  # they write for other files
     installed = {place: effect for place, effect in enumerate(effects) if effect.stack and is_installed(effect.stack[0].file)}
     handling = {place for place, effect in installed.items() if _handles_item(context, place, effect)}
     handlers = {_identify_call(effects[place]) for place in handling}
@@ -63,7 +63,7 @@ def _name_package(file: str) -> str:
 
 def _is_called_state(effect: Effect, package: str) -> bool:
     """Return True if an integer or boolean attribute changes in a package that the user's own code has called directly."""
-    if not isinstance(effect, Change) or not isinstance(effect.new, int) or "." not in effect.name:
+    if not isinstance(effect, Change) or not isinstance(effect.old, int) or not isinstance(effect.new, int) or "." not in effect.name:
         return False
     callers = (_name_package(line.file) for line in effect.stack)
     return next((caller for caller in callers if caller != package), None) == ""
@@ -78,19 +78,19 @@ def _handles_item(context: Context, place: int, effect: Effect) -> bool:
     return bool(moved) and isinstance(effect, Change) and not effect.initial and handles_value(effect, moved)
 
 
-def _list_client_senders(effects: Sequence[Effect]) -> Iterator[list[str]]:
-    """Yield the files on the stack of each send that belong to the sending package, if the receiver does not run that package."""
+def _list_client_senders(context: Context, effects: Sequence[Effect]) -> Iterator[list[str]]:
+    """Yield the files on the stack of each send that belong to the sending package, if that package acts as a client."""
     users = {(effect.host, _name_package(effect.stack[0].file)) for effect in effects if effect.stack}
     for effect in effects:
         if isinstance(effect, Output) and effect.event.kind == "send" and effect.stack:
             package = _name_package(effect.stack[0].file)
-            if package and (effect.event.detail["to"], package) not in users:
+            if package and (effect.host in context.clients or (effect.event.detail["to"], package) not in users):
                 yield [line.file for line in effect.stack if _name_package(line.file) == package]
 
 
-def close_connection_objects(effects: Sequence[Effect]) -> Iterator[Effect]:
+def close_connection_objects(context: Context, effects: Sequence[Effect]) -> Iterator[Effect]:
     """Yield the effects, with the names of their classes in place of the connection objects of client libraries."""
-    files = {file for files in _list_client_senders(effects) for file in files}
+    files = {file for files in _list_client_senders(context, effects) for file in files}
     modules = {strip_site_packages(file).removesuffix(".py").removesuffix("/__init__").replace("/", ".") for file in files}
 
     def close(value: object) -> object:
@@ -111,15 +111,15 @@ def close_connection_objects(effects: Sequence[Effect]) -> Iterator[Effect]:
 
 def _list_authors(effect: Output, process_hosts: set[str | None]) -> list[str]:
     """Return the packages that write to a file or send a message of their own protocol in an effect."""
-    packages = [_name_package(line.file) for line in effect.stack]
+    packages = [_name_package(line.file) for line in effect.stack[:1]]  # a framework that only calls the user's code is not the author
     if effect.event.kind != "send":
-        return packages[:1] if effect.data else []
+        return packages if effect.data else []
     segment = segment_of(effect.event.detail)
     if segment is not None and (is_bare(segment) or isinstance(segment, ServerSegment)):
         return []
     if effect.event.detail["to"] in process_hosts:
         return []
-    return [*filter(None, packages)][:1]
+    return packages
 
 
 def _find_crashed_package(context: Context, effects: Sequence[Effect]) -> str:
