@@ -178,7 +178,7 @@ def _is_in_packages(wait: Wait) -> bool:
 def _describe_stack(wait: Wait) -> list[str]:
     """Return the program's innermost frame and the user's own frames around it, each with its source line."""
     entries = list_program_entries(reversed(wait.frames))
-    callers = entries[1:]
+    callers = list(entries[1:])
     own = [entry for entry in callers if not is_installed(entry.frame.f_code.co_filename)]
     if own or not all(is_installed(entry.frame.f_code.co_filename) for entry in entries):
         callers = own

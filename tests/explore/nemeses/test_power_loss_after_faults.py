@@ -3,6 +3,7 @@
 from contextlib import suppress
 
 import pytest
+import trio
 
 from killpoint import Failed, Scenario, faults, operation, unique
 from killpoint.explore.generate import generate_named
@@ -30,6 +31,7 @@ def make_store(*, trusts_its_files=False, forgets_the_rename=False):
             with suppress(OSError):
                 await disk.fsync_directory()
                 break
+            await trio.sleep(0.05)
         items = [int(word[1:-1]) for word in (await disk.read("log")).split() if word[:1] + word[-1:] == b"<>"]
         is_damaged = not is_new and not trusts_its_files and not forgets_the_rename
         while True:
