@@ -319,6 +319,29 @@ def test_the_error_of_a_call_is_whole_in_its_row():
     assert error in " ".join(" ".join(lines).split())
 
 
+def test_an_empty_container_that_the_recovery_tests_is_still_a_fact():
+    class Keeper:
+        def __init__(self):
+            self.hidden = []
+
+        async def serve(self, host):
+            if host.incarnation > 1 and not self.hidden:
+                self.hidden = ["apple"]
+            elif host.incarnation == 1:
+                self.hidden.append("pear")
+            while True:
+                message = await host.receive()
+                if message.body is not None:
+                    self.hidden.clear()
+                message.reply(() if self.hidden else ("apple",))
+
+    async def program(host):
+        await Keeper().serve(host)
+
+    (fact,) = build_story(*fail(program, "apple")).facts
+    assert "keeps Keeper.hidden" in fact
+
+
 @pytest.mark.parametrize("is_tested", [False, True])
 def test_a_value_that_the_recovery_has_tested_and_dropped_is_not_a_fact(is_tested):
     class Keeper:

@@ -2,7 +2,7 @@
 
 Almost any change of timing makes a fragile failure vanish.  So a pass counts only if the variable held one of the violation's items, or
 if it first changes the content of an answer.  A hint that only sends a request elsewhere, such as the last known leader, does not count.
-Nor does a value that the recovery has read and tested: the program has then chosen not to keep it.
+Nor does a string that the recovery has read and tested: the program has then chosen not to keep it.
 """
 
 from __future__ import annotations
@@ -123,7 +123,7 @@ def _list_forgotten(recording: Recording) -> Iterator[Forgotten]:
             written = before.get(variable)
             if written is None or not recording.skipped.isdisjoint(range(written.index, restart.index)):  # a later write may be missing
                 continue
-            is_known = written.new in tested and not isinstance(written.new, int | None)  # these are often equal by chance
+            is_known = isinstance(written.new, str) and written.new in tested  # numbers and empty containers are equal by chance
             if written.new != reset.new and _is_state(written) and not is_known:
                 yield Forgotten(written, restart, reset, busy.index)
 

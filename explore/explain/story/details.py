@@ -13,7 +13,7 @@ from ....sim.base.frames import is_installed
 from ....sim.recording.trace import ServerSegment, TraceEvent
 from ..changes.recorder import Change, Decision, Effect, Output, Recording
 from ..changes.snapshots import MISSING, Node, describe_change, format_snapshot, is_opaque, list_leaves
-from .libraries import close_connection_objects, find_library_routine
+from .libraries import find_library_routine, hide_connection_objects
 from .locks import find_lock_files
 from .selection import ESSENTIAL, FAULT, ITEM, RARE, Context
 
@@ -44,7 +44,7 @@ def weigh_effects(context: Context, recording: Recording) -> list[Detail]:
     requests = {(request.sent.host, index) for request in context.requests for index in request.events}  # they have their own rows
     requests |= {(row.host, row.index) for rows in context.connections for _, row, _ in rows if row.host in context.clients}
     details = []
-    for effect in close_connection_objects(context, recording.effects):
+    for effect in hide_connection_objects(context, recording.effects):
         if effect.index >= last.index and last.kind in ("complete", "crash"):
             break
         kind = _classify(effect, roles) if effect.stack else ""

@@ -21,7 +21,7 @@ from ..changes.snapshots import Node
 from .items import handles_value
 from .selection import Context
 
-__all__ = ["close_connection_objects", "find_library_routine"]
+__all__ = ["find_library_routine", "hide_connection_objects"]
 
 
 def find_library_routine(context: Context, effects: Sequence[Effect]) -> set[int]:
@@ -88,23 +88,23 @@ def _list_client_senders(context: Context, effects: Sequence[Effect]) -> Iterato
                 yield [line.file for line in effect.stack if _name_package(line.file) == package]
 
 
-def close_connection_objects(context: Context, effects: Sequence[Effect]) -> Iterator[Effect]:
+def hide_connection_objects(context: Context, effects: Sequence[Effect]) -> Iterator[Effect]:
     """Yield the effects, with the names of their classes in place of the connection objects of client libraries."""
     files = {file for files in _list_client_senders(context, effects) for file in files}
     modules = {strip_site_packages(file).removesuffix(".py").removesuffix("/__init__").replace("/", ".") for file in files}
 
-    def close(value: object) -> object:
+    def hide(value: object) -> object:
         if not isinstance(value, Node):
-            return tuple(map(close, value)) if isinstance(value, tuple) else value
+            return tuple(map(hide, value)) if isinstance(value, tuple) else value
         if value.module in modules:
             return Node("constant", f"<{value.name}>")
-        return value._replace(items=tuple(map(close, value.items)))
+        return value._replace(items=tuple(map(hide, value.items)))
 
     for effect in effects:
         if modules and isinstance(effect, Change):
-            yield replace(effect, old=close(effect.old), new=close(effect.new))
+            yield replace(effect, old=hide(effect.old), new=hide(effect.new))
         elif modules and isinstance(effect, Decision):
-            yield replace(effect, outcome=close(effect.outcome))
+            yield replace(effect, outcome=hide(effect.outcome))
         else:
             yield effect
 
