@@ -118,7 +118,7 @@ def test_any_input_gives_a_schedule_or_a_one_sentence_error() -> None:
             said = str(error)
             assert said.startswith("it")
             assert "\n" not in said
-            assert len(said) < 700
+            assert len(said) < 900  # it may list all fault kinds, including those that other tests define
         else:
             accepted += 1
             assert codec.decode(codec.encode(filed.schedule).encode(), "it").schedule == filed.schedule
