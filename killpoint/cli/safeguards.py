@@ -49,6 +49,8 @@ def run(options: Namespace) -> int:
             if options.dask:
                 workers = stack.enter_context(cluster(options.dask, campaign))
             report = _run_study(study, workers, options)
+    elif options.results is not None:
+        problems.append(f"{options.results} was not written, because there is no safeguard to remove.")
     report = replace(report, notes=problems + report.notes)
     if options.json:
         print_json(report)

@@ -86,7 +86,10 @@ class WaitText:
             places = " < ".join(dict.fromkeys(map(str, [*entries[:1], *own[:1]])))
             if places:
                 names.setdefault(f"{self._describe_goal(wait)} at {places}", []).append(wait.name)
-        return [f"{prefix}{_name_group(group)} {summary}" for summary, group in list(names.items())[:_STACKS]]
+        lines = [f"{prefix}{_name_group(group)} {summary}" for summary, group in list(names.items())[:_STACKS]]
+        if len(names) > _STACKS:
+            lines.append(f"{prefix}{len(names) - _STACKS} more waits are not shown")
+        return lines
 
     def summarize_idle(self, wait: Wait) -> str:
         """Return one line for a waiter that sleeps or waits for work.  Return "" for any other, and for one that holds up another."""

@@ -185,7 +185,9 @@ def test_a_failing_scenario_gets_its_schedule(project):
 
 def test_a_program_without_safeguards_gets_a_message(project):
     (project / "empty.py").touch()
-    assert "has no safeguards" in run("scenario.py:Weak", "--files", "empty.py")
+    output = run("scenario.py:Weak", "--files", "empty.py", "--results", "kept.json")
+    assert "has no safeguards" in output
+    assert "kept.json was not written" in output
 
 
 @pytest.mark.parametrize("process", [False, True])

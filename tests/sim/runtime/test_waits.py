@@ -12,6 +12,7 @@ import trio
 
 from killpoint import Scenario, operation
 from killpoint.report.text import failing_lines
+from killpoint.sim.engines import wait_text
 from killpoint.sim.session import Session
 from killpoint.sim.workload.stuck import CycleWatch, report_busy, report_stuck
 
@@ -324,3 +325,18 @@ def test_a_program_that_polls_is_reported_with_the_reason_and_its_stack():
     assert "still running after 5 s" in text
     assert "thread MainThread sleeps" in text
     assert "in tick: time.sleep(0.5)" in text
+
+
+def test_a_summary_counts_the_waits_that_it_leaves_out(monkeypatch):
+    def wait_in_three_places():
+        start("first", lambda: threading.Event().wait())
+        start("second", lambda: queue.Queue().get())
+        tick()
+
+    monkeypatch.setattr(wait_text, "_STACKS", 1)
+    session = open_session(wait_in_three_places)
+    session.advance_to(1.0)
+    text = wait_text.WaitText(session.world.machines["srv"].engine.list_waits())
+    lines = text.summarize(text.select_relevant())
+    session.finish()
+    assert lines[1:] == ["2 more waits are not shown"]
