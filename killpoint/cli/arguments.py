@@ -199,7 +199,9 @@ def _add_safeguards_options(command: _Parser) -> None:
 
     search = command.get_group("the search")
     search.add_argument("--seed", type=_integer, default=0, metavar="N", help="the campaign's seed (default 0)")
-    search.add_argument("--examples", type=_count, metavar="N", help="stop before schedule N (default: limit each step by CPU time)")
+    search.add_argument(
+        "--examples", type=_count, metavar="N", help="stop before schedule N (default: limit the search and each removal by CPU time)"
+    )
     search.add_argument("--start", type=_count, default=0, metavar="N", help="start at schedule N of the seed (default 0)")
     search.add_argument("--jobs", "-j", type=_count, metavar="N", help="run on N processes (default: all cores)")
     search.add_argument("--results", type=Path, metavar="FILE", help="keep all results in FILE, and reuse those that it has")

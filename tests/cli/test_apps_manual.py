@@ -14,7 +14,7 @@ FILES = re.findall(r"^```python\n(# (\w+\.py)\n.*?)^```$", PAGE, re.DOTALL | re.
 OUTPUTS = dict(re.findall(r"^\$ ([^\n]*)\n(.*?)(?=^\$ |^```$)", PAGE, re.DOTALL | re.MULTILINE))
 
 
-@pytest.mark.smoke("killpoint explore office.py:Office")
+@pytest.mark.smoke
 @pytest.mark.slow
 @pytest.mark.usefixtures("short_reports")
 @pytest.mark.parametrize("command", OUTPUTS)

@@ -22,7 +22,7 @@ def blocks(language):
 TRANSCRIPTS = [block for block in blocks("console") if block.startswith("$ ")]
 
 
-@pytest.mark.smoke("threads")
+@pytest.mark.smoke
 @pytest.mark.slow
 @pytest.mark.parametrize(("source", "transcript"), list(zip(blocks("python"), TRANSCRIPTS, strict=True)), ids=["threads", "tasks", "hang"])
 def test_a_command_prints_what_the_page_shows(source, transcript, folder):

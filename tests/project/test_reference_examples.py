@@ -54,6 +54,7 @@ def test_the_systems_that_stop_serving_fail_as_their_page_shows(heading, tmp_pat
     check_example(read_section("how-to/test-availability.md", heading), tmp_path, exit_code=1)
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_calibration_times_the_failover_and_suggests_a_longer_calm(tmp_path):
     group = read_section("how-to/test-a-protocol.md", "A controller beside replicas")

@@ -55,8 +55,8 @@ def test_the_example_has_at_most_150_lines():
     assert sum(len(path.read_text().splitlines()) for path in EXAMPLE.rglob("*.py")) <= 150
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
-@pytest.mark.nightly
 def test_the_lost_update_shrinks_to_two_interleaved_transactions(folder):
     output = check_transcript(find_blocks("console")[0], folder, 1)
     assert re.search(r"^Shrunk from \d+ actions to 2 ", output, re.MULTILINE)

@@ -161,12 +161,14 @@ def test_all_cases_are_named_at_the_top_and_each_fits_on_a_page():
         assert order == ["SYMPTOMS", "STEPS", "VERIFICATION", "PREVENTION"]
 
 
+@pytest.mark.smoke
 def test_every_command_that_the_runbook_mentions_is_carried_out():
     carried_out = [command for case in CASES for command, _ in steps(case) if command]
     for mentioned in re.findall(r"civictrust ([a-z-]+(?: (?:list|register|rotate|revoke|add|remove)\b)?)", RUNBOOK.read_text("utf-8")):
         assert any(command.startswith(f"civictrust {mentioned}") for command in carried_out), mentioned
 
 
+@pytest.mark.smoke
 def test_crash(running, tmp_path):
     issue(running, "before")
     victim = running.leader()
@@ -177,6 +179,7 @@ def test_crash(running, tmp_path):
     assert (requests.count("before"), requests.count("half")) == (1, 1)
 
 
+@pytest.mark.smoke
 def test_partition(running, tmp_path):
     victim = running.leader()
     running.network.isolate(victim)
@@ -187,6 +190,7 @@ def test_partition(running, tmp_path):
     assert verdicts(running)["meanwhile"] == "VALID"
 
 
+@pytest.mark.smoke
 def test_key_compromise(running, tmp_path):
     issue(running, "forged with the older key", "mint")
     assert running.run("keys", "rotate", "mint").code == 0
@@ -200,6 +204,7 @@ def test_key_compromise(running, tmp_path):
     assert [*verdicts(running, "mint-3").values()] == ["VALID", "VALID"]  # one successor, one test of the new key
 
 
+@pytest.mark.smoke
 def test_hang(running, tmp_path):
     process = running.process("n3")
     os.kill(process, signal.SIGSTOP)
@@ -214,6 +219,7 @@ def test_hang(running, tmp_path):
             running.kill("n3")
 
 
+@pytest.mark.smoke
 def test_restore(running, tmp_path):
     file = tmp_path / "checkpoint"
     issue(running, "signed after the theft", "herald")
