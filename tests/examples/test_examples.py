@@ -145,6 +145,7 @@ def test_the_scripts_hold_or_fail_as_listed():
         assert reasons == [] if text == HOLDS else any(text in reason for reason in reasons), (script, kind, reasons)
 
 
+@pytest.mark.smoke
 def test_every_script_is_listed_here_and_on_the_page():
     scripts = [path for path in ROOT.glob("examples/*/*.py") if path.parent.name in ("bugs", "survey") and "def check(" in path.read_text()]
     assert sorted(f"{path.parent.name}/{path.name}" for path in scripts) == sorted(SCRIPTS)

@@ -170,6 +170,7 @@ def test_commits_survive_a_kill_and_the_client_reconnects(tmp_path: Path) -> Non
             client._commit(open_one._txn_id)
 
 
+@pytest.mark.smoke
 def test_the_manual_s_commit_once_finds_out_whether_a_commit_was_applied(tmp_path: Path) -> None:
     page = (Path(__file__).parents[3] / "docs" / "systems" / "statehouse.md").read_text(encoding="utf-8")
     (code,) = (block for block in re.findall(r"```python\n(.*?)```", page, re.DOTALL) if "def commit_once" in block)
