@@ -79,7 +79,8 @@ def advise_survivor(safeguard: Safeguard, usage: Usage) -> str:
         return f"{_POWER}  If that is not enough: {_PROPERTY}"
     match safeguard.kind:
         case Kind.LOCK:
-            return f"No property objected.  Let two threads, workers or hosts contend for this lock, on one key.  If they do: {_PROPERTY}"
+            contention = "Let two threads, workers or hosts contend for this lock, on one key."
+            return f"No property objected.  {contention}  If they do, try more --examples.  If that is not enough: {_PROPERTY}"
         case Kind.TRANSACTION:
             return "No property saw a partial update.  Add an operation that reads all parts of it, and a property that compares them."
         case Kind.HANDLER:
