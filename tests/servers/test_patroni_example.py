@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from killpoint import Call, Inject, Schedule, faults
+from killpoint.report.text import failing_lines
 from killpoint.sim.session import run
 
 pytestmark = [pytest.mark.slow, pytest.mark.nightly, pytest.mark.usefixtures("needs_postgres")]
@@ -37,7 +38,7 @@ def test_an_order_on_a_primary_that_is_cut_off_is_lost_unless_its_commit_waits_f
     scenario = type(name, (runpy.run_path(str(EXAMPLE))[name],), {"calm": 1.0})  # the fault is long over by then
     record = run(Schedule(name, seed=1, actions=ACTIONS), scenario)
     operations = record.history.operations
-    assert [str(operation.outcome) for operation in operations] == ["ok", outcome, "ok", "ok"]
+    assert [str(operation.outcome) for operation in operations] == ["ok", outcome, "ok", "ok"], "\n".join(failing_lines(record))
     assert operations[-1].result == (1, 3)
     assert (record.failure and record.failure.name) == failure
     (old_primary,) = record.strikes[0].hosts
