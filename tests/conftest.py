@@ -136,10 +136,8 @@ def pytest_collection() -> Generator[None, object, object]:
 
 
 @pytest.hookimpl(tryfirst=True)  # before `-m` selects by marker
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Add the implied markers.  Run the explorations first, so that no worker is left with a long test at the end."""
-    if not any("[" in argument for argument in config.args):  # a command may select other parameters
-        _check_smoke_ids(items)
     for item in items:
         if item.get_closest_marker("real_processes") is not None:
             item.add_marker(pytest.mark.slow)
@@ -155,15 +153,31 @@ def _is_smoke_test(item: pytest.Item) -> bool:
     mark = item.get_closest_marker("smoke")
     if mark is None:
         return False
-    return not mark.args or item.name.partition("[")[2].removesuffix("]") in mark.args
+    return not mark.args or _get_parameter_id(item) in mark.args
 
 
-def _check_smoke_ids(items: list[pytest.Item]) -> None:
-    """Fail if the id in a `smoke` marker names no parameters, because the test would silently run only every night."""
-    marked = {item.nodeid.partition("[")[0] for item in items if item.get_closest_marker("smoke")}
-    chosen = {item.nodeid.partition("[")[0] for item in items if _is_smoke_test(item)}
-    if marked - chosen:
-        raise pytest.UsageError(f"the id in the marker `smoke` matches no parameters of {', '.join(sorted(marked - chosen))}")
+def _get_parameter_id(item: pytest.Item) -> str:
+    """Return the part of a test's name between the brackets."""
+    return item.name.partition("[")[2].removesuffix("]")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_pycollect_makeitem(collector: pytest.Collector, name: str) -> Generator[None, object, object]:
+    """Fail if an id in a `smoke` marker names no parameters, because the intended test would silently run only every night.
+
+    This hook sees all parameters of a function.  Later hooks see only those that a node id or `--last-failed` selects.
+    """
+    items = yield
+    if not isinstance(items, list):  # not a test function
+        return items
+    unmatched: set[str] = set()
+    for item in items:
+        for mark in item.iter_markers("smoke"):
+            unmatched.update(mark.args)
+    unmatched.difference_update(map(_get_parameter_id, items))
+    if unmatched:
+        raise collector.CollectError(f"{name} has no parameters with the id {min(unmatched)!r}; correct its marker `smoke`")
+    return items
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)  # around the plugin's hook, which adds the notes

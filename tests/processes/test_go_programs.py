@@ -34,7 +34,7 @@ def probe(request, tmp_path_factory):
     return lambda command: app(path, args=[command], process=True, preload=False)
 
 
-@pytest.mark.smoke("go-static")
+@pytest.mark.smoke(f"{COMPILERS[0]}-static")
 def test_every_clock_is_virtual(probe):
     record = play({"a": probe("clocks")}, seconds=3601)
     start = int(EPOCH)
