@@ -95,7 +95,9 @@ def test_set_ups_run_in_order_with_ordinary_clocks_and_can_be_overridden_or_remo
 
 
 @pytest.mark.medium
-def test_a_set_up_that_raises_fails_the_run_at_its_line():
+def test_a_set_up_that_raises_fails_the_run_at_its_line(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)  # a failing cluster saves its schedule
+
     class Broken(Account):
         def sign_up(self, _client):
             raise KeyError("no such plan")
@@ -106,7 +108,9 @@ def test_a_set_up_that_raises_fails_the_run_at_its_line():
     assert run(Schedule("Broken", seed=0), Broken).failure.signature[1] == "crash:SetUpError"
 
 
-def test_a_set_up_that_times_out_shows_its_output():
+def test_a_set_up_that_times_out_shows_its_output(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)  # a failing cluster saves its schedule
+
     class Slow(Account):
         def sign_up(self, _client):
             print("waiting for a quorum")
