@@ -198,7 +198,8 @@ def test_a_limit_on_work_leaves_a_stall_undecided(monkeypatch, limit):
 
 
 @pytest.mark.medium
-def test_a_script_can_ask_for_the_check():
+def test_a_script_can_ask_for_the_check(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)  # a failing cluster saves its schedule
     with pytest.raises(PropertyFailedError, match="Available"), Cluster(Stubborn) as cluster:  # noqa: PT012
         cluster.call("read")
         cluster.inject(DEAF)
@@ -239,7 +240,9 @@ def test_lasting_faults_obey_the_limits_of_the_mix(longest, is_met):
 
 
 @pytest.mark.medium
-def test_a_cluster_machine_finds_a_deaf_leader_in_the_same_run_as_a_search():
+def test_a_cluster_machine_finds_a_deaf_leader_in_the_same_run_as_a_search(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)  # the machine saves its failure
+
     class Machine(ClusterMachine):
         scenario = Stubborn
 
