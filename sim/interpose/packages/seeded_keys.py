@@ -1,4 +1,4 @@
-"""Derive the keys and ECDSA nonces of `cryptography` from a given generator, for simulations only.
+"""Derive the keys of `cryptography` from a given generator, for simulations only.
 
 Each function takes the generator, the real function and its arguments.
 They use the package's compiled module, which the public modules wrap in every version.
@@ -13,8 +13,9 @@ from functools import cache
 from random import Random
 from typing import Any
 
+from cryptography.exceptions import InternalError, UnsupportedAlgorithm
 from cryptography.hazmat.bindings import _rust
-from cryptography.hazmat.primitives.asymmetric.utils import Prehashed, encode_dss_signature
+from cryptography.hazmat.primitives.asymmetric.ec import ECDSA
 
 from ...engines.patches import Real
 
@@ -50,21 +51,18 @@ def derive_ec(random: Random, real: Real, *args: Any, **kwargs: Any) -> Any:
     return OPENSSL.ec.derive_private_key(1 + random.getrandbits(curve.key_size - _ORDER_MARGIN), curve)
 
 
-def sign_ecdsa(random: Random, real: Real, key: Any, data: Any, signature_algorithm: Any) -> Any:
-    """Sign as in FIPS 186-5, section 6.4.1.  Older versions do not expose the order of a curve, so their nonces stay real."""
-    signature = real(key, data, signature_algorithm)
-    order = getattr(key.curve, "group_order", None)
-    if order is None or signature_algorithm.deterministic_signing:
+def sign_ecdsa(_random: Random, real: Real, key: Any, data: Any, signature_algorithm: Any) -> Any:
+    """Sign with the nonce of RFC 6979 if the library has it, and otherwise with a real random one.
+
+    The key may be a real one, and a nonce that follows from the seed would reveal it.
+    """
+    signature = real(key, data, signature_algorithm)  # `real` raises the errors for bad arguments
+    if not hasattr(ECDSA, "deterministic_signing"):
         return signature
-    digest = bytes(data)
-    if not isinstance(signature_algorithm.algorithm, Prehashed):
-        hasher = OPENSSL.hashes.Hash(signature_algorithm.algorithm)
-        hasher.update(data)
-        digest = hasher.finalize()
-    message = int.from_bytes(digest) >> max(0, 8 * len(digest) - order.bit_length())
-    nonce = random.randrange(1, order)
-    r = OPENSSL.ec.derive_private_key(nonce, key.curve).public_key().public_numbers().x % order
-    return encode_dss_signature(r, pow(nonce, -1, order) * (message + r * key.private_numbers().private_value) % order)
+    try:
+        return real(key, data, ECDSA(signature_algorithm.algorithm, deterministic_signing=True))
+    except (UnsupportedAlgorithm, InternalError):  # OpenSSL before 3.2, or a hash without an HMAC
+        return signature
 
 
 def derive_rsa(random: Random, _real: Real, public_exponent: int, key_size: int) -> Any:

@@ -50,13 +50,12 @@ def generate_pairs():
 
 def generate_signatures():
     """Yield ECDSA signatures, if this version lets them repeat."""
-    if not hasattr(ec.SECP256R1, "group_order"):
+    if not hasattr(ec.ECDSA, "deterministic_signing"):
         return
     key = generate_private_key(ec.SECP256R1())
     for name, algorithm in (("long-hash", hashes.SHA512()), ("prehashed", utils.Prehashed(hashes.SHA256()))):
         signature = key.sign(bytes(32), ec.ECDSA(algorithm))
         key.public_key().verify(signature, bytes(32), ec.ECDSA(algorithm))
-        assert signature != key.sign(bytes(32), ec.ECDSA(algorithm))
         yield name, signature
     subject, day = x509.Name.from_rfc4514_string("CN=test"), datetime(2026, 1, 1, tzinfo=UTC)
     builder = x509.CertificateBuilder(subject, subject, key.public_key(), x509.random_serial_number(), day, day)
