@@ -1,22 +1,26 @@
 """Abandon the run in progress when a stop is requested, so that a slow system does not delay Ctrl-C.
 
 An abandoned run has no record.  Its world stops at the next event, and `RunAbandoned` is raised outside the hosts' code.  A host that
-computes without yielding is interrupted by the watchdog.  Only a long call into C delays the stop.
+computes without yielding is interrupted by the watchdog.  A long call into C, or nested loops that catch every exception,
+cannot be interrupted, so the process exits after `STUCK` seconds.
 """
 
 from __future__ import annotations
 
+import os
 import signal
 import threading
+from collections import Counter
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from types import FrameType
 
 from ...properties._support.interruption import check_watcher
+from ...sim.engines.driving import stopped_by_debugger
 from ...sim.engines.watchdog import watchdog
-from ...sim.world import open_worlds
+from ...sim.world import World, open_worlds
 
-__all__ = ["RunAbandoned", "abandon_runs", "interruptible", "spare_runs"]
+__all__ = ["SHOW_CURSOR", "RunAbandoned", "abandon_runs", "enforce_ctrl_c", "interruptible", "spare_runs"]
 
 POLL = 0.05
 """Seconds between two checks for a stop request."""
@@ -26,6 +30,14 @@ GRACE = 0.15
 
 SPARE = 2.0
 """Further seconds for the runs that the report of an interrupted command needs.  The value is a judgement of how long a user will wait."""
+
+STUCK = 5.0
+"""Seconds that one slice of an abandoned run may last before the process exits.  Nobody may be there to send a second signal."""
+
+SHOW_CURSOR = "\x1b[?25h"
+"""The escape code that restores the cursor, which the progress display hides."""
+
+_INTERRUPTED = 128 + signal.SIGINT
 
 _is_spared = threading.Event()
 
@@ -40,22 +52,54 @@ def interruptible() -> Iterator[Callable[[], bool]]:
 
     The first one only sets a flag, because an exception in the middle of a run would reach the code of some host.
     """
-    requested = threading.Event()
+    requested = False  # setting an `Event` would take a lock in the handler
 
     def request(_number: int, _frame: FrameType | None) -> None:
-        if requested.is_set():
+        nonlocal requested
+        if requested:
             raise KeyboardInterrupt
-        requested.set()
+        requested = True
 
-    handles = threading.current_thread() is threading.main_thread() and callable(signal.getsignal(signal.SIGINT))
-    handler = signal.signal(signal.SIGINT, request) if handles else None
-    stop, check_watcher.stop = check_watcher.stop, requested.is_set
+    stop, check_watcher.stop = check_watcher.stop, lambda: requested
     try:
-        yield requested.is_set
+        with _handle_ctrl_c(request):
+            yield check_watcher.stop
     finally:
         check_watcher.stop = stop
-        if handles:
-            signal.signal(signal.SIGINT, handler)
+
+
+@contextmanager
+def enforce_ctrl_c() -> Iterator[None]:
+    """Make Ctrl-C end the block with `KeyboardInterrupt`, even if it arrives in a host that catches every exception."""
+    if signal.getsignal(signal.SIGINT) is not signal.default_int_handler:  # Ctrl-C has been given another meaning
+        yield
+        return
+    requested = False
+
+    def interrupt(_number: int, _frame: FrameType | None) -> None:
+        nonlocal requested
+        if not stopped_by_debugger():  # at a prompt, Ctrl-C only discards the line
+            for world in _list_driven_worlds():
+                world.drive.abort(KeyboardInterrupt())
+                requested = True
+        raise KeyboardInterrupt
+
+    with suppress(RunAbandoned), _handle_ctrl_c(interrupt), abandon_runs(lambda: requested):
+        yield
+        return
+    raise KeyboardInterrupt
+
+
+@contextmanager
+def _handle_ctrl_c(handler: Callable[[int, FrameType | None], None]) -> Iterator[None]:
+    if threading.current_thread() is not threading.main_thread() or not callable(signal.getsignal(signal.SIGINT)):
+        yield
+        return
+    before = signal.signal(signal.SIGINT, handler)
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGINT, before)
 
 
 @contextmanager
@@ -69,10 +113,12 @@ def abandon_runs(stop: Callable[[], bool]) -> Iterator[None]:
                 return
         ended.wait(GRACE)
         spared = 0.0
+        stuck: Counter[tuple[int, int]] = Counter()
         while not ended.is_set():
             spared = spared + POLL if _is_spared.is_set() else 0.0
             if not 0 < spared <= SPARE:
                 _abandon_driven_worlds()
+                _exit_if_stuck(stuck)
             ended.wait(POLL)
 
     thread = threading.Thread(target=watch, name="killpoint stop", daemon=True)
@@ -94,12 +140,30 @@ def spare_runs() -> Iterator[None]:
         _is_spared.clear()
 
 
-def _abandon_driven_worlds() -> None:
+def _list_driven_worlds() -> list[World]:
     try:
-        worlds = list(open_worlds)
+        return [world for world in open_worlds if world.drive.is_entered]
     except RuntimeError:  # a world was created meanwhile; the next call sees it
-        return
-    for world in worlds:
-        if world.drive.is_entered and not world.stopped:  # a stopped world is being torn down, which must finish
+        return []
+
+
+def _abandon_driven_worlds() -> None:
+    for world in _list_driven_worlds():
+        if not world.stopped:  # a stopped world is being torn down, which must finish
             world.drive.abort(RunAbandoned())
     watchdog.expire()
+
+
+def _exit_if_stuck(polls: Counter[tuple[int, int]]) -> None:
+    """Count a poll for each slice in progress, and end the process once a slice has lasted `STUCK` seconds."""
+    for world in _list_driven_worlds():
+        host = world.running
+        if host is None or stopped_by_debugger(world):
+            continue
+        key = id(world), world.slices
+        polls[key] += 1
+        if polls[key] * POLL >= STUCK:
+            cursor = SHOW_CURSOR if os.isatty(2) else ""
+            with suppress(OSError):
+                os.write(2, f"{cursor}aborted, because the code of the host {host.name!r} cannot be interrupted\n".encode())
+            os._exit(_INTERRUPTED)

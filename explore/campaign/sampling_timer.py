@@ -4,6 +4,8 @@ A sampling thread would hold frames of host programs, and so extend the lifetime
 exception in the main thread.  A signal handler runs in the main thread itself, between two bytecode instructions.
 
 The handler runs outside every host and with tracing suspended.  Recorders, preemption counters and debuggers need no filter for it.
+
+A callback must neither import nor take a lock.  The code that it interrupts may hold that lock, and could never release it.
 """
 
 from __future__ import annotations

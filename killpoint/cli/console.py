@@ -13,7 +13,7 @@ from pathlib import Path
 from textwrap import wrap
 
 import msgspec
-from rich.console import Console
+from rich.console import Console, RenderableType
 from rich.progress import BarColumn, Progress, SpinnerColumn, TextColumn, TimeElapsedColumn
 from rich.text import Text
 
@@ -23,6 +23,7 @@ from ..properties._secrets.masking import mask_document
 from ..properties.verdict import Status, Verdict
 from ..report.json_text import encode_json
 from .arguments import FAILED, UNKNOWN, VALID, UsageError
+from .streams import write_unbuffered
 
 __all__ = [
     "ProgressLog",
@@ -41,6 +42,8 @@ __all__ = [
 
 _WHOLE_WRITE = 128
 """The characters that every pipe takes whole.  A signal can cut a longer write short, and unbuffered output then loses the rest."""
+
+_ERASE_ROW, _ROW_UP = "\r\x1b[2K", "\x1b[1A"
 
 _CODES = {Status.VALID: VALID, Status.INVALID: FAILED, Status.UNKNOWN: UNKNOWN}
 
@@ -80,6 +83,8 @@ def result_console() -> Console:
 class _ErrorConsole:
     console: Console | None = None
     throttle = Throttle()
+    rows = 0
+    """The height of the progress display on the screen."""
 
 
 _stderr = _ErrorConsole()
@@ -91,10 +96,17 @@ def tell(line: str) -> None:
 
 
 def tell_progress(line: str) -> None:
-    """Write a progress line like `tell`.  Without a terminal, drop it if another one was written recently."""
+    """Write a progress line like `tell`.  Without a terminal, drop it if another one was written recently.
+
+    Signal handlers call this, so it cannot use rich, which imports modules and takes locks while it prints.
+    """
     stream = sys.stderr if _stderr.console is None else _stderr.console.file
-    if stream.isatty() or _stderr.throttle.admit(time.monotonic()):
-        tell(line)
+    if not stream.isatty() and not _stderr.throttle.admit(time.monotonic()):
+        return
+    # Write over the progress display, and leave the rows that its next refresh erases.
+    rows = _stderr.rows
+    erase = _ROW_UP.join([_ERASE_ROW] * rows)
+    write_unbuffered(stream, erase + mask_document(line) + "\n" * max(rows, 1))
 
 
 def bind_stderr() -> None:
@@ -111,13 +123,25 @@ def report_slow_checks() -> Iterator[None]:
         yield
 
 
+class _MeasuredProgress(Progress):
+    """A progress display that records its height for `tell_progress`."""
+
+    def get_renderables(self) -> Iterable[RenderableType]:
+        _stderr.rows = sum(task.visible for task in self.tasks)
+        return super().get_renderables()
+
+    def stop(self) -> None:
+        super().stop()
+        _stderr.rows = 0
+
+
 def progress_bar(*, quiet: bool) -> Progress:
     """Return a progress display that is drawn only if standard error is a terminal.  Each task has a status text in the field `told`.
 
     The display keeps its own stream, because `sys.stdout` is redirected to the hosts during a simulation.
     """
     console = _stderr.console = Console(file=sys.stderr, highlight=False)
-    return Progress(
+    return _MeasuredProgress(
         SpinnerColumn("line" if console.options.ascii_only else "dots"),
         TextColumn("{task.description}"),
         BarColumn(bar_width=24),

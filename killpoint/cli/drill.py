@@ -9,6 +9,7 @@ import tempfile
 import traceback
 from argparse import Namespace
 from collections.abc import Callable
+from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -16,6 +17,7 @@ import msgspec
 from rich.progress import Progress
 
 from ..errors import is_bad_input
+from ..explore.campaign.abandon import RunAbandoned, abandon_runs
 from ..explore.drills.drill import Drill, DrillError, drills_of, resolve_drill_scenario, select_drills
 from ..explore.drills.plan import planned
 from ..explore.drills.runner import Ended, StoppedError, conduct, simulated
@@ -97,7 +99,7 @@ class _Drills:
             _prepare_folder(options.report)
         if options.real is not None:
             self._refuse_used_folders()
-        with self.interrupt, progress_bar(quiet=options.json) as progress:
+        with self.interrupt, suppress(RunAbandoned), abandon_runs(self.interrupt), progress_bar(quiet=options.json) as progress:
             steps = conduct(
                 self.drills,
                 self.scenario,

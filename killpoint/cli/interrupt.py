@@ -14,13 +14,12 @@ import threading
 from types import FrameType, TracebackType
 from typing import Self
 
+from ..explore.campaign.abandon import SHOW_CURSOR
 from ..properties._support.interruption import check_watcher
 from .arguments import INTERRUPTED
+from .streams import write_unbuffered
 
 __all__ = ["Interruptible", "is_interrupted"]
-
-SHOW_CURSOR = "\x1b[?25h"
-"""The escape code that restores the cursor, which the progress display hides."""
 
 _entered: list[Interruptible] = []
 
@@ -38,6 +37,7 @@ class Interruptible:
 
     def __init__(self) -> None:
         self.requested = False
+        self._stderr = sys.stderr  # a run redirects it
         self._before: dict[signal.Signals, object] = {}
         self._stop = check_watcher.stop
 
@@ -64,8 +64,7 @@ class Interruptible:
     def _handle_signal(self, _number: int, _frame: FrameType | None) -> None:
         if self.requested:
             # Exit without raising.  A host's program would receive the exception, and the run would count as its crash.
-            sys.stderr.write(f"{SHOW_CURSOR if sys.stderr.isatty() else ''}aborted\n")
-            sys.stderr.flush()
+            write_unbuffered(self._stderr, f"{SHOW_CURSOR if self._stderr.isatty() else ''}aborted\n")
             os._exit(INTERRUPTED)
         self.requested = True
-        sys.stderr.write("\nstopping; Ctrl-C again aborts\n")
+        write_unbuffered(self._stderr, "\nstopping; Ctrl-C again aborts\n")

@@ -12,8 +12,10 @@ from __future__ import annotations
 import io
 import os
 import sys
+from contextlib import suppress
+from typing import IO
 
-__all__ = ["abandon_output", "escape_unencodable", "open_closed", "output_fails"]
+__all__ = ["abandon_output", "escape_unencodable", "open_closed", "output_fails", "write_unbuffered"]
 
 
 def open_closed() -> None:
@@ -49,3 +51,14 @@ def abandon_output() -> None:
     nowhere = os.open(os.devnull, os.O_WRONLY)
     os.dup2(nowhere, sys.stdout.fileno())
     os.close(nowhere)
+
+
+def write_unbuffered(stream: IO[str], text: str) -> None:
+    """Write from a signal handler, past the stream's buffer, whose lock the interrupted code may hold.  Ignore a broken stream."""
+    with suppress(OSError, ValueError):
+        try:
+            descriptor = stream.fileno()
+        except io.UnsupportedOperation:  # a stream in memory, which has no lock
+            stream.write(text)
+        else:
+            os.write(descriptor, text.encode(getattr(stream, "encoding", "utf-8"), "backslashreplace"))

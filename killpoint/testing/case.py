@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, ClassVar
 from hypothesis import Phase
 from hypothesis import settings as Settings  # noqa: N812  # the attribute below has the lowercase name
 
+from ..explore.campaign.abandon import enforce_ctrl_c
 from ..explore.campaign.check_timeout import CheckTimer, check_time_limit, monitor_checks
 from ..explore.campaign.failed_call import save_failed_call
 from ..explore.determinism.compare import check_determinism
@@ -56,7 +57,7 @@ class MachineTestCase(unittest.TestCase):
         config = configure(kind, self.settings, options)
         warn_about_guards(kind.scenario)
         prepare_folder(options.folder, kind.scenario)
-        with monitor_checks(CheckTimer(_throttle(options.tell), limit=check_time_limit())):
+        with enforce_ctrl_c(), monitor_checks(CheckTimer(_throttle(options.tell), limit=check_time_limit())):
             failed = _run_test(kind, config)
         if failed is not None:
             raise failed

@@ -11,6 +11,7 @@ from traceback import walk_tb
 
 import pytest
 
+from ..explore.campaign.abandon import enforce_ctrl_c
 from ..explore.campaign.loop import search
 from ..explore.campaign.preflight import find_guard_doubts
 from ..explore.determinism.compare import check_determinism
@@ -137,7 +138,7 @@ class MarkedSearch:
             self._started = time.monotonic()  # loading a schema does not count
             if self._options.replay is not None:
                 return self._replay_requested(self._options.replay)
-            with gc_frozen():
+            with enforce_ctrl_c(), gc_frozen():
                 return self._run_quietly() or self._replay_known() or self._explore()
         except SimulatorError as error:
             raise NotExploredError.for_unsupported(str(error)) from error

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from ..explore.campaign.abandon import interruptible
+from ..explore.campaign.abandon import abandon_runs, interruptible
 from ..explore.explain.failure import command_lines
 from ..explore.findings.finding import Finding, explain_in_time, format_saved_notice, shrink_and_save
 from ..explore.findings.regressions import SavedFailure
@@ -52,7 +52,7 @@ class Reporter:
             if announce:
                 self.options.tell(format_saved_notice(path, record))
 
-        with interruptible() as stop:
+        with interruptible() as stop, abandon_runs(stop):
             shrinker = Shrinker(self.scenario, record, stop=stop)
             finding = shrink_and_save(
                 self.scenario, shrinker, folder=self.options.folder, name=self.name, saved=tell, notes=file_notes or {}
