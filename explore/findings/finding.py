@@ -9,6 +9,8 @@ may have taken hours to find, and Ctrl-C or a CI timeout can end the process at 
 4. Explain the failure with further runs.  After an interruption the report has only the story, because a replay can add the rest.
 5. Meanwhile, replay the file in a fresh process.  A failure that depends on state from earlier runs would not replay for the user.
 
+A failure that cannot be saved is still shrunk and explained, because the report is then its only trace.
+
 The limits here are in real time, because they bound the user's wait, and one run can take a millisecond or many seconds.  So a slower
 machine may end with a larger schedule.  Whichever schedule is saved still replays exactly.
 """
@@ -18,7 +20,7 @@ from __future__ import annotations
 import shlex
 import time
 from collections.abc import Callable, Mapping
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from pathlib import Path
 from types import MappingProxyType
 
@@ -32,13 +34,13 @@ from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ..campaign.abandon import RunAbandoned
 from ..campaign.check_timeout import seconds_in
-from ..determinism.confirm import Confirmation, confirm_meanwhile
+from ..determinism.confirm import INTERRUPTED, Confirmation, confirm_meanwhile
 from ..explain.failed_start import list_crash_cause
 from ..explain.failure import EXT4_LIMIT, FailureReport, command_lines, explain_failure
 from ..shrink.ordering import size
 from ..shrink.shrinker import Shrinker, Shrunk
 from ..shrink.slippage import describe_slippage
-from ..storage.schedule_files import ORIGINALS, UNSHRUNK, file_name, save, write_failure
+from ..storage.schedule_files import ORIGINALS, UNSHRUNK, SaveAttempt, file_name, save, write_failure
 
 __all__ = ["Finding", "explain_in_time", "format_saved_notice", "read_shrink_limit", "shrink_and_save"]
 
@@ -72,7 +74,7 @@ class Finding(msgspec.Struct, frozen=True):
     """A shrunk, saved and explained failure.  `seconds` is the real time spent on shrinking.
 
     `original` is the file of the failure as it was found, or None if shrinking changed nothing.  `is_off` means that the
-    time limit for shrinking was 0.
+    time limit for shrinking was 0.  If `path` could not be written, `unsaved` is the line that says why.
     """
 
     shrunk: Shrunk
@@ -82,6 +84,7 @@ class Finding(msgspec.Struct, frozen=True):
     explanation: FailureReport | None = None
     original: Path | None = None
     is_off: bool = False
+    unsaved: str = ""
 
     @property
     def record(self) -> Record:
@@ -96,6 +99,8 @@ class Finding(msgspec.Struct, frozen=True):
     def lines(self, replay: str | None = None, *, verbose: bool = False) -> list[str]:
         """Return the lines of the failure report.  `replay` overrides the default `killpoint replay` command."""
         lines = self.summary_lines(verbose=verbose)
+        if self.unsaved:
+            return [*lines, self.unsaved]
         if self.shrunk.spent or self.shrunk.stopped:
             lines.append(f"Shrink:   killpoint shrink {shlex.quote(str(self.path))}")
         return lines + command_lines(self.path, replay)
@@ -146,11 +151,14 @@ class _UnshrunkFile:
         self._scenario = scenario
         self._shrinker = shrinker
         self.path = folder / file_name(name, shrinker.best, UNSHRUNK)
+        self.exists = False
         self._save()
 
     def _save(self) -> None:
         self._saved = self._shrinker.best
-        write_failure(self.path, self._saved, self._scenario)
+        with suppress(OSError):  # any old file is intact, and the final save reports the error
+            write_failure(self.path, self._saved, self._scenario)
+            self.exists = True
         self._next_save_at = time.monotonic() + SAVE_EVERY
 
     def improve(self) -> None:
@@ -159,8 +167,7 @@ class _UnshrunkFile:
             return
         # Some passes hold a larger schedule for a while.
         if size(self._shrinker.best.schedule, self._scenario) < size(self._saved.schedule, self._scenario):
-            with suppress(OSError):  # the old file is intact, and the final save reports the error
-                self._save()
+            self._save()
 
 
 def read_shrink_limit() -> float:
@@ -185,9 +192,12 @@ def explain_in_time(
     return explain_failure(record, scenario, stop, trial_seconds=EXT4_LIMIT if limit else BRIEF_TRIALS, seconds=seconds)
 
 
-def format_saved_notice(path: Path, record: Record | None = None) -> str:
-    """Return the message that announces a saved failure before shrinking starts, with the reason if `record` is given."""
-    notice = f"A failure was found and is saved in {path} while it is being {'shrunk' if read_shrink_limit() else 'confirmed'}."
+def format_saved_notice(path: Path | None, record: Record | None = None) -> str:
+    """Return the message that announces a failure before shrinking, with the reason of any `record`.  `path` is None if it is unsaved."""
+    activity = "shrunk" if read_shrink_limit() else "confirmed"
+    notice = f"A failure was found and is saved in {path} while it is being {activity}."
+    if path is None:
+        notice = "A failure was found, but cannot be saved."
     if record is None or record.failure is None:
         return notice
     note_run_secrets(record)  # so that `clean` can mask a secret that the reason quotes
@@ -201,7 +211,7 @@ def shrink_and_save(
     *,
     folder: Path,
     name: str,
-    saved: Callable[[Path], None] = lambda _path: None,
+    saved: Callable[[Path | None], None] = lambda _path: None,
     begin: Callable[[str], None] = lambda _activity: None,
     original: Path | None = None,
     notes: Mapping[str, str] = MappingProxyType({}),
@@ -210,17 +220,19 @@ def shrink_and_save(
 
     `saved` is called with the path of the temporary file, which exists until the final file is written.  `original` is a file
     that already has the failure, so that no copy is needed.  `notes` are stored in the final file.  `begin` is called with the name
-    of each activity, for progress messages.
+    of each activity, for progress messages.  If the folder cannot be written, `saved` gets None, and the result has `unsaved`.
 
     Raises:
-        OSError: The folder is not writable.
         ValueError: `KILLPOINT_SHRINKING` is invalid.  The failure is saved first.
     """
     begin("saving the failure")
     draft = _UnshrunkFile(scenario, shrinker, folder, name)
     unshrunk = shrinker.best
-    backup = None if original else save(unshrunk, scenario, folder / ORIGINALS, name)
-    saved(draft.path)
+    backup = None
+    if original is None:
+        with suppress(OSError):  # the final save reports the error
+            backup = save(unshrunk, scenario, folder / ORIGINALS, name)
+    saved(draft.path if draft.exists else None)
     started = time.monotonic()
     limit = read_shrink_limit()  # after the save, so that a mistyped variable cannot lose the failure
     shrinker.late = lambda: time.monotonic() >= started + limit * (1 - _EXPLAINING_SHARE)
@@ -231,13 +243,17 @@ def shrink_and_save(
     begin("saving the failure")
     seconds = time.monotonic() - started
     if backup is not None and shrunk.schedule == unshrunk.schedule:  # the final file would be a duplicate, and the draft still exists
-        backup.unlink()
+        with suppress(OSError):
+            backup.unlink()
         backup = None
-    path = save(shrunk.record, scenario, folder, name, upcoming=shrunk.next, original=backup, notes=notes)
-    draft.path.unlink(missing_ok=True)
+    path = folder / file_name(name, shrunk.record)
+    with SaveAttempt(folder) as attempt:
+        save(shrunk.record, scenario, folder, name, upcoming=shrunk.next, original=backup, notes=notes)
+        draft.path.unlink(missing_ok=True)
     original = original or backup
     stop = shrinker.interrupted
-    with confirm_meanwhile(path, shrunk.record, stop) as wait_for_confirmation:
+    confirming = nullcontext(lambda: INTERRUPTED) if attempt.problem else confirm_meanwhile(path, shrunk.record, stop)
+    with confirming as wait_for_confirmation:
         begin("explaining the failure")
         report = explain_in_time(shrunk.record, scenario, stop, seconds)
         with suppress(RunAbandoned):  # Ctrl-C may cost this warning, but not the report
@@ -247,7 +263,7 @@ def shrink_and_save(
                     warning = _describe_other_bug(unshrunk, original, doubt)
                     report = msgspec.structs.replace(report, warnings=(*report.warnings, *warning))
         begin("confirming the failure in a fresh process")
-        return Finding(shrunk, path, seconds, wait_for_confirmation(), report, original, is_off=not limit)
+        return Finding(shrunk, path, seconds, wait_for_confirmation(), report, original, is_off=not limit, unsaved=attempt.problem)
 
 
 def _describe_other_bug(first: Record, path: Path, doubt: str) -> list[str]:

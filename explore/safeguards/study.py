@@ -13,11 +13,13 @@ from pathlib import Path
 
 from ...properties._support.atomic_write import write_atomically
 from ...report.campaigns.stats import Tally
+from ...report.formatting import clean
 from ...report.safeguards import Entry, Outcome, Report, Result
 from ...sim.base.user_errors import AuthorError
 from ...sim.scenario import Scenario
 from ..campaign.batch import Campaign
 from ..campaign.executors import Pool
+from ..campaign.results import ResultsError
 from ..storage.schedule_files import sanitize_name
 from ..support.sources import killpoint_digest
 from ..support.user_modules import short_path
@@ -117,7 +119,7 @@ class Study:
             runner.run(map(self._search, self._share_numbers(jobs)), keep)
             progress.runs.sort(key=lambda each: each.number)
             progress.is_searched = not runner.stop()
-            progress.save(self._path)
+            self._save_progress()
         usage = Usage(self._program, progress.runs, has_mutants=bool(self._scenario.mutants))
         chosen = {place: each for place, each in enumerate(self._program.safeguards) if usage.is_hosts_code(each.scope)}
         needed = [place for place, each in chosen.items() if not each.is_redundant() and usage.list_needing(each)]
@@ -140,7 +142,7 @@ class Study:
         )
         if self._is_kept:
             progress.report = report
-            progress.save(self._path)
+            self._save_progress()
         elif not is_interrupted:
             self._path.unlink(missing_ok=True)  # the digests do not cover data files, so only `--results` reuses a finished result
         return report
@@ -189,7 +191,7 @@ class Study:
 
     def _try_removal(self, place: int, usage: Usage) -> Task:
         self._progress.results[place] = yield from self._judge_removal(self._program.safeguards[place], usage)
-        self._progress.save(self._path)
+        self._save_progress()
 
     def _judge_removal(self, safeguard: Safeguard, usage: Usage) -> Generator[Job, Ending, Result]:
         edits, needing = usage.choose_removal(safeguard), usage.list_needing(safeguard)
@@ -225,9 +227,23 @@ class Study:
             return Result(Outcome.UNDECIDED, runs, f"the unchanged program has the same doubts in schedule {witness.number}")
         return Result(Outcome.WARNED, runs, ", ".join(doubts))
 
+    def _save_progress(self) -> None:
+        try:
+            self._progress.save(self._path)
+        except ResultsError as error:
+            if self._failed is None:
+                raise
+            raise ResultsError(f"{error}\n{self._describe_unsaved(self._failed)}") from None
+
+    def _describe_unsaved(self, failed: Run) -> str:
+        return f"In schedule {failed.number} of seed {self._campaign.seed}, with all safeguards, {clean(failed.failure, 1000)}"
+
     def _save_failure(self, failed: Run) -> str:
         path = self.folder / f"{self._name}-{failed.number}.json"
-        write_atomically(path, [failed.schedule.encode()])
+        try:
+            write_atomically(path, [failed.schedule.encode()])
+        except OSError as error:
+            raise ResultsError(f"{path} cannot be written: {error.strerror}\n{self._describe_unsaved(failed)}") from None
         return short_path(path)
 
     def _merge_tallies(self) -> Tally:

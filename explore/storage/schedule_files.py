@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 from types import MappingProxyType
+from typing import Self
 
 from ...properties._secrets.masking import mask
 from ...properties._support.atomic_write import write_atomically
@@ -19,7 +20,7 @@ from ...sim.scenario import Scenario
 from .stale import strike_notes
 
 __all__ = ["FIRST", "ORIGINALS", "STEP", "UNSHRUNK", "encode_run", "file_name", "next_step", "sanitize_name", "save", "write_failure"]
-__all__ += ["prepare_folder"]
+__all__ += ["SaveAttempt", "prepare_folder"]
 
 UNSHRUNK = ".unshrunk.json"
 """The suffix of a schedule file that is being shrunk, or whose process died during shrinking."""
@@ -32,6 +33,27 @@ FIRST = "first failure"
 
 STEP = "next step of shrinking"
 """The key of the note in a schedule file that records the group of passes at which shrinking resumes.  It is stored, and cannot change."""
+
+
+class SaveAttempt:
+    """A context manager that turns an `OSError` into a line of the report, so that a full disk cannot hide a failure.
+
+    Attributes:
+        problem: The line, or "" if the latest block has succeeded.
+    """
+
+    def __init__(self, place: Path) -> None:
+        self._place = place
+        self.problem = ""
+
+    def __enter__(self) -> Self:
+        self.problem = ""
+        return self
+
+    def __exit__(self, _kind: object, error: BaseException | None, _trace: object) -> bool:
+        if isinstance(error, OSError):
+            self.problem = f"Unsaved:  {self._place} cannot be written: {error.strerror or error}.  Fix that and repeat the run."
+        return bool(self.problem)
 
 
 def sanitize_name(name: str) -> str:

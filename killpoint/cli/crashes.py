@@ -24,7 +24,7 @@ from ..explore.crashes.sweep import schedule_with, state_limit
 from ..explore.crashes.workload import workload
 from ..explore.explain.failure import command_lines
 from ..explore.findings.finding import Finding, shrink_and_save
-from ..explore.storage.schedule_files import UNSHRUNK, file_name, prepare_folder, sanitize_name, save
+from ..explore.storage.schedule_files import UNSHRUNK, SaveAttempt, file_name, prepare_folder, sanitize_name, write_failure
 from ..explore.support.reasons import pattern_of
 from ..explore.support.workers import Worker, WorkerDiedError, WorkerError, messages
 from ..properties._support.atomic_write import write_atomically
@@ -76,7 +76,8 @@ def run(options: Namespace) -> int:
                 sweep.shrink(progress, interrupt)
     (sweep.print_json if options.json else sweep.print)(stopped=stopped)
     if options.failure_list is not None:
-        options.failure_list.write_bytes(msgspec.json.encode({"files": sweep.list_files(), "doubts": [] if stopped else sweep.doubts}))
+        with suppress(OSError):  # without the list, `check_crashes` still fails with the report
+            options.failure_list.write_bytes(msgspec.json.encode({"files": sweep.list_files(), "doubts": [] if stopped else sweep.doubts}))
     if sweep.tally.violations:
         return FAILED
     if stopped:
@@ -114,6 +115,9 @@ class _Sweep:
         self._findings: dict[tuple[Crash, ...], Finding] = {}
         self._unshrunk: dict[tuple[Crash, ...], Path] = {}
         """The files of failures that cannot be shrunk.  Like the two mappings above, it is keyed by a violation's `crashes`."""
+        self._unsaved = ""
+        """The line that says why a failure without a `Finding` has no file."""
+        self._progress_save = SaveAttempt(options.out)
         self.seconds = 0.0
         self._failed_fast = False
         """True if `--fail-fast` ended the sweep before its last crash."""
@@ -179,7 +183,8 @@ class _Sweep:
         if interrupt or self._failed_fast:
             self._save_progress()
         else:
-            self.path.unlink(missing_ok=True)
+            with suppress(OSError):
+                self.path.unlink()
 
     def _receive_messages(self, interrupt: Interruptible) -> Generator[SweepStarted | CrashFinished, None, None]:
         """Yield the messages of the worker process until it finishes or the user presses Ctrl-C."""
@@ -225,10 +230,8 @@ class _Sweep:
         return message
 
     def _save_progress(self) -> None:
-        try:
+        with self._progress_save:
             save_sweep_state(self.path, self.asked, self.tally)
-        except OSError as error:
-            raise UsageError(f"the partial results cannot be saved in {self.path}: {error.strerror}") from None
 
     # -- doubts, once all crashes have run --------------------------------------------------------
 
@@ -281,12 +284,15 @@ class _Sweep:
         record = self._record(violation)
         if record.failure is None:
             return  # `shrink` reports this case
-        path = save(record, self.scenario, self.options.out, self.name)
-        draft = path.with_name(file_name(self.name, record, UNSHRUNK))
-        self._drafts[violation.crashes] = path.replace(draft)
+        draft = self.options.out / file_name(self.name, record, UNSHRUNK)
+        where = "not saved"
+        with suppress(OSError):  # `shrink` tries again, and reports the error
+            write_failure(draft, record, self.scenario)
+            self._drafts[violation.crashes] = draft
+            where = f"saved in {draft}"
         if not self.options.json:
             when = "next" if self.options.fail_fast else "when all crashes are done (--fail-fast stops here)"
-            said = f"{violation.property} fails after a crash; saved in {draft}, to be shrunk {when}.\n    {clean(violation.reason, 300)}"
+            said = f"{violation.property} fails after a crash; {where}, to be shrunk {when}.\n    {clean(violation.reason, 300)}"
             progress.console.print(said, soft_wrap=True, markup=False)
 
     def shrink(self, progress: Progress, interrupt: Interruptible) -> None:
@@ -294,7 +300,6 @@ class _Sweep:
 
         Raises:
             AuthorError: A failure cannot be reproduced.
-            UsageError: A schedule cannot be saved.
         """
         for violation in self.tally.detailed():
             if interrupt:
@@ -307,12 +312,9 @@ class _Sweep:
                 self._sized, record, progress, ProgressLog(quiet=self.options.json), interrupt, heartbeat=self.options.heartbeat
             )
             shrinker.accepts = partial(self._can_replace, violation, record)
-            try:
-                self._findings[violation.crashes] = shrink_and_save(
-                    self._sized, shrinker, folder=self.options.out, name=self.name, begin=self.options.heartbeat.begin
-                )
-            except OSError as error:
-                raise UsageError(f"the schedule cannot be saved in {self.options.out}: {error.strerror}") from None
+            self._findings[violation.crashes] = shrink_and_save(
+                self._sized, shrinker, folder=self.options.out, name=self.name, begin=self.options.heartbeat.begin
+            )
 
     def _can_replace(self, violation: SweepViolation, original: Record, candidate: Record) -> bool:
         """Return True if a smaller failing run may replace the original in the report.
@@ -333,10 +335,11 @@ class _Sweep:
             again = "use `killpoint determinism` to find where runs differ"
             raise AuthorError(f"{violation.property} failed after a crash ({violation.reason}), but passed when rerun: {again}")
         path = self.options.out / f"{self.name}-{repeated.outcomes[0].digest[:8]}.json"
-        try:
+        with SaveAttempt(self.options.out) as attempt:
             write_atomically(path, [repeated.schedule.encode()])
-        except OSError as error:
-            raise UsageError(f"the schedule cannot be saved in {self.options.out}: {error.strerror}") from None
+        if attempt.problem:
+            self._unsaved = attempt.problem
+            return
         if (draft := self._drafts.get(violation.crashes)) is not None:
             draft.unlink(missing_ok=True)
         self._unshrunk[violation.crashes] = path
@@ -344,7 +347,7 @@ class _Sweep:
     # -- output -----------------------------------------------------------------------------------
 
     def _format_command(self) -> str:
-        """Return the command that resumes this sweep."""
+        """Return the command that repeats this sweep."""
         options = self.options
         words = ["killpoint", "crashes", options.scenario, "--operations", str(options.operations), "--seed", str(options.seed)]
         words += ["--mutant", options.mutant] if options.mutant else []
@@ -355,7 +358,13 @@ class _Sweep:
         words += [f"--{name}" for name in ("again", "noise", "together", "exhaustive", "strict") if getattr(options, name)]
         words += ["--jobs", str(options.jobs)] if options.jobs > 1 else []
         words += ["--out", str(options.out)] if options.out != Path(".killpoint") else []
-        return shlex.join([*words, "--resume"])
+        return shlex.join(words)
+
+    def _describe_resuming(self) -> list[str]:
+        """Return the command that continues this sweep.  It starts over if the partial results could not be saved."""
+        if self._progress_save.problem:
+            return [f"    {self._format_command()}", self._progress_save.problem]
+        return [f"    {self._format_command()} --resume"]
 
     def list_files(self) -> list[str]:
         """Return the paths of the saved failures, in the order of the report."""
@@ -388,12 +397,16 @@ class _Sweep:
                 lines += ["Confirmed in a fresh process.  Not shrunk: runs in one process differ, probably through state in a module."]
                 lines += command_lines(path)
         lines += self._describe_drafts()
+        if self._unsaved:
+            lines.append(self._unsaved)
+        if self._unsaved or any(finding.unsaved for finding in self._findings.values()):
+            lines.append(f"Repeat:   {self._format_command()}")
         lines += self._other_reasons()
         if stopped:
-            lines += [f"Interrupted after crash {tally.next:,} of {tally.total:,}.  To continue:", f"    {self._format_command()}"]
+            lines += [f"Interrupted after crash {tally.next:,} of {tally.total:,}.  To continue:", *self._describe_resuming()]
         elif self._failed_fast:
             lines += ["", f"Stopped after crash {tally.next:,} of {tally.total:,}, since --fail-fast is given.  To continue:"]
-            lines += [f"    {self._format_command()}"]
+            lines += self._describe_resuming()
         else:
             lines += self._conclude()
         show(lines)
@@ -454,6 +467,8 @@ class _Sweep:
             if finding is not None and finding.record.failure is not None:
                 plain |= {**verdict_to_dict(finding.record.failure), "file": str(finding.path), "actions": finding.shrunk.actions}
                 plain |= {"confirmed": finding.confirmation.same, **finding.report.to_dict()}
+                if finding.unsaved:
+                    plain |= {"file": None, "unsaved": finding.unsaved}
             elif (path := self._unshrunk.get(violation.crashes)) is not None:
                 plain |= {"file": str(path), "actions": len(violation.crashes) + violation.calls, "confirmed": True}
             failures.append(plain)

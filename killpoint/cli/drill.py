@@ -8,8 +8,8 @@ import sys
 import tempfile
 import traceback
 from argparse import Namespace
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -75,6 +75,7 @@ class _Drills:
             raise UsageError("--documents 0 leaves nothing to drill: give the number of requests, at least 1")
         self.scenario.sized(options.nodes)  # reject an unsupported size once, not in each drill
         self.interrupt = Interruptible()
+        self._unwritten = ""
         self.ended: list[Ended] = []
         self.begun: dict[str, datetime] = {}
 
@@ -110,15 +111,20 @@ class _Drills:
                 stop=self.interrupt,
             )
             for ended in steps:
-                self.ended.append(self._write_reports(self._add_date(ended)))
+                self.ended.append(self._add_date(ended))
+                with self._report_despite_write_error():
+                    self.ended[-1] = self._write_reports(self.ended[-1])
         if len(self.drills) == 1 and self.ended and self.ended[0].error is not None and is_bad_input(self.ended[0].error):
             raise self.ended[0].error  # report bad input as every other command does
         if options.report is not None and len(self.ended) > 1:
-            self._write_summary(options.report)
+            with self._report_despite_write_error():
+                self._write_summary(options.report)
         self._print_results()
         for ended in self.ended:
             if ended.error is not None and _is_own_error(ended.error):
                 raise ended.error  # it must not count as a failed drill
+        if self._unwritten:
+            raise UsageError(self._unwritten)
         return self._code()
 
     def _list(self) -> int:
@@ -168,6 +174,14 @@ class _Drills:
     def _add_date(self, ended: Ended) -> Ended:
         return ended if ended.report is None else msgspec.structs.replace(ended, report=ended.report.dated(self.begun[ended.drill.name]))
 
+    @contextmanager
+    def _report_despite_write_error(self) -> Iterator[None]:
+        """Keep the error of a block that writes reports, so that the results are printed first."""
+        try:
+            yield
+        except OSError as error:
+            self._unwritten = f"--report: {self.options.report} cannot be written: {error.strerror}"
+
     def _write_reports(self, ended: Ended) -> Ended:
         """Write a drill's report files right away, so that they survive if a later drill is interrupted."""
         folder: Path | None = self.options.report
@@ -207,7 +221,7 @@ class _Drills:
                 show([f"{one.drill.name} {one.reason}"])
         if not alone:
             show(drill_table(self._rows()))
-        if options.report is not None and self.ended:
+        if options.report is not None and self.ended and not self._unwritten:
             show([f"Reports are in {options.report}"])
         if self.interrupt:
             show(["Interrupted: drills that had not ended are left out."])

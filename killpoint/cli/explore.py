@@ -307,7 +307,6 @@ class _Campaign:
 
         Raises:
             AuthorError: A property or a fault raised in one of the runs.
-            UsageError: The schedule cannot be saved.
         """
         shrinker = shrinker_with_progress(
             self.scenario, record, self._progress, self._progress_log, interrupt, heartbeat=self.options.heartbeat
@@ -318,15 +317,17 @@ class _Campaign:
             return shrink_and_save(
                 self.scenario, shrinker, folder=self.options.out, name=name, saved=announce, begin=self.options.heartbeat.begin
             )
-        except OSError as error:
-            raise UsageError(f"the schedule cannot be saved in {self.options.out}: {error.strerror}") from None
         except AuthorError as error:
             # The failing run was counted, so `next` is already past it.
             raise AuthorError(f"{error}.  Raised while shrinking {self._describe_schedule(self.next - 1)}") from error
 
-    def _announce_saved(self, record: Record, path: Path) -> None:
-        if not self.options.json:
-            self._progress.console.print(format_saved_notice(path, record), soft_wrap=True, markup=False)
+    def _announce_saved(self, record: Record, path: Path | None) -> None:
+        if self.options.json:
+            return
+        with suppress(OSError):  # standard error may be on the full disk too
+            tell(format_saved_notice(path, record))
+            if path is None and self.tally.schedules:
+                tell(f"    This was {self._describe_schedule(self.next - 1)}")
 
     def _describe_schedule(self, number: int) -> str:
         return f"schedule {number} of seed {self.options.seed}; to run it again: {self.command(number + 1, start=number)}"
@@ -383,7 +384,8 @@ def run(options: Namespace) -> int:
             finding = saved
         else:  # an earlier command ended before it had shrunk its failure
             finding = campaign.shrink(saved.record, interrupt)
-        if saved is not None:
+        is_unsaved = isinstance(finding, Finding) and finding.unsaved
+        if saved is not None and not is_unsaved:
             saved.discard_draft()  # only now, because the draft may have been the only file with this failure
         stopped = bool(interrupt)
     if finding is None and campaign.tally.schedules and scenario._private_hooks().is_unfinished():
@@ -449,6 +451,8 @@ def _print_text(campaign: _Campaign, finding: Finding | SavedFailure | None, *, 
         console.print(short_summary(campaign.tally))
     if finding is not None:
         show(["", *finding.lines(verbose=options.verbose)], console)
+        if finding.unsaved:
+            show([f"Repeat:   {campaign.command(campaign.next, start=campaign.next - 1)}"], console)
         return
     if not stopped:
         show(describe_failed_call(options, campaign.scenario, campaign.tally), console)
@@ -490,6 +494,8 @@ def _failure_to_dict(campaign: _Campaign, finding: Finding | SavedFailure) -> di
     common |= finding.report.to_dict()
     if isinstance(finding, SavedFailure):
         return {**common, "found_at": None}
+    if finding.unsaved:
+        common |= {"file": None, "unsaved": finding.unsaved}
     return {
         **common,
         "found_at": campaign.next - 1 if campaign.tally.schedules else None,

@@ -15,11 +15,11 @@ from ..explore.campaign.batch import Batch, Campaign
 from ..explore.campaign.executors import Pool, cluster, processes
 from ..explore.campaign.failed_call import save_failed_call
 from ..explore.campaign.profiler import why_slow
-from ..explore.campaign.results import Results
+from ..explore.campaign.results import Results, ResultsError
 from ..explore.generate import generate
 from ..properties.verdict import Status
 from ..report.campaigns.stats import Tally
-from ..report.formatting import format_count, format_speed
+from ..report.formatting import clean, format_count, format_speed
 from ..sim.scenario import Scenario
 from .arguments import FAILED, INTERRUPTED, UsageError
 from .batches import BATCH_SIZE, batches
@@ -51,6 +51,17 @@ def pool_for(options: Namespace, campaign: Campaign) -> AbstractContextManager[P
     return processes(options.jobs or count_usable_cores())
 
 
+def _store(results: Results, seed: int, batch: Batch) -> None:
+    """Add a batch to the file, or raise a `ResultsError` that lists the failures of the batch."""
+    try:
+        results.add(seed, batch)
+    except ResultsError as error:
+        lines = [str(error)]
+        for failed in batch.failures:
+            lines.append(f"{clean(failed.property, 100)} fails in schedule {failed.number} of seed {seed}: {clean(failed.reason, 300)}")
+        raise ResultsError("\n".join(lines)) from None
+
+
 def run_into_results(options: Namespace, scenario: type[Scenario], limit: float) -> int:
     """Run the schedules that the file lacks, up to `--examples` or for `limit` seconds.  Return the exit code for the whole file."""
     campaign = campaign_of(options)
@@ -76,7 +87,7 @@ def run_into_results(options: Namespace, scenario: type[Scenario], limit: float)
                     batch.tallies.pop()  # its check was cut short, so the next command reruns it
                     if not batch.tallies:
                         continue
-                results.add(options.seed, batch)
+                _store(results, options.seed, batch)
                 found.update(batch.found)
                 schedules += len(batch.tallies)
                 failures += len(batch.failures)

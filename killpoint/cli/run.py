@@ -12,6 +12,7 @@ from ..explore.campaign.coverage import make_empty_tally
 from ..explore.catalog import find_scenario
 from ..explore.explain.failure import FailureReport, explain_failure
 from ..explore.generate import check_nemesis, generate
+from ..explore.storage.schedule_files import SaveAttempt
 from ..properties.history import Outcome
 from ..properties.readers.jsonl import write_history
 from ..real.run import SCHEDULE, run_for_real
@@ -29,7 +30,7 @@ from ..sim.schedule import Schedule, find_last_time
 from ..sim.session import run as run_simulated
 from ..sim.workload.call_targets import ClientSendTrace
 from .arguments import INTERRUPTED, UsageError
-from .console import ProgressLog, exit_code_for, print_json, progress_bar, refuse_unwritable, show, verdict_to_dict
+from .console import ProgressLog, exit_code_for, print_json, progress_bar, refuse_unwritable, show, tell, verdict_to_dict
 from .interrupt import Interruptible
 from .scenarios import load_valid_scenario
 
@@ -97,7 +98,10 @@ def _run_on_processes(options: Namespace, scenario: type[Scenario], schedule: Sc
             pulse.tell("seconds of the real run", round(done), round(length), what)
 
         record = run_for_real(schedule, scenario, folder, reference=schedule.scenario, each=each, stop=interrupt)
-    write_history(record.history, folder / HISTORY)
+    with SaveAttempt(folder / HISTORY) as attempt:
+        write_history(record.history, folder / HISTORY)
+    if attempt.problem:
+        tell(attempt.problem)
     return record, bool(interrupt)
 
 

@@ -51,12 +51,9 @@ def run(options: Namespace) -> int:
         shrinker = shrinker_with_progress(loaded.scenario, record, progress, pulse, interrupt, options.runs, first, heartbeat=heartbeat)
         name = options.file.stem.rpartition("-")[0] or options.file.stem
         original = None if options.file.name.endswith(UNSHRUNK) else options.file  # shrinking replaces such a file
-        try:
-            finding = shrink_and_save(
-                loaded.scenario, shrinker, folder=options.file.parent, name=name, original=original, begin=heartbeat.begin
-            )
-        except OSError as error:
-            raise UsageError(f"the schedule cannot be saved beside {options.file}: {error.strerror}") from None
+        finding = shrink_and_save(
+            loaded.scenario, shrinker, folder=options.file.parent, name=name, original=original, begin=heartbeat.begin
+        )
     show(finding.lines(verbose=options.verbose))
     return FAILED
 

@@ -115,7 +115,8 @@ def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) 
     reporter = Reporter(kind.scenario, config.options, config.name, tried=format_count(tally.schedules, "schedule"), again=progress.again)
     if isinstance(found, StepsFailure):
         report = report_steps(reporter, found, shrinks=config.has_phase(Phase.shrink))
-        first.discard()
+        if not reporter.unsaved:
+            first.discard()
         return report
     if found is not None:
         try:
@@ -126,7 +127,8 @@ def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) 
         except AuthorError as error:
             which = f"Raised while shrinking schedule {tally.schedules} of {config.name}"
             raise AuthorError(f"{error}.  {which}; {progress.again} reproduces it") from error
-        regressions.remember(failed)
+        if not reporter.unsaved:
+            regressions.remember(failed)
         return failed
     failing = list_failing(tally.doubts, config.options, fail_on_unknown=kind.fail_on_unknown, require_sometimes=kind.require_sometimes)
     if not failing:

@@ -23,6 +23,7 @@ from ..explore.catalog import reference_to
 from ..explore.explain.failure import FailureReport, command_lines
 from ..explore.findings.finding import explain_in_time
 from ..explore.inspection.reloading import find_reloaded
+from ..explore.storage.schedule_files import SaveAttempt
 from ..explore.support.options import current
 from ..properties.history import Complete, History, Invoke, Outcome, Value
 from ..properties.verdict import Status
@@ -606,7 +607,7 @@ class Cluster:
             if error is None:
                 self._conclude()
             elif is_failure(error) and self._saves and is_final_attempt():
-                error.add_note("\n".join(command_lines(self._options.portable(self.save(script_path(self._options, self.scenario))))))
+                error.add_note("\n".join(self._save_failure(self._options.portable(script_path(self._options, self.scenario)))))
         finally:
             self.close()
 
@@ -688,11 +689,18 @@ class Cluster:
             self._unreported = True
             path = self._options.portable(script_path(self._options, self.scenario))
             report = FailureReport(record)
+            commands = command_lines(path)
             if self._saves and is_final_attempt():
-                self.save(path)
+                commands = self._save_failure(path)
                 report = explain_in_time(record, self.scenario)
-            lines = [*report.lines("Schedule", verbose=self._options.verbose), *command_lines(path)]
+            lines = [*report.lines("Schedule", verbose=self._options.verbose), *commands]
             raise PropertyFailedError(lines, path, f"killpoint replay {shlex.quote(str(path))}", self.scenario, record)
+
+    def _save_failure(self, path: Path) -> list[str]:
+        """Save the schedule.  Return the commands that replay it, or the reason why it has no file."""
+        with SaveAttempt(path) as attempt:
+            self.save(path)
+        return [attempt.problem] if attempt.problem else command_lines(path)
 
 
 _reference: Callable[[Any, Path], str] = lru_cache(maxsize=32)(lambda scenario, _folder: reference_to(scenario))

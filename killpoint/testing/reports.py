@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -11,7 +12,7 @@ from ..explore.explain.failure import command_lines
 from ..explore.findings.finding import Finding, explain_in_time, format_saved_notice, shrink_and_save
 from ..explore.findings.regressions import SavedFailure
 from ..explore.shrink.shrinker import Shrinker
-from ..explore.storage.schedule_files import save
+from ..explore.storage.schedule_files import SaveAttempt, file_name, save
 from ..explore.support.options import ExploreOptions
 from ..report.text import conditions_text
 from ..sim.record import Record
@@ -31,6 +32,7 @@ class Reporter:
         tried: The number of runs up to the failure, in words.
         again: The options that repeat the search.
         notes: Sentences about the test that each report adds.
+        unsaved: The line that says why the latest failure has no file.
     """
 
     scenario: type[Scenario]
@@ -40,6 +42,7 @@ class Reporter:
     tried: str = ""
     again: str = ""
     notes: list[str] = field(default_factory=list)
+    unsaved: str = ""
 
     def shrink(self, record: Record, *, announce: bool = True, file_notes: Mapping[str, str] | None = None) -> Finding:
         """Save, shrink, confirm and explain a failing run.  If `announce`, print a notice before shrinking.
@@ -48,15 +51,18 @@ class Reporter:
             KeyboardInterrupt: Ctrl-C was pressed.  The report so far is printed first, because pytest shows none for such a test.
         """
 
-        def tell(path: Path) -> None:
+        def tell(path: Path | None) -> None:
             if announce:
                 self.options.tell(format_saved_notice(path, record))
+            if path is None and self.again:
+                self.options.tell(f"    Seed: {self.again}")
 
         with interruptible() as stop, abandon_runs(stop):
             shrinker = Shrinker(self.scenario, record, stop=stop)
             finding = shrink_and_save(
                 self.scenario, shrinker, folder=self.options.folder, name=self.name, saved=tell, notes=file_notes or {}
             )
+        self.unsaved = finding.unsaved
         if stop():
             self.options.tell("\n".join(finding.lines(verbose=self.options.verbose)))
             raise KeyboardInterrupt
@@ -69,8 +75,12 @@ class Reporter:
 
     def report_unshrunk(self, record: Record, heading: str, *, evidence: bool = True) -> PropertyFailedError:
         """Save a failing run as it is, and return its report."""
-        path = save(record, self.scenario, self.options.folder, self.name)
-        heading = f"{heading}: {path}; {conditions_text(record, seed=False)}"
+        path = self.options.folder / file_name(self.name, record)
+        with SaveAttempt(self.options.folder) as attempt:
+            save(record, self.scenario, self.options.folder, self.name)
+            heading = f"{heading}: {path}"
+        self.unsaved = attempt.problem
+        heading = f"{heading}; {conditions_text(record, seed=False)}"
         return self.make_error(
             explain_in_time(record, self.scenario).lines(heading, evidence=evidence, verbose=self.options.verbose), path, record
         )
@@ -82,13 +92,20 @@ class Reporter:
     def make_error(self, lines: Sequence[str], path: Path, record: Record) -> PropertyFailedError:
         """Return the exception with the lines of a report and the commands that replay `path`."""
         replay = self.options.replay_command(path) + self.flags
+        if self.unsaved and self.options.node:
+            again = self.again or f"--killpoint-seed={self.options.seed}"
+            replay = f"pytest {shlex.quote(self.options.node)} {again}{self.flags}"
         return PropertyFailedError([*lines, *self.notes, *self.list_commands(path)], path, replay, self.scenario, record)
 
     def list_commands(self, path: Path) -> list[str]:
         """Return the last lines of a report."""
         lines = command_lines(self.options.portable(path), self.options.replay_command(path) + self.flags)
+        if self.unsaved:
+            lines = [self.unsaved]
         if self.tried:
             lines.insert(0, f"Tried:    {self.tried}")
         if self.again:
             lines.append(f"Seed:     {self.again}")
+        elif self.unsaved:
+            lines.append(f"Seed:     --killpoint-seed={self.options.seed}")
         return lines

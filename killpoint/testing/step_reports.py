@@ -10,7 +10,7 @@ from ..explore.campaign.loop import pin_failure
 from ..explore.findings.finding import explain_in_time, format_saved_notice
 from ..explore.findings.regressions import SavedFailure
 from ..explore.nemeses.default import DIRECTED
-from ..explore.storage.schedule_files import UNSHRUNK, file_name, write_failure
+from ..explore.storage.schedule_files import UNSHRUNK, SaveAttempt, file_name, write_failure
 from ..explore.support.options import ExploreOptions
 from ..properties._secrets.masking import note_settings
 from ..report.formatting import clean
@@ -40,7 +40,10 @@ class FirstFailure:
         if isinstance(run, Record) and isinstance(error, PropertyFailedError):
             run = pin_failure(run, self._scenario)
             self._path = self._options.folder / file_name(self._name, run, UNSHRUNK)
-            write_failure(self._path, run, self._scenario)
+            try:
+                write_failure(self._path, run, self._scenario)
+            except OSError:  # the final save reports the error
+                self._path = None
             self._options.tell(format_saved_notice(self._path, run))
         else:
             note_settings(os.environ)  # before the message is cut
@@ -73,7 +76,9 @@ def report_steps(reporter: Reporter, failure: StepsFailure, *, shrinks: bool) ->
             return reporter.make_error(lines, finding.path, finding.record)
         name = file_name(reporter.name, run)
     path = reporter.options.folder / name
-    save_script(path, run, reporter.scenario, notes)
+    with SaveAttempt(reporter.options.folder) as attempt:
+        save_script(path, run, reporter.scenario, notes)
+    reporter.unsaved = attempt.problem
     return _describe(reporter, error, run, path)
 
 
@@ -98,7 +103,8 @@ def _describe(reporter: Reporter, error: BaseException, run: Record | Schedule, 
     elif run.actions:
         lines = ["Schedule:", *schedule_lines(run)]
     error.add_note("\n".join([*lines, *reporter.list_commands(path)]))
-    reporter.options.notes.update(schedule=str(path), replay=reporter.options.replay_command(path))
+    if not reporter.unsaved:
+        reporter.options.notes.update(schedule=str(path), replay=reporter.options.replay_command(path))
     return error
 
 
