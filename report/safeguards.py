@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator
 from enum import StrEnum
 
@@ -118,7 +119,7 @@ def format_report(report: Report, *, verbose: bool) -> list[str]:
 def _summarize(report: Report) -> Iterator[str]:
     if report.failure is not None:
         yield f"The scenario already fails with all its safeguards.  {report.failure}"
-        yield f"Fix that first.  To see the failure: killpoint replay {report.failure_file}"
+        yield f"Fix that first.  To see the failure: killpoint replay {shlex.quote(str(report.failure_file))}"
     elif report.safeguards:
         noticed, redundant = len(report.select(Outcome.NOTICED)), len(report.select(Outcome.REDUNDANT))
         total = format_count(len(report.safeguards) - redundant, "safeguard")

@@ -199,7 +199,9 @@ class Results:
         tally.virtual_seconds = round(tally.virtual_seconds, 3)
         first = {failed.property: failed.reason for _, failed in reversed([*self.failures()])}
         tally.reasons = dict(sorted({**tally.reasons, **first}.items()))
-        return CampaignReport(self.scenario, self.mutant, self.budget, self.faults, self.seeds(), tally, self._groups())
+        return CampaignReport(
+            self.scenario, self.mutant, self.budget, self.faults, self.seeds(), tally, self._groups(), self.nemesis, self.persistence
+        )
 
     def _groups(self) -> tuple[FailureGroup, ...]:
         found: dict[tuple[str, str], list[tuple[int, CampaignFailure]]] = {}

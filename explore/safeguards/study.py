@@ -6,6 +6,7 @@ and their digests are compared.  A schedule that notices a removal is repeated o
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Callable, Generator
 from dataclasses import replace
 from hashlib import sha256
@@ -218,7 +219,7 @@ class Study:
             return Result(Outcome.UNDECIDED, runs, f"the unchanged program cannot run schedule {witness.number}: {control.error}")
         (same,) = control.runs
         if same.failure:
-            path = self._save_failure(same)
+            path = shlex.quote(self._save_failure(same))
             return Result(Outcome.UNDECIDED, runs, f"the unchanged program fails too (killpoint replay {path}): {same.failure}")
         if ending.error is not None or witness.failure:
             return Result(Outcome.NOTICED, runs, witness.failure or str(ending.error), witness.violated)

@@ -17,6 +17,7 @@ from ...sim import codec
 from ...sim.processes import find_process_hosts
 from ...sim.record import Record
 from ...sim.scenario import Scenario
+from ..support.import_path import note_import_path
 from .stale import strike_notes
 
 __all__ = ["FIRST", "ORIGINALS", "STEP", "UNSHRUNK", "encode_run", "file_name", "next_step", "sanitize_name", "save", "write_failure"]
@@ -116,7 +117,7 @@ def encode_run(record: Record, scenario: type[Scenario], notes: Mapping[str, str
     verdict = record.failure
     failure = None if verdict is None else codec.Failure(*verdict.signature, escape_surrogates(mask(verdict.reason)), record.digest)
     code = scenario.mutant(record.schedule.mutant).code_digest()
-    return codec.encode(record.schedule, failure=failure, code=code, notes={**strike_notes(record), **notes})
+    return codec.encode(record.schedule, failure=failure, code=code, notes={**strike_notes(record), **note_import_path(), **notes})
 
 
 def write_failure(path: Path, record: Record, scenario: type[Scenario], notes: Mapping[str, str] = MappingProxyType({})) -> None:

@@ -304,6 +304,7 @@ def _add_crashes_options(command: _Parser) -> None:
     output = command.get_group(_OUTPUT)
     output.add_argument("--out", type=Path, default=Path(".killpoint"), metavar="DIR", help=_OUT)
     output.add_argument("--failure-list", type=Path, help=argparse.SUPPRESS)  # how `check_crashes` learns the saved schedules
+    output.add_argument("--import-path", type=Path, action="append", help=argparse.SUPPRESS)  # the folders of its test
 
 
 def _add_replay_options(command: _Parser) -> None:

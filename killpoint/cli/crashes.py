@@ -25,6 +25,7 @@ from ..explore.crashes.workload import workload
 from ..explore.explain.failure import command_lines
 from ..explore.findings.finding import Finding, shrink_and_save
 from ..explore.storage.schedule_files import UNSHRUNK, SaveAttempt, file_name, prepare_folder, sanitize_name, write_failure
+from ..explore.support.import_path import add_folders
 from ..explore.support.reasons import pattern_of
 from ..explore.support.workers import Worker, WorkerDiedError, WorkerError, messages
 from ..properties._support.atomic_write import write_atomically
@@ -66,6 +67,7 @@ def run(options: Namespace) -> int:
     if not options.jobs:
         raise UsageError("--jobs 0 would start no process: give the number of processes, at least 1")
     options.kinds = _parse_kinds(options.kinds)
+    add_folders(options.import_path or ())
     sweep = _Sweep(options)
     interrupt = Interruptible()
     with interrupt, abandon_runs(is_interrupted), progress_bar(quiet=options.json) as progress:
@@ -358,6 +360,7 @@ class _Sweep:
         words += [f"--{name}" for name in ("again", "noise", "together", "exhaustive", "strict") if getattr(options, name)]
         words += ["--jobs", str(options.jobs)] if options.jobs > 1 else []
         words += ["--out", str(options.out)] if options.out != Path(".killpoint") else []
+        words += [f"--import-path={folder}" for folder in options.import_path or ()]
         return shlex.join(words)
 
     def _describe_resuming(self) -> list[str]:

@@ -159,10 +159,10 @@ class _Drills:
             if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
                 raise FolderError(f"{folder} is not empty: give a new or empty folder for a real run")
 
-    def command(self, drill: Drill) -> str:
-        """Return the command that repeats a drill."""
+    def command(self, *drills: Drill) -> str:
+        """Return the command that repeats these drills, or all if none is given."""
         options = self.options
-        words = ["killpoint", "drill", options.scenario, drill.name]
+        words = ["killpoint", "drill", options.scenario, *(drill.name for drill in drills)]
         for name in ("documents", "nodes", "seed", "mutant"):
             value = getattr(options, name)
             words += [f"--{name}", str(value)] if value is not None else []
@@ -204,7 +204,7 @@ class _Drills:
 
     def _write_summary(self, folder: Path) -> None:
         pages = {one.drill.name: f"{_file_name(one.drill.name)}.md" for one in self.ended if one.report is not None}
-        words = self.command(self.drills[0]).replace(f" {shlex.quote(self.drills[0].name)}", "", 1)
+        words = self.command(*self.drills) if self.options.drills else self.command()
         write_atomically(folder / "summary.md", [mask(summary_markdown(self.reference, self._rows(), pages, words)).encode()])
 
     def _print_results(self) -> None:

@@ -429,7 +429,8 @@ def _print_text(campaign: _Campaign, finding: Finding | SavedFailure | None, *, 
         show(
             [
                 *finding.lines(verbose=options.verbose),
-                f"Continue: {campaign.command(_CONTINUE_EXAMPLES)}, or delete {shlex.quote(str(finding.path))}",
+                f"Continue: {campaign.command(_CONTINUE_EXAMPLES)}",
+                f"Discard:  rm {shlex.quote(str(finding.path))}",
             ],
             console,
         )

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from argparse import Namespace
 from contextlib import suppress
+from shlex import quote
 
 from ..explore.catalog import find_scenario
 from ..report.formatting import format_count
@@ -29,7 +30,7 @@ def run(options: Namespace) -> int:
         print_json({reference: {name: _to_dict(kind) for name, kind in mutants.items()} for reference, mutants in found.items()})
         return VALID
     for reference, mutants in found.items():
-        how = f"; try {'it' if len(mutants) == 1 else 'one'} with killpoint explore {reference} --mutant NAME" if mutants else ""
+        how = f"; try {'it' if len(mutants) == 1 else 'one'} with killpoint explore {quote(reference)} --mutant NAME" if mutants else ""
         show([f"{reference} has {format_count(len(mutants), 'planted bug') if mutants else 'no planted bugs'}{how}"])
         width = max(map(len, mutants), default=0)
         for name, kind in mutants.items():

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol
 import pytest
 
 from ..errors import is_bad_input
+from ..explore.support.import_path import restore_import_path
 from ..explore.support.options import PROFILES, ExploreOptions, as_seed, current, use
 from .marker import MARKED, is_marked
 from .stale_schedules import Explored
@@ -42,6 +43,13 @@ class _WorkerController(Protocol):
 
     config: pytest.Config
     workerinput: dict[str, object]
+
+
+def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
+    """Give a replay the import path of the session that saved it, which may have begun as `python -m pytest`."""
+    replay = early_config.known_args_namespace.killpoint_replay
+    if replay is not None:
+        restore_import_path(replay)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from ..explore.catalog import UnknownScenarioError, find_scenario
+from ..explore.support.import_path import restore_import_path
 from ..sim import codec
 from ..sim.codec import Filed
 from ..sim.scenario import Scenario
@@ -32,11 +33,12 @@ def reference_from(reference: str, path: Path) -> str:
 
 
 def scenario_of(reference: str, path: Path) -> type[Scenario]:
-    """Find the scenario for `reference`, configured with the settings of the schedule at `path`.
+    """Find the scenario for `reference`, configured with the settings and the import path of the schedule at `path`.
 
     Raises:
         UnknownScenarioError: The scenario cannot be found.
     """
+    restore_import_path(path)
     try:
         return find_scenario(reference).fitted(codec.header(path).settings)
     except UnknownScenarioError as error:

@@ -21,6 +21,7 @@ import msgspec
 from ..errors import BAD_INPUT, FAILED, UNKNOWN, VALID, UsageError
 from ..explore.catalog import reference_to
 from ..explore.determinism.confirm import fresh_environment
+from ..explore.support.import_path import list_added_folders
 from ..explore.support.options import current
 from ..explore.support.user_modules import short_path
 from ..sim.base.doubts import Doubt
@@ -97,6 +98,7 @@ def check_crashes(
     command = [sys.executable, "-P", "-m", "killpoint", "crashes", f"--out={options.portable(folder)}"]
     command += [f"--{name}={value}" for name, value in {**values, **numbers, "mutant": mutant}.items() if value is not None]
     command += [f"--{name}" for name, value in flags.items() if value]
+    command += [f"--import-path={folder}" for folder in list_added_folders()]
     environment = {**fresh_environment(0), "PYTHONIOENCODING": "utf-8", "NO_COLOR": "1"}
     environment.pop("FORCE_COLOR", None)
     with tempfile.NamedTemporaryFile() as file:

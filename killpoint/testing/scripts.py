@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from ..explore.storage.schedule_files import encode_run, sanitize_name
+from ..explore.support.import_path import note_import_path
 from ..explore.support.options import ExploreOptions
 from ..properties._support.atomic_write import write_atomically
 from ..sim import codec
@@ -33,7 +34,7 @@ def save_script(path: Path, run: Record | Schedule, scenario: type[Scenario], no
     if isinstance(run, Record):
         write_atomically(path, [encode_run(run, scenario, notes or {}).encode()])
     else:
-        codec.write(path, run, code=scenario.mutant(run.mutant).code_digest(), notes=notes or {})
+        codec.write(path, run, code=scenario.mutant(run.mutant).code_digest(), notes={**note_import_path(), **(notes or {})})
 
 
 def is_final_attempt() -> bool:

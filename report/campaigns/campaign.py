@@ -44,6 +44,8 @@ class CampaignReport(msgspec.Struct, frozen=True):
     seeds: Mapping[int, int]
     tally: Tally
     groups: tuple[FailureGroup, ...]
+    nemesis: str | None = None
+    persistence: str | None = None
 
 
 def seed_lines(seeds: Mapping[int, int]) -> list[str]:
@@ -71,7 +73,7 @@ def command(report: CampaignReport, group: FailureGroup) -> str:
     """Return the command that reruns and shrinks the shortest failure of a group."""
     chosen = ["--seed", str(group.seed), "--start", str(group.number), "--examples", str(group.number + 1)]
     words = ["killpoint", "explore", report.scenario, *chosen]
-    for name in ("mutant", "budget", "faults"):
+    for name in ("mutant", "budget", "faults", "nemesis", "persistence"):
         value = getattr(report, name)
         words += [f"--{name}", value] if value else []
     return shlex.join(words)

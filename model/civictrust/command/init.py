@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 import socket
 from argparse import Namespace
 from errno import EACCES, EADDRINUSE
@@ -57,7 +58,7 @@ def run(options: Namespace) -> int:
     registrar = keys.registrar_public.hex()
     write(folder / CLUSTER, Cluster(cluster.hex()[:16], nodes, addresses[LOG], log_key, registrar, public))
     listing = "\n".join(f"{name:6}{address}" for name, address in addresses.items())
-    hint = f"next: civictrust serve {folder / LOG}, then the same for each node"
+    hint = f"next: civictrust serve {shlex.quote(str(folder / LOG))}, then the same for each node"
     show(options, {"folder": str(folder), "addresses": addresses}, f"{listing}\n{hint}")
     return 0
 

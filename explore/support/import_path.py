@@ -1,0 +1,81 @@
+"""Carry a test's import path in its schedule files, so that every command finds the modules that pytest found.
+
+pytest's `pythonpath`, its root folders, a `conftest.py` and `python -m` all add folders that another process lacks.  `PYTHONPATH` and the
+installed packages are not recorded, because users change those to replay a failure against another version.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import site
+import sys
+import sysconfig
+from collections.abc import Iterable
+from pathlib import Path
+
+from .options import current
+from .user_modules import short_path
+
+__all__ = ["add_folders", "list_added_folders", "note_import_path", "restore_import_path"]
+
+_NOTE = "import path"
+"""The key of the note in a schedule file.  It is stored, and cannot change."""
+
+_added: set[str] = set()
+"""The folders that this process has taken over from a test, and passes on to the files that it writes."""
+
+
+def list_added_folders() -> list[str]:
+    """Return the folders that a test has added to the import path.  Those below the working folder are relative."""
+    if not current().node:
+        return [short_path(entry) for entry in sys.path if entry in _added]
+    installed = [*map(sysconfig.get_path, ("stdlib", "scripts")), *site.getsitepackages(), site.getusersitepackages()]
+    given = {Path(entry).absolute() for entry in os.environ.get("PYTHONPATH", "").split(os.pathsep) if entry}
+    given.add(Path(__file__).parents[3])  # an editable installation of Killpoint
+    folders = []
+    for folder in dict.fromkeys(Path(entry).absolute() for entry in sys.path):
+        if folder in given or any(map(folder.is_relative_to, installed)):
+            continue
+        if os.access(folder, os.R_OK):
+            folders.append(short_path(folder))
+    return folders
+
+
+def note_import_path() -> dict[str, str]:
+    """Return the note for a schedule file, or no note if no test has added a folder."""
+    folders = list_added_folders()
+    return {_NOTE: os.pathsep.join(folders)} if folders else {}
+
+
+def add_folders(folders: Iterable[Path]) -> None:
+    """Put a test's folders first on the import path, as pytest does.  Leave out those that this machine lacks."""
+    entries = [str(folder.absolute()) for folder in folders if os.access(folder, os.R_OK)]
+    _added.update(entries)
+    sys.path[:0] = [entry for entry in entries if entry not in sys.path]
+
+
+def restore_import_path(path: Path) -> None:
+    """Add the folders that a schedule file records.  Leave a damaged file to the reader of schedules, which explains the damage."""
+    try:
+        if not path.is_file():  # opening a pipe would block
+            return
+        document = json.loads(path.read_bytes())
+        folders = document["made_by"][_NOTE].split(os.pathsep)
+        root = _find_root(document["scenario"].partition(":")[0], folders, path)
+        add_folders(root / folder for folder in folders)
+    except (OSError, ValueError, LookupError, TypeError, AttributeError, RecursionError):
+        return
+
+
+def _find_root(source: str, folders: list[str], path: Path) -> Path:
+    """Return the folder in which the test ran: the first one, of the working folder and those above `path`, that has its scenario."""
+    files = [Path(source)]
+    if not source.endswith(".py"):
+        module = source.replace(".", "/")
+        files = [Path(folder, module + ending) for folder in folders for ending in (".py", "/__init__.py")]
+
+    def rank(root: Path) -> tuple[bool, int]:
+        return any((root / file).exists() for file in files), sum((root / folder).exists() for folder in folders)
+
+    return max((Path.cwd(), *path.resolve().parents), key=rank)
