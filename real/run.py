@@ -394,6 +394,7 @@ class _RealRun:
 
     def _inject_fault(self, number: int, action: Inject) -> None:
         phases = {name: str(machine.observed.get("phase", "")) for name, machine in self.world.machines.items()}
+        self.world.set_choice_key(number, action.choice_key)
         index, result = self.world.strike(number, action.fault)
         phase = phases[result.hosts[0]] if result.hosts else ""
         self.strikes.append(Strike(number, action.fault.kind(), result.effect, self.world.now, index, phase, result.hosts, result.detail))

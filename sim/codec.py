@@ -80,7 +80,9 @@ __all__ = [
 FORMAT = "killpoint.schedule/1"
 FORMAT_WITH_LOADS = "killpoint.schedule/2"
 """The format of a file with a `Load`, `catch_up` or `keeps_fault`.  Other files keep format 1, so that earlier releases can read them."""
-BEHAVIOUR = 8
+FORMAT_WITH_CHOICES = "killpoint.schedule/3"
+"""The format of a file in which a fault has a `choice_key`."""
+BEHAVIOUR = 9
 """The version of the simulator's behaviour.  Increase it with every change that gives an existing schedule another run digest."""
 
 _NOTES = ("failure", "made_by", "code")
@@ -128,9 +130,8 @@ def versions() -> Mapping[str, str]:
 
 def encode(schedule: Schedule, *, failure: Failure | None = None, code: str = "", notes: Mapping[str, str] = _NOTHING) -> str:
     """Return a schedule as JSON with one action per line.  `notes` go into `made_by`, which every release can read."""
-    has_load = any(isinstance(action, Load) for action in schedule.actions)
     head: dict[str, object] = {
-        "format": FORMAT_WITH_LOADS if has_load or schedule.catch_up or schedule.keeps_fault else FORMAT,
+        "format": _choose_format(schedule),
         "scenario": schedule.scenario,
         "mutant": schedule.mutant,
         "seed": schedule.seed,
@@ -160,6 +161,14 @@ def encode(schedule: Schedule, *, failure: Failure | None = None, code: str = ""
     return "{\n" + ",\n".join(lines) + "\n}\n"
 
 
+def _choose_format(schedule: Schedule) -> str:
+    """Return the oldest format that can hold the schedule."""
+    if any(isinstance(action, Inject) and action.choice_key is not None for action in schedule.actions):
+        return FORMAT_WITH_CHOICES
+    has_load = any(isinstance(action, Load) for action in schedule.actions)
+    return FORMAT_WITH_LOADS if has_load or schedule.catch_up or schedule.keeps_fault else FORMAT
+
+
 def _plain(item: Action | Override) -> object:
     if isinstance(item, Load):
         return {**msgspec.to_builtins(item), "count": item.count, "gap": item.gap}  # even the defaults: "count" marks a load
@@ -170,6 +179,8 @@ def _plain(item: Action | Override) -> object:
     plain |= {name: getattr(item.fault, name) for name in item.fault.if_not_stored}
     if item.boundary is not None:
         plain["trigger" if isinstance(item.boundary, Trigger) else "boundary"] = msgspec.to_builtins(item.boundary)
+    if item.choice_key is not None:
+        plain["choice_key"] = item.choice_key
     return plain
 
 
@@ -293,10 +304,10 @@ class _Decoder:
         if not isinstance(document, dict) or not isinstance(document.get("format"), str):
             raise self.fail('this is not a schedule: it has no "format"')
         form = document["format"]
-        if form not in (FORMAT, FORMAT_WITH_LOADS):
+        if form not in (FORMAT, FORMAT_WITH_LOADS, FORMAT_WITH_CHOICES):
             family, _, number = form.partition("/")
             if family == FORMAT.partition("/")[0] and number.isdigit():
-                raise self.fail(f"made by a newer Killpoint (format {number}, this one reads 1 and 2): upgrade killpoint", "format")
+                raise self.fail(f"made by a newer Killpoint (format {number}, this one reads 1 to 3): upgrade killpoint", "format")
             raise self.fail(f"format {form[:40]!r} is not {FORMAT}", "format")
         unknown = next((str(key) for key in document if key not in _FIELDS), None)
         if unknown is not None:
@@ -398,6 +409,9 @@ class _Decoder:
         if kind is None:
             raise ValueError(f"unknown fault {str(name)[:40]!r}; known are {', '.join(sorted(Fault.registry))}")
         at = msgspec.convert(fields.pop("at", None), float)
+        key = fields.pop("choice_key", None)
+        if key is not None and (type(key) is not int or not 0 <= key < 1e9):
+            raise ValueError(f"choice_key is {key!r:.40}, but it must be a whole number, at least 0 and below 1e9")
         boundary_type = Trigger if "trigger" in fields else Boundary
         boundary = fields.pop("trigger" if "trigger" in fields else "boundary", None)
         unknown = sorted(set(fields) - set(kind.__struct_fields__))
@@ -407,11 +421,11 @@ class _Decoder:
         if not 0 <= fault.duration < 1e9:
             raise ValueError(f"a duration of {fault.duration} s is invalid: it must be at least 0 and below 1e9")
         if boundary is None:
-            return Inject(at, fault)
+            return Inject(at, fault, choice_key=key)
         place = msgspec.convert(boundary, boundary_type)
         if isinstance(place, Trigger):
             place = msgspec.structs.replace(place, calls=tuple(map(self._convert_arguments, place.calls)))
-        return Inject(at, fault, place)
+        return Inject(at, fault, place, key)
 
     def _convert_arguments(self, call: Call) -> Call:
         spec = self._operations.get(call.operation)

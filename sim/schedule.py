@@ -44,8 +44,10 @@ __all__ += [
     "TaskNoise",
     "TcpNoise",
     "Trigger",
+    "drop_needless_keys",
     "find_last_time",
     "follows_read_back",
+    "pin_choices",
 ]
 
 READ_BACK = "read-back"
@@ -188,11 +190,20 @@ class Load(Call, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
 
 
 class Inject(msgspec.Struct, frozen=True, omit_defaults=True):
-    """An action that injects a fault at virtual time `at`, or at the `boundary` counted from that time."""
+    """An action that injects a fault at virtual time `at`, or at the `boundary` counted from that time.
+
+    Attributes:
+        choice_key: With the seed, it chooses the hosts of a target such as `minority`.  None stands for the action's position.
+    """
 
     at: float
     fault: Fault
     boundary: Boundary | None = None
+    choice_key: int | None = None
+
+    def __repr__(self) -> str:
+        key = "" if self.choice_key is None else f", choice_key={self.choice_key}"
+        return f"Inject(at={self.at!r}, fault={self.fault!r}, boundary={self.boundary!r}{key})"
 
 
 Action = Call | Inject
@@ -201,6 +212,32 @@ Action = Call | Inject
 def find_last_time(actions: Iterable[Action]) -> float:
     """Return the virtual time of the last action or the last turn of a load, or 0 without actions."""
     return max((action.end if isinstance(action, Load) else action.at for action in actions), default=0.0)
+
+
+def pin_choices(actions: Iterable[Action]) -> tuple[Action, ...]:
+    """Give each fault that chooses hosts its `choice_key`.  The run stays the same, and the actions can then be deleted or reordered."""
+    pinned = list(actions)
+    for position, action in enumerate(pinned):
+        if isinstance(action, Inject) and action.choice_key is None and _may_choose(action):
+            pinned[position] = msgspec.structs.replace(action, choice_key=position)
+    return tuple(pinned)
+
+
+def drop_needless_keys(actions: Iterable[Action]) -> tuple[Action, ...]:
+    """Remove each `choice_key` that cannot affect the run, so that the schedule keeps an older file format."""
+    plain = list(actions)
+    for position, action in enumerate(plain):
+        if isinstance(action, Inject) and (action.choice_key == position or not _may_choose(action)):
+            plain[position] = msgspec.structs.replace(action, choice_key=None)
+    return tuple(plain)
+
+
+def _may_choose(action: Inject) -> bool:
+    is_built_in = type(action.fault).__module__.startswith(f"{__package__}.faults.")
+    if not is_built_in or isinstance(action.boundary, Trigger):
+        return True
+    # Even `all` has an order, which decides the hosts that fit into the fault budget.
+    return any(target in ("minority", "majority", "all") or target.isdecimal() for target in action.fault._list_targets())
 
 
 def follows_read_back(action: Action) -> bool:

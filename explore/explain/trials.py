@@ -11,7 +11,7 @@ from ...sim.record import Record
 from ...sim.recovery import glance, is_stall
 from ...sim.rerun import rerun
 from ...sim.scenario import Scenario
-from ...sim.schedule import Boundary, Inject, Schedule
+from ...sim.schedule import Boundary, Inject, Schedule, pin_choices
 from .observer import CrashObserver, Edit, ObservedCrash
 
 __all__ = ["CrashTrials", "OutOfRunsError"]
@@ -45,7 +45,7 @@ class CrashTrials:
     def passes_with_kill(self, crash: ObservedCrash, boundary: int) -> bool:
         """Return True if the property holds when the host is instead killed at its disk operation with the ordinal `boundary`."""
         kill = Inject(0.0, Kill(target=crash.host, duration=AT_ONCE), Boundary(crash.host, "disk", boundary))
-        others = [action for place, action in enumerate(self._schedule.actions) if place != crash.action]
+        others = [action for place, action in enumerate(pin_choices(self._schedule.actions)) if place != crash.action]
         held, crashes = self._run(self._schedule.replace(actions=(kill, *others)), {})
         return held and any(each.host == crash.host and each.interrupted and each.interrupted.boundary == boundary for each in crashes)
 

@@ -46,5 +46,7 @@ def arm_late(schedule: Schedule, scenario: type[Scenario], strikes: Sequence[Str
             action = schedule.actions[place]
             if left and isinstance(action, Inject) and action.boundary is not None:
                 # An overdue fault, displaced by another at the same boundary, fires at the next hit.
-                late[place] = Inject(moment, action.fault, msgspec.structs.replace(action.boundary, ordinal=max(left, 1)))
+                late[place] = Inject(
+                    moment, action.fault, msgspec.structs.replace(action.boundary, ordinal=max(left, 1)), action.choice_key
+                )
     return schedule.replace(actions=tuple(sorted(late, key=lambda action: action.at)))

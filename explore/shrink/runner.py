@@ -13,6 +13,8 @@ from contextlib import closing, suppress
 from hashlib import blake2b
 from typing import TypeAlias, TypeVar
 
+from msgspec.structs import replace
+
 from ...properties.history import Incident
 from ...properties.linearizability.checker import Linearizable
 from ...properties.verdict import Status, verdict_of
@@ -21,7 +23,7 @@ from ...sim.record import Record
 from ...sim.recording.trace import TraceEvent
 from ...sim.recovery import glance
 from ...sim.scenario import Scenario
-from ...sim.schedule import Action, Inject, Schedule
+from ...sim.schedule import Action, Inject, Schedule, pin_choices
 from ...sim.session import Session, run
 from ..calibration import InjectionPoint, injection_point_hits
 from ..nemeses.context import find_contract
@@ -59,6 +61,8 @@ class CandidateRunner:
         stop: Callable[[], bool],
     ) -> None:
         assert record.failure is not None, "only a failing run can be shrunk"
+        if (pinned := _pin(record.schedule)) != record.schedule:
+            record = replace(record, schedule=pinned)
         self._each = each
         self._stop = stop
         self.scenario = scenario
@@ -175,7 +179,7 @@ class CandidateRunner:
         self.count_run()
         early = like is not None and not any(isinstance(event, Incident) and event.kind == "calm" for event in like.history)
         with glance(enabled=self._confirmed is not None):
-            record = (_run_until_recovery if early else run)(self._limit(self._restrict(candidate)), self.scenario)
+            record = (_run_until_recovery if early else run)(self._limit(self._restrict(_pin(candidate))), self.scenario)
         self._each()
         if record is None or record.failure is None:
             return None
@@ -266,6 +270,11 @@ class CandidateRunner:
                 else:
                     start += chunk
             chunk //= 2
+
+
+def _pin(schedule: Schedule) -> Schedule:
+    """Return the schedule in a form whose faults keep their hosts when a pass deletes or moves other actions."""
+    return schedule.replace(actions=pin_choices(schedule.actions))
 
 
 def _run_until_recovery(schedule: Schedule, scenario: type[Scenario]) -> Record | None:

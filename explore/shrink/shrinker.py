@@ -20,7 +20,7 @@ from ...properties._support.gc_control import gc_frozen
 from ...sim.record import Record
 from ...sim.recovery import is_stall
 from ...sim.scenario import Scenario
-from ...sim.schedule import Schedule
+from ...sim.schedule import Inject, Schedule, drop_needless_keys
 from ..campaign.abandon import RunAbandoned, spare_runs
 from .ordering import load
 from .passes.deletion import delete_after_failure, delete_idle, delete_large_chunks
@@ -101,7 +101,6 @@ class Shrinker(CandidateRunner):
         super().__init__(scenario, record, budget=BUDGET if budget is None else budget, each=each, stop=lambda: stop() or self.late())
         self.interrupted = stop
         self.late: Callable[[], bool] = lambda: False
-        self._original = record.schedule
         self._deleted_to = len(record.schedule.actions)
         self._round = choose_round(scenario)
         self._first = first
@@ -118,6 +117,7 @@ class Shrinker(CandidateRunner):
                 if not self._confirm():
                     self._position = 0
                     self._run_rounds()
+                self._drop_choice_keys()
             except (BudgetSpent, RunAbandoned):
                 with suppress(RunAbandoned), spare_runs():
                     self._confirm()
@@ -165,6 +165,17 @@ class Shrinker(CandidateRunner):
             self._original = record.schedule
             self.keep(record)
 
+    def _drop_choice_keys(self) -> None:
+        """Continue without the keys of the faults if the run is the same, as it is when a user's fault chooses nothing."""
+        actions = self.schedule.actions
+        plain = tuple(msgspec.structs.replace(each, choice_key=None) if isinstance(each, Inject) else each for each in actions)
+        if plain == drop_needless_keys(actions):
+            return
+        schedule = self.schedule.replace(actions=plain)
+        observed = self.observe(schedule)
+        if (observed.digest, observed.strikes) == (self.record.digest, self.record.strikes):
+            self.record = msgspec.structs.replace(self.record, schedule=schedule)
+
     def _run_rounds(self) -> None:
         groups = self._list_groups()
         stalled = 0
@@ -187,7 +198,10 @@ class Shrinker(CandidateRunner):
 
     def _result(self, *, finished: bool) -> Shrunk:
         actions, decisions = len(self._original.actions), len(self._original.overrides)
-        result = Shrunk(self.record, self.runs, actions, cut_short=self._slow_left <= 0, decisions=decisions, deleted_to=self._deleted_to)
+        record = self.record
+        if (plain := drop_needless_keys(self.schedule.actions)) != self.schedule.actions:
+            record = msgspec.structs.replace(record, schedule=self.schedule.replace(actions=plain))
+        result = Shrunk(record, self.runs, actions, cut_short=self._slow_left <= 0, decisions=decisions, deleted_to=self._deleted_to)
         if finished:
             return result
         result = msgspec.structs.replace(result, next=self._find_next_group())

@@ -72,7 +72,7 @@ def arm_at_injection(action: Action, strike: Strike | None) -> Action:
     if boundary.host == ANY == getattr(fault, "target", None) and strike.hosts:
         fault = vary_fault(fault, target=strike.hosts[0])
         boundary = msgspec.structs.replace(boundary, host=strike.hosts[0])
-    return Inject(strike.time, fault, boundary)
+    return Inject(strike.time, fault, boundary, action.choice_key)
 
 
 def simpler_actions(action: Action) -> Iterator[Action]:
@@ -82,13 +82,13 @@ def simpler_actions(action: Action) -> Iterator[Action]:
     boundary = action.boundary
     if boundary is not None:
         if getattr(action.fault, "target", None) != ANY:  # the target "any" needs its boundary
-            yield Inject(action.at, action.fault)
+            yield msgspec.structs.replace(action, boundary=None)
         if boundary.phase:
-            yield Inject(action.at, action.fault, msgspec.structs.replace(boundary, phase=""))
+            yield msgspec.structs.replace(action, boundary=msgspec.structs.replace(boundary, phase=""))
         for ordinal in range(1, min(boundary.ordinal, 4)):
-            yield Inject(action.at, action.fault, msgspec.structs.replace(boundary, ordinal=ordinal))
+            yield msgspec.structs.replace(action, boundary=msgspec.structs.replace(boundary, ordinal=ordinal))
     for fault in simpler_faults(action.fault):
-        yield Inject(action.at, fault, boundary)
+        yield msgspec.structs.replace(action, fault=fault)
 
 
 def renumber_unique(schedule: Schedule, scenario: type[Scenario]) -> Schedule:
@@ -179,7 +179,7 @@ def scale_duration(action: Action, factor: float) -> Action:
     if isinstance(action, Call):
         return action
     duration = round(action.fault.duration * factor, 4)
-    return Inject(action.at, vary_fault(action.fault, duration=duration), action.boundary)
+    return msgspec.structs.replace(action, fault=vary_fault(action.fault, duration=duration))
 
 
 def replace_action(schedule: Schedule, index: int, action: Action) -> Schedule:

@@ -15,7 +15,7 @@ from random import Random
 from ..explore.inspection.arguments import draw_value
 from ..sim.noise import keyed_integer
 from ..sim.scenario import CLIENTS, Scenario, ScenarioError
-from ..sim.schedule import Call, Inject, Schedule
+from ..sim.schedule import Call, Inject, Schedule, pin_choices
 
 __all__ = ["Load"]
 
@@ -41,7 +41,7 @@ class Load:
             ScenarioError: the scenario has no operation with a weight above 0.
         """
         kind = scenario.mutant(schedule.mutant)
-        faults = [action for action in schedule.actions if isinstance(action, Inject)]
+        faults = [action for action in pin_choices(schedule.actions) if isinstance(action, Inject)]
         until = max(self.duration, RECOVERY + max((action.at + action.fault.duration for action in faults), default=0.0))
         clients = self.clients or max(kind.clients, ceil(self.rate / CALLS_PER_CLIENT))
         actions: list[Call | Inject] = [*self._calls(kind, schedule.seed, clients, until), *faults]

@@ -18,7 +18,7 @@ from ..sim.fault import Fault
 from ..sim.record import Record, Strike
 from ..sim.scenario import Scenario
 from ..sim.scenario.schedule_validation import find_unknown_names
-from ..sim.schedule import Inject, Schedule, find_last_time
+from ..sim.schedule import Inject, Schedule, drop_needless_keys, find_last_time, pin_choices
 from ..sim.session import LINGER, run
 from ..tables import Table
 from .times import parse_time
@@ -76,7 +76,7 @@ def derive_variant(
     if not (changes or settings or without):
         raise TypeError("say what to change: without=FAULT, at=TIME, duration=TIME, another parameter of a fault, or settings={...}")
     removed = {_find_fault(original, _check_name(each)) for each in without}
-    actions = {position: action for position, action in enumerate(original.actions) if position not in removed}
+    actions = {position: action for position, action in enumerate(pin_choices(original.actions)) if position not in removed}
     chosen = None
     if changes:
         chosen = _find_fault(original, None if fault is None else _check_name(fault))
@@ -87,7 +87,9 @@ def derive_variant(
         actions[chosen] = _change_action(action, changes)
     order = sorted(actions, key=lambda position: actions[position].at)
     values = {name: _convert_setting(name, value) for name, value in settings.items()}
-    schedule = original.replace(actions=tuple(actions[position] for position in order), settings={**original.settings, **values})
+    schedule = original.replace(
+        actions=drop_needless_keys(actions[position] for position in order), settings={**original.settings, **values}
+    )
     last = find_last_time(original.actions)
     if find_last_time(schedule.actions) < last:  # an earlier recovery phase would shorten the other faults
         schedule = schedule.replace(calm_at=max(schedule.calm_at, last + LINGER))

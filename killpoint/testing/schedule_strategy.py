@@ -13,7 +13,7 @@ from ..explore.inspection.arguments import draw_argument
 from ..explore.nemeses.base import NemesisLike
 from ..properties.history import Value
 from ..sim.scenario import Scenario
-from ..sim.schedule import Noise
+from ..sim.schedule import Noise, drop_needless_keys, pin_choices
 from .hypothesis_adapter import WeightedStrategy
 
 __all__ = ["GeneratedSchedules", "uniform_integers"]
@@ -52,5 +52,5 @@ class GeneratedSchedules(WeightedStrategy[_T]):
             self._scenario, 0, number, mutant=self._mutant, budget=self._budget, nemesis=self._nemesis, arguments=argument
         )
         noise = schedule.noise if draw_boolean(_KEEP) else Noise()
-        actions = tuple(action for action in schedule.actions if draw_boolean(_KEEP))
+        actions = drop_needless_keys(action for action in pin_choices(schedule.actions) if draw_boolean(_KEEP))
         return self._wrap(Generated(schedule.replace(noise=noise, actions=actions), nemeses), simplest=not number)

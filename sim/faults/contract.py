@@ -241,7 +241,7 @@ class Contract:
             return action
         if ANY in action.fault._list_targets():
             return Inject(action.at, action.fault._draw_target_from(self._cast.hosts, random))
-        return Inject(action.at, action.fault)
+        return replace(action, boundary=None)
 
     def _sum_offsets(self, action: Inject, direction: float, earlier: Sequence[Inject]) -> float:
         """Return the most seconds by which earlier faults can have moved the target's clock in a direction."""

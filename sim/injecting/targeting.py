@@ -88,12 +88,18 @@ class Targeting(Generic[_Machine]):
     def __init__(self, world: _World[_Machine]) -> None:
         self.world = world
         self.trigger: _Machine | None = None
+        self._choice_keys: dict[int, int] = {}
         self.after_strike: Callable[..., None] | None = None
         """Stops a simulated thread at the injection point where its host was killed or paused."""
         self.watcher: Callable[[_Machine, str, str, object], Callable[[], None] | None] | None = None
         """Sees each boundary with its peer and message, and may return a function that injects a fault there."""
         self.observer: Callable[[_Machine, str, str, object], None] | None = None
         """Sees each boundary just before the armed faults count it, so it can arm a fault for that very boundary."""
+
+    def set_choice_key(self, number: int, key: int | None) -> None:
+        """Let the action at position `number` choose its hosts as if it were at position `key`.  None means its own position."""
+        if key is not None:
+            self._choice_keys[number] = key
 
     def resolve(self, target: str) -> _Machine | None:
         """Return the live machine that a host name or a role such as `leader` refers to, or None.
@@ -121,6 +127,7 @@ class Targeting(Generic[_Machine]):
         if count is None or target in self.world.machines:
             machine = self.resolve(target)
             return [machine] if machine is not None else []
+        key = self._choice_keys.get(key, key)
         chosen = sorted(system, key=lambda machine: keyed_integer(self.world.seed, "several", key, machine.name))[:count]
         return [machine for machine in chosen if machine.alive]
 

@@ -62,6 +62,7 @@ class Injector:
         if client is not None and client.machine.name != target:
             host = client.machine.name
             raise ScenarioError(f"{self._label}: with shared_memory=True, {target} runs on {host}; aim the fault at {host}")
+        world.targeting.set_choice_key(number, action.choice_key)
         # A fault can run a host, which can reach the boundary of another fault.  So strikes nest.
         outer = world.strike_index, world.strike_action, world.striking
         detail: dict[str, Value] = {"action": number, "fault": fault.kind(), "target": target}

@@ -22,7 +22,7 @@ from ...properties.history import OK, Outcome
 from ..injecting.targeting import ANY
 from ..net.message_kinds import classify_message
 from ..noise import keyed_integer
-from ..schedule import Action, Boundary, Call, Inject, Schedule, Trigger
+from ..schedule import Action, Boundary, Call, Inject, Schedule, Trigger, drop_needless_keys, pin_choices
 from ..workload.following_calls import FollowingCalls
 
 if TYPE_CHECKING:
@@ -131,14 +131,14 @@ class TriggerQueue:
 
     def pin(self, schedule: Schedule, linger: float) -> Schedule:
         """Return the schedule with ordinary actions in place of the triggered ones.  Its faults end at the same time."""
-        actions: list[Action] = [each for each in schedule.actions if not isinstance(getattr(each, "boundary", None), Trigger)]
+        actions: list[Action] = [each for each in pin_choices(schedule.actions) if not isinstance(getattr(each, "boundary", None), Trigger)]
         actions += self._pinned.values()
         actions += self._calls.started
         actions.sort(key=lambda action: action.at)
         calm_at = schedule.calm_at
         if not actions or actions[-1].at < self._drained:
             calm_at = max(calm_at, self._drained + linger)
-        return schedule.replace(actions=tuple(actions), calm_at=calm_at)
+        return schedule.replace(actions=drop_needless_keys(actions), calm_at=calm_at)
 
     # -- waiting ----------------------------------------------------------------------------------
 
@@ -242,14 +242,15 @@ class TriggerQueue:
             return
         number, action, trigger = self._head
         world, fault = self._world, action.fault
+        key = number if action.choice_key is None else action.choice_key
         if getattr(fault, "target", None) == ANY:
-            fault = replace(fault, target=self._choose_target(number, trigger))
+            fault = replace(fault, target=self._choose_target(key, trigger))
         self._is_due = True  # a fault can reach further boundaries
         if trigger.replaces and boundary is not None:  # a host must not restart or resume inside the slice of another
             self._call_later(_GAP, partial(self._end_faults, tuple(self._pinned)))
         target = world.resolve(getattr(fault, "target", ""))
         self._target = "" if target is None else target.name
-        pinned = Inject(world.now, fault, boundary)
+        pinned = Inject(world.now, fault, boundary, key)
         self._calls.note_fault()
         for call in trigger.calls:
             self._call_later(call.at, partial(self._start_call, call, trigger))
@@ -262,7 +263,7 @@ class TriggerQueue:
         if self._world.targeting.watcher is not None:  # the recovery phase makes its own calls
             self._calls.start(call, trigger)
 
-    def _choose_target(self, number: int, trigger: Trigger) -> str:
+    def _choose_target(self, key: int, trigger: Trigger) -> str:
         system = self._world.membership.members
         host, peer = self._latest
         chosen = {"host": host, "peer": peer if peer in system else host}.get(trigger.aim, "")
@@ -270,7 +271,7 @@ class TriggerQueue:
             return chosen
         others = [name for name in system if name not in (host, peer)]
         others = others or [name for name in system if name != host] or list(self._world.system)
-        return others[keyed_integer(self._world.seed, "bystander", number) % len(others)]
+        return others[keyed_integer(self._world.seed, "bystander", key) % len(others)]
 
     def _end_faults(self, numbers: tuple[int, ...]) -> None:
         """End those of these pinned faults that are still active, and shorten their durations to match."""

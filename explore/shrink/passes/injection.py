@@ -46,7 +46,7 @@ def _propose_anchors(runner: CandidateRunner, index: int, action: Inject, strike
                 yield from _omit_each_other(replace_action(schedule, index, Inject(since, fault, Boundary(host, point.event))), index)
     if isinstance(action.fault, Kill | PowerLoss) and not has_noise(schedule):  # traces do not list the points with unsynced data
         for ordinal in range(1, CROSSED + 1):
-            anchored = Inject(since, action.fault, Boundary(action.fault.target, UNSYNCED, ordinal))
+            anchored = Inject(since, action.fault, Boundary(action.fault.target, UNSYNCED, ordinal), action.choice_key)
             yield from _omit_each_other(replace_action(schedule, index, anchored), index)
 
 
