@@ -22,6 +22,7 @@ from ...properties.history import EVENTS, Event, Incident, Observe, Value
 from ...properties.verdict import Monitor, Property, Verdict, kinds_of, observations_of
 from ..base.doubts import Doubt
 from .digest import Digest, Tag, encode_detail
+from .key_watch import KeyWatch
 from .monitoring import InterruptedMonitor, PropertyError, start_monitor, validate_feed_result, wrap_monitor_error
 from .outcomes import LogLine
 from .payload import encode_observed
@@ -89,6 +90,7 @@ class EventLog:
         self.inconclusive: Verdict | None = None
         """The `unknown` verdict of a run that could not continue."""
         self.doubts: dict[str, Doubt] = {}
+        self.seeded_keys = KeyWatch()
         self.digest = Digest()
         self.note = self.digest.note
         self.failed: Exception | None = None

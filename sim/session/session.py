@@ -374,6 +374,7 @@ class Session:
         # Teardown runs the programs' cleanup code, which can still change the modules that `release` restores.
         self._tear_down()
         self._isolation.release()
+        self.world.event_log.seeded_keys.warn_of_survivors(type(self.scenario))
 
     def _tear_down(self) -> None:
         if self._cut_short is None:

@@ -36,11 +36,19 @@ _FROM_BYTES = (
 """The module, the function that generates a key, the function that loads one, and the number of bytes.  Older versions lack some."""
 
 
-def _generate(derive: Callable[..., Any], machine: Machine, real: Real, /, *args: Any, **kwargs: Any) -> Any:
+def _derive(derive: Callable[..., Any], machine: Machine, real: Real, /, *args: Any, **kwargs: Any) -> Any:
     if not machine.world.event_log.repeatable:  # a draw would change the replay of older schedules
         return real(*args, **kwargs)
     # One draw for each key, so that the search for primes does not shift the host's later draws.
     return derive(Random(machine.entropy.getrandbits(256)), real, *args, **kwargs)
+
+
+def _generate(derive: Callable[..., Any], machine: Machine, real: Real, /, *args: Any, **kwargs: Any) -> Any:
+    key = _derive(derive, machine, real, *args, **kwargs)
+    log = machine.world.event_log
+    if log.repeatable:
+        log.seeded_keys.add(key)
+    return key
 
 
 def _for_static_method(real: Real, simulated: Callable[..., Any]) -> Any:
@@ -55,10 +63,11 @@ def _list_patches() -> Iterator[Patch | Toggle]:
             yield in_place(getattr(module, generate), partial(_generate, derive))
     yield in_place(OPENSSL.ec.generate_private_key, partial(_generate, seeded_keys.derive_ec))
     yield in_place(OPENSSL.rsa.generate_private_key, partial(_generate, seeded_keys.derive_rsa))
-    yield in_place(OPENSSL.dsa.generate_parameters, partial(_generate, seeded_keys.derive_dsa_parameters))
+    yield in_place(OPENSSL.dsa.generate_parameters, partial(_derive, seeded_keys.derive_dsa_parameters))
     yield Patch(OPENSSL.dsa.DSAParameters, "generate_private_key", partial(_generate, seeded_keys.derive_dsa), for_hosts_with_real)
     yield Patch(OPENSSL.dh.DHParameters, "generate_private_key", partial(_generate, seeded_keys.derive_dh), for_hosts_with_real)
-    yield Patch(OPENSSL.ec.ECPrivateKey, "sign", partial(_generate, seeded_keys.sign_ecdsa), for_hosts_with_real)
+    # A signature does not use its draw, but the later draws of saved schedules depend on it.
+    yield Patch(OPENSSL.ec.ECPrivateKey, "sign", partial(_derive, seeded_keys.sign_ecdsa), for_hosts_with_real)
     for cipher in vars(OPENSSL.aead).values():
         if hasattr(cipher, "generate_key"):
             yield Patch(cipher, "generate_key", partial(_generate, seeded_keys.derive_symmetric), _for_static_method)
