@@ -12,7 +12,6 @@ from dataclasses import dataclass, field
 from math import inf
 
 from ...properties.history import FAIL, OK, Operation, Value
-from ..faults import CompromiseKey
 from ..record import Record
 from ..scenario import OperationSpec
 from ..scenario.keys import name_arguments, takes_keys
@@ -23,7 +22,7 @@ from .probes import Probes
 from .read_back import read_key
 from .rounds import Round, Rounds, Subject
 
-__all__ = ["Excuses", "call_control_rounds", "call_suspects", "list_due_keys", "make_control"]
+__all__ = ["Excuses", "call_control_rounds", "call_suspects", "list_due_keys", "list_thefts", "make_control"]
 
 _MOST_SUSPECTS, _MOST_CHANGES = 20, 100
 """The calls or keys that are checked after each uncertain call, and the number of those calls."""
@@ -78,10 +77,15 @@ class Excuses:
         return faulty.is_complete and not self.list_unexcused(faulty)
 
 
-def make_control(record: Record, operations: Mapping[str, OperationSpec], began: float, calm_at: float) -> Schedule:
-    """Return the successful calls before the time `began` as a schedule.  Keys are still stolen, because that is meant to break them."""
+def list_thefts(record: Record) -> list[Inject]:
+    """Return the actions of a run that steal a key."""
     played = (record.pinned or record.schedule).actions
-    actions: list[Action] = [each for each in played if isinstance(each, Inject) and isinstance(each.fault, CompromiseKey)]
+    return [each for each in played if isinstance(each, Inject) and "theft" in each.fault.tagged()]
+
+
+def make_control(record: Record, operations: Mapping[str, OperationSpec], began: float, calm_at: float, kept: Iterable[Inject]) -> Schedule:
+    """Return the successful calls before the time `began`, and the `kept` faults, as a schedule."""
+    actions: list[Action] = [*kept]
     for call in record.history.operations:
         if call.ok and call.invoked_at < began and call.function in operations:
             arguments = name_arguments(operations[call.function], call.argument)

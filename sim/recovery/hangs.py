@@ -5,6 +5,9 @@ The probes come after the record is made, so no property sees them, and they are
 Many correct systems leave some calls unanswered, as with a 404 or a long poll.  Waiting for the deadline in each of their runs would be
 slow.  So if a system partly works, the control run comes first.  Only if it excuses too little is the run replayed, and given its time.  One
 process cannot keep both runs, because they share the state of modules.
+
+A revocation is meant to make hosts refuse some calls.  So a run with a theft is compared twice.  A control run that repeats the theft shows
+the harm of the other faults.  One without it shows the harm of the theft, where a refusal is never a violation.
 """
 
 from __future__ import annotations
@@ -23,7 +26,7 @@ from ..schedule import Schedule
 from ..workload.awaited import Awaited
 from ..workload.clients import Overdue
 from .caller import Caller, Result
-from .control import Excuses, call_control_rounds, call_suspects, list_due_keys, make_control
+from .control import Excuses, call_control_rounds, call_suspects, list_due_keys, list_thefts, make_control
 from .glances import is_glance, limit_wait
 from .probes import Probes
 from .read_back import await_keys, list_unreadable
@@ -100,6 +103,8 @@ class HangCheck:
         self._probes = Probes(caller.operations, record.history.operations)
         self._rounds = Rounds(self._probes, caller.world.clients, terms.began, caller.clients.refused)
         self._excuses = Excuses()
+        self._thefts = list_thefts(record)
+        self._is_judging_theft = False
 
     # -- without faults ---------------------------------------------------------------------------
 
@@ -134,12 +139,14 @@ class HangCheck:
             missing = list_unreadable(self._caller, self._terms.missing)  # first, because a probe may write such a key again
             stall = self._probe(self._caller, events, may_stop_early=not is_glance())
             tear_down()  # entering the drive once more would cost as much as the probes
-        checks = []
+        checks: list[Callable[[], Verdict | Doubt | None]] = []
         if missing:
             checks.append(partial(self._check_keys, missing))
         if stall is not None:
             # A dead system explains its unreadable keys.  In a live one, a lost key explains the unanswered calls.
             checks.insert(len(checks) if stall.is_provisional else 0, partial(self._check_stall, stall))
+        if self._thefts:
+            checks += [self._begin_judging_theft, *checks]
         doubts = []
         for check in checks:
             result = check()
@@ -148,6 +155,12 @@ class HangCheck:
             if result is not None:
                 doubts.append(result)
         return min(doubts, key=lambda doubt: doubt.severity.rank, default=None)
+
+    def _begin_judging_theft(self) -> None:
+        """Leave the thefts out of later control runs, and excuse all refusals but those of a whole operation."""
+        self._is_judging_theft = True
+        self._excuses = Excuses(recovered=self._excuses.recovered, is_dead=True)
+        self._excuses.refused.update(each for each in self._rounds.expected if not isinstance(each, str))
 
     def _probe(self, caller: Caller, events: Sequence[Event], *, may_stop_early: bool) -> _Stall | None:
         """Call rounds until the deadline.  Return None as soon as the system works."""
@@ -215,9 +228,10 @@ class HangCheck:
 
     def _doubt_excuse(self, stall: _Stall) -> Doubt | None:
         """Return a warning if a system that worked at first is excused only because it stops working without faults too."""
-        if self._probes.latest_ok and all(each.is_dead for each in stall.rounds):
-            return _doubt_exhaustion(self._describe_errors(Excuses().list_unexcused(stall.rounds[-1]))[0])
-        return None
+        if not self._probes.latest_ok or not all(each.is_dead for each in stall.rounds):
+            return None
+        error = self._describe_errors(Excuses().list_unexcused(stall.rounds[-1]))[0]
+        return _doubt_revocation(error) if self._thefts else _doubt_exhaustion(error)
 
     def _judge(self, stall: _Stall, *, is_compared: bool) -> Verdict | Doubt:
         """Return the verdict or the doubt on a stall that the control run does not excuse."""
@@ -259,6 +273,8 @@ class HangCheck:
             waited, failed = await_keys(again, due, list_starts(deadline), self._work)
             if failed is None:
                 return None
+            if self._is_judging_theft and failed.is_answered:
+                return None
             key, lines = due[0], symptoms.describe()
             longer, still_failed = await_keys(again, due, [(factor - 1) * deadline for factor in _OVERTIME], _OPTIONAL_WORK)
             again.restart_clients()
@@ -277,7 +293,8 @@ class HangCheck:
 
     def _replay_without_faults(self) -> AbstractContextManager[Caller]:
         terms = self._terms
-        return self._replay(make_control(self._record, self._caller.operations, terms.began, terms.began + terms.caught_up), True)
+        kept = () if self._is_judging_theft else self._thefts
+        return self._replay(make_control(self._record, self._caller.operations, terms.began, terms.began + terms.caught_up, kept), True)
 
     def _has_reached_deadline(self, last: Round) -> bool:
         return last.is_complete and last.start >= self._terms.deadline
@@ -340,6 +357,11 @@ def _doubt_clients(error: str) -> Doubt:
 def _doubt_exhaustion(error: str) -> Doubt:
     message = f"Calls stop succeeding for good even without faults ({error}), so recovery was not checked."
     return Doubt("no-recovery", Severity.WARNING, message, "Add an operation that always works, such as a read.")
+
+
+def _doubt_revocation(error: str) -> Doubt:
+    message = f"No call succeeded again in a run with a stolen key ({error})."
+    return Doubt("no-recovery", Severity.WARNING, message, "Replace the key in `notice`, or add an operation that works without it.")
 
 
 def _doubt_confirmation(problem: str) -> Doubt:

@@ -418,3 +418,44 @@ def test_an_idle_world_catches_up_after_a_long_outage_in_few_steps(monkeypatch):
     pause = Inject(1.0, faults.Pause(target="db", duration=9e8))
     run(Schedule("idle", 1, (pause,), calm_at=9e8, catch_up=True), type("Idle", (Scenario,), {"hosts": {"db": idle}, "tolerates": 1}))
     assert steps[-1] > 9e8
+
+
+def play_theft(answer, *more, duration=0.1):
+    """Steal a key of a store that replies `answer(host, verb, key)` once the theft is noticed."""
+
+    async def serve(host):
+        is_rotated = host.incarnation > 1
+        while True:
+            message = await host.receive()
+            if message.body == "rotate":
+                is_rotated = True
+            else:
+                message.reply(answer(host, *message.body) if is_rotated else "done")
+
+    calls = [Call(at, "c1", "put", {"key": key, "value": 1}) for at, key in ((0.0, "k1"), (0.1, "k1"), (0.2, "k2"))]
+    theft = Inject(0.5, faults.CompromiseKey(issuer="signing", duration=duration))
+    hooks = {"compromise": lambda _self, _world, _key: ("db",), "notice": lambda _self, world, _key: world.tell("db", "rotate")}
+    return play(serve, *calls, theft, Call(0.8, "c1", "put", {"key": "k1", "value": 1}), *more, keys=("signing",), **hooks)
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("duration", [0.1, 0.0])
+@pytest.mark.parametrize(("broken", "kind"), [("put", "no-recovery"), ("get", "unreadable-key")])
+def test_a_rotation_that_breaks_an_operation_fails(broken, kind, duration):
+    record = play_theft(lambda _host, verb, _key: "status 500" if verb == broken else "done", duration=duration)
+    assert record.failure.evidence.kind == kind
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize(
+    ("refused", "codes"), [((), []), (("k1",), []), (("put",), ["stuck-operation"]), (("put", "get"), ["no-recovery"])]
+)
+def test_refusals_after_a_revocation_warn_only_if_a_whole_operation_is_lost(refused, codes):
+    record = play_theft(lambda _host, verb, key: "refused" if verb in refused or key in refused else "done")
+    assert summarize(record) == ("valid", codes)
+
+
+@pytest.mark.medium
+def test_a_theft_does_not_excuse_the_refusals_that_a_kill_causes():
+    record = play_theft(lambda host, _verb, _key: "refused" if host.incarnation > 1 else "done", KILL)
+    assert record.failure.evidence.kind == "no-recovery"
