@@ -71,7 +71,7 @@ class Arrow(msgspec.Struct, frozen=True):
 
 def arrows(events: Sequence[TraceEvent]) -> list[Arrow]:
     """Return all flights in send order.  Cost: one pass, with one comparison of bodies per message."""
-    position = {event.index: place for place, event in enumerate(events)}
+    position = {event.index: place for place, event in enumerate(events) if event.kind == "send"}
     ends: dict[int, list[int]] = {}
     for place, event in enumerate(events):
         if event.kind in ("deliver", "drop") and event.cause in position:

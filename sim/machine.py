@@ -362,6 +362,11 @@ class Delivery(msgspec.Struct):
     sent: float
     receiver: SimHost | None = None
 
+    @property
+    def cause(self) -> int | None:
+        """The index of the event that sent the message."""
+        return self.index
+
     def reply(self, body: Value) -> None:
         """Reply to a request, or answer a plain message with a plain message."""
         receiver = self.receiver
@@ -483,6 +488,12 @@ class SimHost:
         while receivers:
             receivers.popleft().give(None)
         return had_receivers
+
+    def find_unread_sender(self, since: float) -> str | None:
+        """Return the sender of the latest unread message, if it was sent at the virtual time `since` or later."""
+        if self._inbox and self._inbox[-1].sent >= since:
+            return self._inbox[-1].sender
+        return None
 
     def request(self, to: str, body: Value, *, timeout: float) -> Coroutine[Any, Any, Any]:
         """Send and wait for the reply; see the Host protocol."""

@@ -101,6 +101,17 @@ Entry = tuple[float, int, int, float, Callable[[Any], None], Any]
 """An event: its time, kind, source and sequence number, and then a function and its argument.  A plain tuple is fastest in a heap."""
 
 
+class _OutsideMessage(Delivery):
+    """A message of `World.tell`.  It has no send, so its `index` is that of the latest event, and only names it in the digest."""
+
+    strike: int | None = None
+
+    @property
+    def cause(self) -> int | None:
+        """The index of the strike whose injection sent the message, if any."""
+        return self.strike
+
+
 class World:
     """A simulated network of machines with a virtual clock.
 
@@ -373,7 +384,7 @@ class World:
         """Send a host a message from outside the simulation.  It arrives without delay."""
         machine = self.machines[host]
         self._ends += 1
-        message = Delivery("world", host, body, 0, 0, self.event_log.index, self.now)
+        message = _OutsideMessage("world", host, body, 0, 0, self.event_log.index, self.now, strike=self.strike_index)
         self.note((Tag.TELL, self.now, machine.index, encode(body, "world", host)))
         self.schedule_delivery(self.now, -1, self._ends, message, machine)  # no host has the index -1, so no keys collide
 

@@ -15,7 +15,7 @@ const readRun = (table) => {
   const time = new Float64Array(count), y = new Float64Array(count), kind = new Array(count), shape = new Array(count);
   const lane = column(-1), cause = column(-1), before = column(-1), type = column(-1), routine = new Uint8Array(count);
   const index = column(0), numbers = column(0), counter = column(0);
-  const isFlight = (i) => cause[i] >= 0 && (kind[i] === "deliver" || kind[i] === "drop");
+  const isFlight = (i) => kind[cause[i]] === "send" && (kind[i] === "deliver" || kind[i] === "drop");
   const said = (i, j) => {                        // the value of event i's j-th key
     const texts = shape[i].texts;
     if (texts[j] < 0) return String(counter[i]);

@@ -176,20 +176,24 @@ class _Rows:
         self.flat: list[int] = []
         self._clock = 0
         self._places: dict[int, int] = {}
+        self._send_indices: set[int] = set()
         self._counters: dict[tuple[str, str | None], int] = {}
 
     def add(self, place: int, event: TraceEvent, gap: int, strike: Strike | None) -> None:
         """Append one event.  `gap` is its distance below the previous event, in tenths of a pixel."""
         cause = self._places.get(event.cause) if event.cause is not None else None
         self._places[event.index] = place
+        if event.kind == "send":
+            self._send_indices.add(event.index)
+        details = _visible_details(event, event.cause in self._send_indices, strike)
         values, numbers = [], []
-        for key, text in _visible_details(event, cause is not None, strike).items():
+        for key, text in details.items():
             if self._counts(event, key):
                 values.append(_COUNTED)
                 continue
             values.append(_intern(self.texts, _NUMBER.sub("\t", text)))
             numbers += [int(found) for found in _NUMBER.findall(text)]
-        keys = _intern(self.keys, "\n".join(_visible_details(event, cause is not None, strike)))
+        keys = _intern(self.keys, "\n".join(details))
         kind, lane = _intern(self.kinds, event.kind), self.lanes.get(event.host or "", -1)
         shape = _intern(self.shapes, (kind, lane, int(cause is not None), self.sends.get(place, -1), keys, *values))
         now = round(event.time * 1e6)
@@ -214,9 +218,9 @@ def _intern(known: dict[_Word, int], what: _Word) -> int:
     return known.setdefault(what, len(known))
 
 
-def _visible_details(event: TraceEvent, caused: bool, strike: Strike | None) -> dict[str, str]:
+def _visible_details(event: TraceEvent, has_send: bool, strike: Strike | None) -> dict[str, str]:
     """Return the details of an event that the page shows.  For a delivery or a drop, the script reads the message from the send."""
-    skipped: tuple[str, ...] = ("sender", "body", "sent") if caused and event.kind in ("deliver", "drop") else ()
+    skipped: tuple[str, ...] = ("sender", "body", "sent") if has_send and event.kind in ("deliver", "drop") else ()
     segment = segment_of(event.detail)
     skipped += ("segment",) if segment is not None else ()
     skipped += ("effect", "why") if strike is not None else ()

@@ -333,7 +333,7 @@ class Network:
         world.note((Tag.DELIVER, world.now, message.index - bisect(log.unhashed, message.index), target.index))
         if log.trace is not None:
             detail = {"sender": message.sender, "body": message.body, "sent": message.sent, "boundary": target.deliveries}
-            log.traced(index, "deliver", message.to, message.index, detail)
+            log.traced(index, "deliver", message.to, message.cause, detail)
         if handle.arrive(message):
             world.run(target)
 
@@ -371,7 +371,7 @@ class Network:
         world.note((Tag.DELIVER, world.now, message.index - bisect(log.unhashed, message.index), target.index))
         if log.trace is not None:
             detail = {"sender": message.sender, **self._describe_segment(message), "sent": message.sent, "boundary": target.deliveries}
-            log.traced(index, "deliver", message.to, message.index, detail)
+            log.traced(index, "deliver", message.to, message.cause, detail)
         target.kernel().arrive(segment)
 
     def _drop(self, message: Delivery, why: str) -> None:
@@ -383,7 +383,7 @@ class Network:
         world.note((Tag.DROP, world.now, message.index - bisect(log.unhashed, message.index), why))
         if log.trace is not None:
             content = self._describe_segment(message) if message.form == SEGMENT else {"body": message.body}
-            log.traced(index, "drop", message.to, message.index, {"sender": message.sender, **content, "why": why})
+            log.traced(index, "drop", message.to, message.cause, {"sender": message.sender, **content, "why": why})
         if message.form == SEGMENT:
             message.body.stack.lost(message.body)
 

@@ -112,6 +112,8 @@ class TraceEvent(msgspec.Struct, frozen=True):
     calm          faults ended; from here on progress is demanded
     ============  ======================================================================================
 
+    A message of `world.tell` has no send.  Its cause is the strike if it was sent while a fault was being injected, and otherwise None.
+
     For TCP and UDP, the `body` of a send, delivery or drop is a line of text, and `segment` is a `TracedSegment`.  The last send on
     a connection may have an `ending`, which is a `TracedEnding`.
     """
