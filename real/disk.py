@@ -10,8 +10,11 @@ import errno
 import os
 from collections.abc import Callable, Sequence
 from pathlib import Path
+from stat import S_ISDIR
 
 import trio
+
+from ..sim.fs.paths import decode, fail, list_parents, normalize
 
 __all__ = ["RealDisk", "fsync_path"]
 
@@ -22,6 +25,8 @@ class RealDisk:
     def __init__(self, root: Path, hit: Callable[..., None]) -> None:
         self._root = root
         self._hit = hit
+        self._held_files: set[str] = set()
+        """The directories from which this process has taken a file.  They need a sync even if they have vanished with it."""
 
     async def _begin_operation(self, operation: str, path: str) -> Path:
         await trio.lowlevel.checkpoint()
@@ -29,10 +34,28 @@ class RealDisk:
         return self._real_path(path)
 
     def _real_path(self, path: str) -> Path:
+        path = decode(path)
         inside = os.path.normpath(path)
-        if inside.startswith(("/", "..")):
+        if inside.partition("/")[0] in ("", ".."):
             raise OSError(errno.EACCES, "the path must be relative and stay inside the host's folder", path)
-        return self._root / inside
+        real = self._root / inside
+        if inside != path:  # the shorter spelling no longer says which names must be directories
+            before, dots, _ = f"{path}/".rpartition("/../")
+            if dots:
+                Path(self._root, before, "..").stat()
+            if _names_directory(path) and real.is_file():
+                fail(errno.ENOTDIR, path)
+        return real
+
+    def _make_parent(self, file: Path, path: str) -> Path:
+        """Create the directories above a new file, and return the file.  `path` is the program's spelling."""
+        if _names_directory(decode(path)):
+            fail(errno.EISDIR, path)
+        try:
+            file.parent.mkdir(parents=True, exist_ok=True)
+        except FileExistsError:
+            fail(errno.ENOTDIR, path)
+        return file
 
     async def read(self, path: str) -> bytes:
         """Return the contents of a file."""
@@ -42,14 +65,15 @@ class RealDisk:
         """Write `data` at `offset`, creating the file if needed."""
         if offset < 0:
             raise ValueError(f"file {path!r} has nothing at offset {offset}: files begin at 0")
-        self._write_file(await self._begin_operation("write", path), os.O_WRONLY | os.O_CREAT, data, offset)
+        self._write_file(self._make_parent(await self._begin_operation("write", path), path), os.O_WRONLY | os.O_CREAT, data, offset)
 
     async def append(self, path: str, data: bytes) -> None:
         """Append `data` to a file, creating it if needed."""
-        self._write_file(await self._begin_operation("append", path), os.O_WRONLY | os.O_CREAT | os.O_APPEND, data, None)
+        self._write_file(
+            self._make_parent(await self._begin_operation("append", path), path), os.O_WRONLY | os.O_CREAT | os.O_APPEND, data, None
+        )
 
     def _write_file(self, file: Path, flags: int, data: bytes, offset: int | None) -> None:
-        file.parent.mkdir(parents=True, exist_ok=True)
         descriptor = os.open(file, flags, 0o644)
         try:
             left = memoryview(data)
@@ -71,9 +95,15 @@ class RealDisk:
 
     async def fsync_directory(self, path: str = "") -> None:
         """Make the entries of a directory and of all its ancestors durable."""
-        folder = await self._begin_operation("fsync_directory", path)
+        folder = wanted = await self._begin_operation("fsync_directory", path)
         while not folder.is_dir():
             folder = folder.parent
+        await self._sync_upwards(folder)
+        # The error comes last, because a directory that an earlier process has emptied still needs its sync.
+        if folder != wanted and normalize(decode(path)) not in self._held_files:
+            fail(errno.ENOTDIR if any(map(Path.is_file, (wanted, *wanted.parents))) else errno.ENOENT, path)
+
+    async def _sync_upwards(self, folder: Path) -> None:
         while True:
             await trio.to_thread.run_sync(fsync_path, folder)
             if folder == self._root:
@@ -83,17 +113,17 @@ class RealDisk:
     async def rename(self, source: str, target: str) -> None:
         """Rename a file atomically, replacing `target` if it exists."""
         begun = await self._begin_operation("rename", source)
-        end = self._real_path(target)
-        if not begun.is_file():
-            raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), source)
-        end.parent.mkdir(parents=True, exist_ok=True)
-        begun.replace(end)
+        if S_ISDIR(begun.stat().st_mode):
+            fail(errno.EISDIR, source)
+        begun.replace(self._make_parent(self._real_path(target), target))
+        self._held_files.update(list_parents(decode(source)))
         self._remove_empty_folders(begun.parent)
 
     async def remove(self, path: str) -> None:
         """Remove a file."""
         file = await self._begin_operation("remove", path)
         file.unlink()
+        self._held_files.update(list_parents(decode(path)))
         self._remove_empty_folders(file.parent)
 
     def _remove_empty_folders(self, folder: Path) -> None:
@@ -104,12 +134,21 @@ class RealDisk:
 
     async def exists(self, path: str) -> bool:
         """Return True if `path` is a file."""
-        return (await self._begin_operation("exists", path)).is_file()
+        try:
+            return os.path.isfile(await self._begin_operation("exists", path))  # noqa: PTH113, ASYNC240  # pathlib may raise for a long name
+        except (FileNotFoundError, NotADirectoryError):
+            return False
 
     async def list(self, path: str = "") -> Sequence[str]:
         """Return the sorted names in a directory, or [] if it does not exist."""
-        folder = await self._begin_operation("list", path)
-        return sorted(entry.name for entry in folder.iterdir()) if folder.is_dir() else []
+        try:
+            return sorted(os.listdir(await self._begin_operation("list", path)))  # noqa: PTH208  # faster on large directories
+        except (FileNotFoundError, NotADirectoryError):
+            return []
+
+
+def _names_directory(path: str) -> bool:
+    return path.rpartition("/")[2] in ("", ".", "..")
 
 
 def fsync_path(path: Path) -> None:

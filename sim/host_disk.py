@@ -22,6 +22,7 @@ from .devices.clock import MachineClock
 from .disk import BLOCK, DiskImage, Inode
 from .disk.errors import ActiveDiskEffects
 from .engines.engine import InProcessEngine
+from .fs.paths import decode, list_parents, normalize
 from .noise import keyed_integer
 
 if TYPE_CHECKING:
@@ -88,12 +89,14 @@ class SimDisk:
     Each operation passes a checkpoint, then a boundary, and then takes effect.  A cancelled operation therefore has no effect.
     """
 
-    __slots__ = ("_host", "_image", "_machine")
+    __slots__ = ("_held_files", "_host", "_image", "_machine")
 
     def __init__(self, host: _Handle, machine: _Machine) -> None:
         self._host = host
         self._machine = machine
         self._image = machine.disk
+        self._held_files: set[str] = set()
+        """The directories from which this incarnation has taken a file.  They need a sync even if they have vanished with it."""
 
     async def _begin(self, operation: str, path: str, data: bytes = b"", offset: int = 0) -> int:
         """Wait for the operation's latency and pass its boundary.  Return how many bytes of `data` fit.  Never return if the host is
@@ -111,7 +114,8 @@ class SimDisk:
             await host.engine.halt(forever=False)
         if machine.handle is not host:
             await host.engine.halt(forever=True)
-        return self._attempt(operation, path, data, offset)
+        # Reports match the operations on a file by its path.
+        return self._attempt(operation, path if operation == "rename" else normalize(path), data, offset)
 
     def latency(self) -> float:
         """Draw the latency of the next operation, in seconds."""
@@ -206,12 +210,14 @@ class SimDisk:
     @_run_by_engine
     async def read(self, path: str) -> bytes:
         """Return the whole content of a file."""
+        path = decode(path)
         await self._begin("read", path)
         return self._image.read(path)
 
     @_run_by_engine
     async def write(self, path: str, data: bytes, offset: int | None = None) -> None:
         """Write `data` at `offset`, by default 0.  The rest of the file stays."""
+        path = decode(path)
         start = 0 if offset is None else offset
         if offset is not None:
             self._allow_tail(path)
@@ -230,6 +236,7 @@ class SimDisk:
     @_run_by_engine
     async def append(self, path: str, data: bytes) -> None:
         """Write `data` at the end of a file."""
+        path = decode(path)
         self._allow_tail(path)
         fits = await self._begin("append", path, data)
         end = self._image.size(path) + self.write_offset if self.write_offset and self._image.exists(path) else None
@@ -244,6 +251,7 @@ class SimDisk:
     @_run_by_engine
     async def truncate(self, path: str, size: int) -> None:
         """Cut or extend a file to `size` bytes."""
+        path = decode(path)
         self._allow_tail(path)
         await self._begin("truncate", path, offset=size)
         self._image.truncate(path, size)
@@ -251,6 +259,7 @@ class SimDisk:
     @_run_by_engine
     async def fsync(self, path: str) -> None:
         """Make content durable."""
+        path = decode(path)
         await self._begin("fsync", path)
         if not self.lies:
             self._image.fsync(path)
@@ -258,30 +267,40 @@ class SimDisk:
     @_run_by_engine
     async def fsync_directory(self, path: str = "") -> None:
         """Make names durable."""
+        path = decode(path)
         await self._begin("fsync_directory", path)
         if not self.lies:
             self._image.fsync_directory(path)
+        # The error comes last, because a directory that an earlier incarnation has emptied still needs its sync.
+        if not self._image.can_sync(path) and normalize(path) not in self._held_files:
+            self._image.refuse(path)
 
     @_run_by_engine
     async def rename(self, source: str, target: str) -> None:
         """Rename a file atomically."""
-        await self._begin("rename", f"{source} -> {target}")
+        source, target = decode(source), decode(target)
+        await self._begin("rename", f"{normalize(source)} -> {normalize(target)}")
         self._image.rename(source, target)
+        self._held_files.update(list_parents(source))
 
     @_run_by_engine
     async def remove(self, path: str) -> None:
         """Remove a file."""
+        path = decode(path)
         await self._begin("remove", path)
         self._image.remove(path)
+        self._held_files.update(list_parents(path))
 
     @_run_by_engine
     async def exists(self, path: str) -> bool:
         """Return True if the file exists."""
+        path = decode(path)
         await self._begin("exists", path)
         return self._image.exists(path)
 
     @_run_by_engine
     async def list(self, path: str = "") -> Sequence[str]:
         """Return the sorted names in a directory."""
+        path = decode(path)
         await self._begin("list", path)
         return self._image.list(path)

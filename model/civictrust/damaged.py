@@ -7,6 +7,8 @@ resumes after a restart.
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 import trio
 
 from ...properties.history import Value
@@ -104,4 +106,5 @@ class DamagedNode:
             if await disk.exists(name):
                 await disk.rename(name, f"damaged/{name}")
         await disk.fsync_directory()
-        await disk.fsync_directory("damaged")
+        with suppress(FileNotFoundError):  # there may have been no file to move
+            await disk.fsync_directory("damaged")

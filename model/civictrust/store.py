@@ -10,6 +10,7 @@ under a final name.  Reads check the content against the digest.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from hashlib import sha256
 
 import trio
@@ -196,7 +197,8 @@ class ContentStore:
             else:
                 self._files[name] = name
                 self.unlogged[name] = None
-        await self._disk.fsync_directory(self._directory)
+        with suppress(FileNotFoundError):  # an empty store has no directory
+            await self._disk.fsync_directory(self._directory)
         return tuple(damaged)
 
 

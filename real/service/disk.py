@@ -8,7 +8,6 @@ saved every second and compared at the next start.
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -37,11 +36,8 @@ class LargeDisk(RealDisk):
         self._named: set[Path] = set()
         """The directories whose own entry has already been synced."""
 
-    async def fsync_directory(self, path: str = "") -> None:
+    async def _sync_upwards(self, folder: Path) -> None:
         """Make a directory's entries durable.  Sync its own entry and its ancestors' only the first time."""
-        folder = await self._begin_operation("fsync_directory", path)
-        while not folder.is_dir():
-            folder = folder.parent
         await trio.to_thread.run_sync(fsync_path, folder)
         while folder != self._root and folder not in self._named:
             await trio.to_thread.run_sync(fsync_path, folder.parent)
@@ -55,14 +51,6 @@ class LargeDisk(RealDisk):
                 folder.rmdir()
                 self._named.discard(folder)
                 folder = folder.parent
-
-    async def list(self, path: str = "") -> Sequence[str]:
-        """Return the sorted names in a directory, or [] if it does not exist."""
-        folder = await self._begin_operation("list", path)
-        try:
-            return sorted(os.listdir(folder))  # noqa: PTH208  # faster than pathlib on large directories
-        except FileNotFoundError:
-            return []
 
 
 class FreshDisk(LargeDisk):

@@ -1,6 +1,6 @@
 """A disk as `host.disk`, faults and reports see it: files by path, and a limited amount of space.
 
-Paths are taken as they are written, relative to the root.  A directory exists as soon as a file is in it, and its own name needs no sync.
+Paths begin at the root, and resolve as on Linux.  A directory exists as soon as a file is in it, and its own name needs no sync.
 A write stays pending until `fsync`, and a new, renamed or removed name until `fsync_directory`.  Pending names keep their order in a power
 loss.  The nodes come from `sim/fs/`, so system calls see the same files.
 """
@@ -8,13 +8,15 @@ loss.  The nodes come from `sim/fs/`, so system calls see the same files.
 from __future__ import annotations
 
 import errno
+import os
 from collections.abc import Sequence
+from typing import NoReturn, cast
 
 from ..fs.filesystem import FileSystem
 from ..fs.holes import is_hole
 from ..fs.journal import JournalEntry
 from ..fs.nodes import BLOCK, SECTOR, Directory, Inode, Node, Symlink, walk
-from ..fs.paths import fail, locate
+from ..fs.paths import NAME_MAX, fail, locate
 from ..fs.power_loss import Pending, Unit, parse_keep
 from ..fs.sparse import Content, compare_chunks, put
 
@@ -43,22 +45,50 @@ class DiskImage(FileSystem):
         if not path:
             return self.root
         folder, name = _split(path)
+        if name == "..":
+            return self._find_parent(path)
         parent = self._directory(folder, make=make)
-        if parent is None:
-            return None
+        if parent is None or name in ("", "."):
+            return parent
         node = self._follow(parent, name)
+        if make and node is not None and not isinstance(node, Directory):
+            fail(errno.ENOTDIR, path)
         if not isinstance(node, Directory):
             return self.imply(parent, name) if make else parent.implied.get(name)
         node.permanent = node.permanent or make
         return node
 
+    def _find_parent(self, path: str) -> Directory | None:
+        """Resolve a path that ends in `..`.  The directories before that must exist."""
+        try:
+            return cast("Directory", locate(self.root, self.root, path, follow=True).node)
+        except OSError:
+            return None
+
+    def refuse(self, path: str) -> NoReturn:
+        """Raise the error of Linux for a path that is missing, or has a file in place of a directory or the reverse."""
+        try:
+            node = locate(self.root, self.root, path or ".", follow=True).node
+        except OSError as error:
+            fail(error.errno or errno.ENOENT, path)
+        if isinstance(node, Inode):
+            fail(errno.ENOTDIR, path)
+        fail(errno.EISDIR if self._blocks_file(node) else errno.ENOENT, path)
+
+    def _blocks_file(self, node: Node | None) -> bool:
+        """Return True for a program's directory.  A file may have the name of one that every machine has, such as `tmp`."""
+        return node is self.root or (isinstance(node, Directory) and node.in_use and not node.system)
+
     def _entry(self, path: str) -> tuple[Directory, str]:
         """Return the directory and the name for a new entry."""
         folder, name = _split(path)
         directory = self._directory(folder, make=True)
-        assert directory is not None
-        if isinstance(directory.entries.get(name), Directory):
+        if directory is None:
+            self.refuse(path)
+        if name in ("", ".", "..") or self._blocks_file(directory.find(name)):
             fail(errno.EISDIR, path)
+        if len(path) * 4 > NAME_MAX and max(map(len, os.fsencode(path).split(b"/"))) > NAME_MAX:
+            fail(errno.ENAMETOOLONG, path)
         return directory, name
 
     def _find(self, path: str) -> Inode | None:
@@ -71,9 +101,9 @@ class DiskImage(FileSystem):
         """Return the file of a name.
 
         Raises:
-            FileNotFoundError: there is none.
+            OSError: there is none.
         """
-        return self._find(path) or fail(errno.ENOENT, path)
+        return self._find(path) or self.refuse(path)
 
     def exists(self, path: str) -> bool:
         """Return True if there is a file of this name."""
@@ -83,6 +113,11 @@ class DiskImage(FileSystem):
         """Return True if a program has made this directory or something below it."""
         directory = self._directory(path)
         return directory is not None and directory.in_use
+
+    def can_sync(self, path: str) -> bool:
+        """Return True for a directory that a program has made, or that every machine has."""
+        directory = self._directory(path)
+        return directory is not None and (directory.system or directory.in_use)
 
     def files(self) -> dict[str, int]:
         """Return the size in bytes of every file, sorted by path."""
@@ -115,7 +150,7 @@ class DiskImage(FileSystem):
         """Return the names directly in a directory, sorted."""
         directory = self._directory(path)
         names = () if directory is None else (*directory.entries, *(name for name, child in directory.implied.items() if child.in_use))
-        return sorted({name.partition("/")[0] for name in names})
+        return sorted(set(names))
 
     # -- operations -------------------------------------------------------------------------------
 
@@ -154,8 +189,13 @@ class DiskImage(FileSystem):
         self.unlink(*self._entry(path), ordered=True)
 
     def fsync(self, path: str) -> None:
-        """Make the content of a file durable."""
-        self.sync(self.file(path))
+        """Make the content of a file durable, or the names in a directory."""
+        if (file := self._find(path)) is not None:
+            self.sync(file)
+        elif self.is_directory(path):
+            self.fsync_directory(path)
+        else:
+            self.refuse(path)
 
     def fsync_directory(self, path: str) -> None:
         """Make the names in a directory durable, and the path to it if system calls have made that."""
@@ -256,9 +296,9 @@ def _cut(content: Content, size: int) -> Content:
 
 
 def _split(path: str) -> tuple[str, str]:
-    """Return the directory and the name.  A leading slash is part of the first name."""
+    """Return the directory and the name."""
     folder, _, name = path.rpartition("/")
-    return folder, name if folder else path
+    return folder, name
 
 
 def _check(path: str, offset: int) -> None:

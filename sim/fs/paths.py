@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import errno
 import os
+from posixpath import normpath
 from typing import Any, NamedTuple, NoReturn
 
 from .nodes import Directory, Node, Symlink
 
-__all__ = ["NAME_MAX", "PATH_MAX", "Location", "decode", "fail", "locate"]
+__all__ = ["NAME_MAX", "PATH_MAX", "Location", "decode", "fail", "list_parents", "locate", "normalize"]
 
 NAME_MAX, PATH_MAX = 255, 4096
 """The most bytes in a name, and in a path with its final zero."""
@@ -35,6 +36,19 @@ def decode(path: Any) -> str:
     if "\0" in text:
         raise ValueError("embedded null byte")
     return text
+
+
+def normalize(path: str) -> str:
+    """Return the shortest spelling of a path from the root, whose own is "".  Symbolic links are not considered."""
+    if "/" not in path and not path.startswith("."):
+        return path
+    return normpath(f"/{path}").lstrip("/")
+
+
+def list_parents(path: str) -> list[str]:
+    """Return the normalized paths of the directories above a path."""
+    parts = normalize(path).split("/")
+    return ["/".join(parts[:length]) for length in range(len(parts))]
 
 
 class Location(NamedTuple):
