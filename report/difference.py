@@ -19,7 +19,7 @@ from ..properties.history import Operation, Outcome, render
 from ..sim.record import Record
 from ..sim.recording import encode_detail
 from ..sim.recording.trace import TraceEvent
-from ..sim.schedule import Action, Override, Schedule
+from ..sim.schedule import Action, Inject, Override, Schedule
 from .formatting import call_text, clean, format_action_time, message_name, seconds, value_text
 from .text import action_text, override_text
 
@@ -123,11 +123,17 @@ def schedule_changes(a: Schedule, b: Schedule, servers: Collection[str] = ()) ->
         if field not in ("actions", "overrides") and getattr(a, field) != getattr(b, field)
     ]
     for side, own, other in (("A", a, b), ("B", b, a)):
-        extra = _describe_extra_items([*own.actions, *own.overrides], [*other.actions, *other.overrides], servers)
+        extra = _describe_extra_items([*_without_keys(own), *own.overrides], [*_without_keys(other), *other.overrides], servers)
         lines += [f"only in {side}: {text}" for text in extra]
     if not lines and a.actions != b.actions:
-        lines.append("the same actions in another order")
+        has_same_order = _without_keys(a) == _without_keys(b)
+        lines.append("the same actions with another choice_key" if has_same_order else "the same actions in another order")
     return lines
+
+
+def _without_keys(schedule: Schedule) -> list[Action]:
+    """Return the actions without `choice_key`, which a fault gets when another action is removed."""
+    return [msgspec.structs.replace(each, choice_key=None) if isinstance(each, Inject) else each for each in schedule.actions]
 
 
 def _field_text(value: object) -> str:

@@ -154,6 +154,8 @@ class Record(msgspec.Struct, frozen=True):
     """The ids of the operations that each `Load` of a simulated run has started, by the position of its action."""
     may_be_late: bool = False
     """Whether the run has violations, and all are about the final state.  The system may only have needed more time."""
+    hits_before: Mapping[int, Mapping[str, int]] = {}
+    """For each injected fault of a simulated run, by its position, how many injection points each of its hosts had hit before it."""
 
     @property
     def failure(self) -> Verdict | None:

@@ -13,15 +13,17 @@ from pathlib import Path
 from ...report.formatting import clean, format_count
 from ...report.text import conditions_text
 from ...sim import codec
+from ...sim.engines.debugging import ignoring_breakpoints
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import EXT4, Inject, Schedule
 from ...sim.session import run
 from ..catalog import refers_to
 from ..explain.failure import FailureReport, command_lines
-from ..storage.schedule_files import FIRST, ORIGINALS, UNSHRUNK, sanitize_name
-from ..storage.stale import stale_warning
+from ..storage.schedule_files import FIRST, ORIGINALS, UNSHRUNK, sanitize_name, save
+from ..storage.stale import describe_moves, stale_warning
 from .finding import explain_in_time
+from .nearby import list_nearby
 
 __all__ = ["SavedFailure", "saved_failures"]
 
@@ -52,6 +54,8 @@ class SavedFailure:
         self.path = path
         self.filed = codec.read(path, scenario)
         self.shrunk = shrunk
+        self.notice = ""
+        """The result of `try_nearby` in words, if a fault has moved or another timing fails."""
         self._scenario = scenario
         self._origin = origin
         self._report: FailureReport | None = None
@@ -67,6 +71,38 @@ class SavedFailure:
         """The result of `stale_warning`."""
         return stale_warning(self.filed, self.record, self._scenario)
 
+    def try_nearby(self, folder: Path, name: str, stop: Callable[[], bool]) -> None:
+        """Try nearby timings if the saved failure passes.  One that violates the same property is saved, and becomes `record` and `path`.
+
+        They are tried even if no fault has visibly moved, because a delay can move a window without changing any count.
+        """
+        then = self.filed.failure
+        if then is None or self.record.failure is not None:
+            return
+        moves = describe_moves(self.filed, self.record)
+        cause = f", but its faults no longer strike where they did ({moves})" if moves else ""
+        passes = f"{clean(str(self.path), 1000)} passes as saved{cause}."
+        tried = 0
+        with ignoring_breakpoints():
+            for change, schedule in list_nearby(self.record, self._scenario):
+                if stop():
+                    break
+                record = self._execute(schedule)
+                tried += 1
+                if record.failure is not None and record.failure.name == then.property:
+                    self.notice = f"{passes} It fails at a nearby timing, with {change}."
+                    self._adopt(record, folder, name)
+                    return
+        if moves:
+            self.notice = f"{passes} The failure did not return at {format_count(tried, 'nearby timing')}."
+
+    def _adopt(self, record: Record, folder: Path, name: str) -> None:
+        self.record, self.shrunk, self._origin = record, True, "A nearby timing"
+        try:
+            self.path = save(record, self._scenario, folder, name)
+        except OSError as error:
+            self.notice += f" That schedule cannot be saved in {folder} ({error.strerror}), so make this change before you replay the file."
+
     @property
     def report(self) -> FailureReport:
         """The result of `explain`."""
@@ -79,14 +115,14 @@ class SavedFailure:
 
     def discard_draft(self) -> None:
         """Delete the file after shrinking, if an interrupted shrinking had left it."""
-        if self.path.name.endswith(UNSHRUNK):
+        if self.path.name.endswith(UNSHRUNK) and not self.notice:
             self.path.unlink(missing_ok=True)
 
     def lines(self, *, verbose: bool = False) -> list[str]:
         """Return the report of a saved failure that still fails, as the command line prints it."""
         size = format_count(len(self.record.schedule.actions), "action")
         heading = f"Has failed before and still fails: {size}; {conditions_text(self.record, seed=False)}"
-        return [*self.report.lines(heading, verbose=verbose), *command_lines(self.path)]
+        return [*self.report.lines(heading, verbose=verbose), *filter(None, [self.notice]), *command_lines(self.path)]
 
     @property
     def heading(self) -> str:
@@ -109,6 +145,7 @@ def saved_failures(
     names: Sequence[str] = (),
     owns: Callable[[str, Path], bool] | None = None,
     execute: Callable[[Schedule], Record] | None = None,
+    out: Path | None = None,
 ) -> Iterator[SavedFailure]:
     """Yield the schedules of the scenario and mutant in `corpus`, and then those in `folder`, in order of file name.
 
@@ -119,6 +156,7 @@ def saved_failures(
         stop: Called before each file.  The search ends if it returns True.
         names: If given, only the files in `folder` that were saved under one of these names count.
         owns: Decides whether the scenario reference in a file means this scenario, instead of `refers_to`.
+        out: The folder for a failure at a nearby timing (see `try_nearby`), by default `folder`.
 
     Raises:
         ScheduleError: A file of the corpus is not a schedule.  Skipping it would silently lose a regression test.
@@ -130,8 +168,12 @@ def saved_failures(
             return False
         return refers_to(header.scenario, scenario, path) if owns is None else owns(header.scenario, path)
 
+    def retry(saved: SavedFailure) -> SavedFailure:
+        saved.try_nearby(out or folder or saved.path.parent, names[0] if names else scenario.label(), stop)
+        return saved
+
     for path in filter(belongs, _list_files(corpus)):
-        yield SavedFailure(path, scenario, "A schedule of the regression corpus", execute=execute)
+        yield retry(SavedFailure(path, scenario, "A schedule of the regression corpus", execute=execute))
     originals = []
     for path in _list_files(folder, names):
         if stop():
@@ -140,7 +182,7 @@ def saved_failures(
             if belongs(path):
                 saved = SavedFailure(path, scenario, "Has failed before", shrunk=not path.name.endswith(UNSHRUNK), execute=execute)
                 if _is_in_scope(saved.filed.schedule, scenario, budget):
-                    yield saved
+                    yield retry(saved)
                     if FIRST in saved.filed.made_by:
                         originals.append(path.parent / ORIGINALS / sanitize_name(saved.filed.made_by[FIRST]))
     for path in dict.fromkeys(originals):

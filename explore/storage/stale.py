@@ -17,7 +17,7 @@ from ...sim.scenario import Scenario
 from ...sim.schedule import Inject, MessageNoise, TcpNoise
 from ...sim.session import run
 
-__all__ = ["list_server_changes", "stale_warning", "strike_notes", "variant_warning"]
+__all__ = ["describe_moves", "list_server_changes", "stale_warning", "strike_notes", "variant_warning"]
 
 STRUCK = "actions that struck"
 """The note in `made_by` that lists the positions of the injected faults, separated by spaces."""
@@ -28,6 +28,9 @@ SERVER = "server of {}"
 BEGUN = "calls of action {}"
 """The note in `made_by` that has the number of calls that a load has started."""
 
+PLACE = "place of action {}"
+"""The note in `made_by` that has the hosts of an injected fault, each with the number of injection points that it had hit."""
+
 _LISTED = 3
 """The number of missed faults that a warning names."""
 
@@ -36,7 +39,23 @@ def strike_notes(record: Record) -> dict[str, str]:
     """Return the notes to save with the schedule of `record`, so that `stale_warning` knows which faults and servers it had."""
     versions = {SERVER.format(host): version for host, version in record.statistics.servers.items()}
     begun = {BEGUN.format(place): str(len(started)) for place, started in record.loads.items()}
-    return {STRUCK: " ".join(map(str, sorted(_find_injected(record)))), **versions, **begun}
+    places = {PLACE.format(position): _describe_place(record, position) for position in record.hits_before}
+    return {STRUCK: " ".join(map(str, sorted(_find_injected(record)))), **versions, **begun, **places}
+
+
+def describe_moves(filed: Filed, record: Record) -> str:
+    """List the faults that are injected at another place than the file records.  Return "" if there are none."""
+    moves = []
+    for position in record.hits_before:
+        now = _describe_place(record, position)
+        then = filed.made_by.get(PLACE.format(position), now)
+        if then != now:
+            moves.append(f"action {position}: {clean(then, 100)} then, {clean(now, 100)} now")
+    return _list_misses(moves)
+
+
+def _describe_place(record: Record, position: int) -> str:
+    return " and ".join(f"{host} at injection point {hits}" for host, hits in record.hits_before[position].items())
 
 
 def list_server_changes(filed: Filed, record: Record) -> list[str]:

@@ -256,6 +256,8 @@ class MarkedSearch:
     def _replay(self, saved: SavedFailure) -> PropertyFailedError | None:
         """Replay a file.  If it still fails and has not been shrunk, shrink it now."""
         self._options.notes["summary"] = f"replayed {saved.path}"
+        if saved.notice:
+            self._options.tell(saved.notice)
         if saved.record.failure is None:
             return None
         if saved.shrunk:

@@ -13,7 +13,7 @@ from ..explore.catalog import refers_to
 from ..explore.findings.regressions import SavedFailure, saved_failures
 from ..report.doubts import make_stale_doubt
 from ..sim import codec
-from ..sim.base.doubts import Doubt, list_waived
+from ..sim.base.doubts import Doubt, Severity, list_waived
 from ..sim.schedule import EXT4
 from ..sim.session import run
 from .config import Config
@@ -73,7 +73,14 @@ class Regressions:
         folder = self._options.folder if config.has_phase(Phase.reuse) else None
         names = (config.name, kind.scenario.label())
         for saved in saved_failures(
-            kind.scenario, folder, mutant=kind.mutant, budget=kind.budget, corpus=corpus, names=names, owns=self._owns
+            kind.scenario,
+            folder,
+            mutant=kind.mutant,
+            budget=kind.budget,
+            corpus=corpus,
+            names=names,
+            owns=self._owns,
+            out=self._options.folder,
         ):
             if (failed := self._replay(saved)) is not None:
                 return failed
@@ -93,6 +100,10 @@ class Regressions:
         kind, filed = self._kind, saved.filed
         self.replayed += 1
         self._options.notes["summary"] = f"replayed {saved.path}"
+        if saved.notice and saved.record.failure is None:
+            self._note_move(saved.notice)
+        elif saved.notice:
+            self._reporter.notes.append(saved.notice)
         stale = None
         if STEPS in filed.made_by and kind.is_stateful():
             outcome = replay_steps(kind, self._config, filed.made_by[STEPS])
@@ -111,6 +122,11 @@ class Regressions:
         failed = self._reporter.report_shrunk(saved.record)
         saved.discard_draft()
         return failed
+
+    def _note_move(self, notice: str) -> None:
+        """Show that a fault has moved.  It stays out of `doubts`, because most fixes move a fault, and a strict test must then pass."""
+        if "stale-schedule" not in list_waived(self._kind.scenario.waive):
+            note_doubts(self._options, [Doubt("stale-schedule", Severity.NOTE, notice, "This is usual after a fix.")])
 
     def _replay_database(self) -> PropertyFailedError | None:
         """Replay the stored schedules.  As in Hypothesis, an entry is deleted once it passes."""

@@ -34,6 +34,7 @@ class Injector:
     Attributes:
         strikes: The effects of the faults so far, in order.
         waiting: The faults that wait for a boundary or an await, by number.
+        hits_before: See `Record`.
     """
 
     def __init__(self, world: World, clients: Clients, label: str) -> None:
@@ -42,6 +43,7 @@ class Injector:
         self._label = label
         self.strikes: list[Strike] = []
         self.waiting: dict[int, Inject] = {}
+        self.hits_before: dict[int, dict[str, int]] = {}
 
     def has_struck(self) -> bool:
         """Return True if any fault has had an effect."""
@@ -70,6 +72,7 @@ class Injector:
         world.strike_action, world.striking = number, fault
         # Read the phases before the fault can change them.
         phases = {name: str(machine.observed.get("phase", "")) for name, machine in world.machines.items()}
+        hits = {name: sum(machine.hits.values()) for name, machine in world.machines.items()}
         with world.drive:
             result = delivered or inject_fault(fault, number, world)
         world.strike_index, world.strike_action, world.striking = outer
@@ -79,6 +82,7 @@ class Injector:
             world.event_log.amend(index, outcome_detail(result))
         if result.effect == "struck":
             world.injected[number] = fault, result.hosts
+            self.hits_before[number] = {name: hits[name] for name in result.hosts}
         phase = phases[result.hosts[0]] if result.hosts else ""
         strike = Strike(number, fault.kind(), result.effect, world.now, index, phase, result.hosts, result.detail, losses=result.losses)
         self.strikes.append(replace(strike, cancelled=result.cancelled))

@@ -56,6 +56,7 @@ class RecordBuilder:
             verdicts=tuple(verdicts.verdicts),
             may_be_late=verdicts.may_be_late,
             strikes=world.fault_ends.annotate(self._injector.strikes),
+            hits_before=dict(self._injector.hits_before),
             statistics=self._collect_statistics(history),
             logs=tuple(log.logs),
             hosts=tuple(world.machines),

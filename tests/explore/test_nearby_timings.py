@@ -1,0 +1,75 @@
+"""A saved failure is still found after the timing of its program has changed."""
+
+from __future__ import annotations
+
+import pytest
+import trio
+
+from killpoint import Call, Inject, Scenario, faults, operation
+from killpoint.explore.findings.regressions import saved_failures
+from killpoint.explore.storage.schedule_files import save
+from killpoint.sim import codec
+from killpoint.sim.schedule import Boundary, Schedule
+from killpoint.sim.session import run
+
+pytestmark = pytest.mark.medium
+
+KILL = faults.Kill(target="db", duration=0.1)
+TIMED = Inject(0.10105, KILL)
+
+
+def make_scenario(*, delay=0.0, lookups=0, fixed=False):
+    async def server(host):
+        assert fixed or not await host.disk.exists("lock")
+        while True:
+            message = await host.receive()
+            await trio.sleep(delay)
+            for _ in range(lookups):
+                await host.disk.exists("other")
+            await host.disk.write("lock", b"")
+            await trio.sleep(0.0001)
+            await host.disk.remove("lock")
+            message.reply(None)
+
+    class Locking(Scenario):
+        hosts = {"db": server}  # noqa: RUF012
+        tolerates = 1
+        faults = faults.outages()
+
+        @operation()
+        async def work(self, client):
+            await client.request("db", None, timeout=1)
+
+    return Locking
+
+
+def replay(folder, fault=TIMED, **changes):
+    original = make_scenario()
+    save(run(Schedule("Locking", 0, (Call(0.1, "c1", "work"), fault)), original), original, folder / "corpus", "kept")
+    return next(saved_failures(make_scenario(**changes), folder / "out", corpus=folder / "corpus", owns=lambda *_: True))
+
+
+@pytest.mark.parametrize("delay", [0.001, 0.0073, 0.4])
+def test_a_window_that_a_sleep_has_moved_is_found_and_saved(tmp_path, delay):
+    saved = replay(tmp_path, delay=delay)
+    assert "no longer strike where they did" in saved.notice
+    assert saved.notice in saved.lines()
+    assert saved.path.parent == tmp_path / "out"
+    assert run(codec.read(saved.path).schedule, make_scenario(delay=delay)).failure
+
+
+def test_a_later_hit_of_the_injection_point_is_found(tmp_path):
+    assert "at hit 4" in replay(tmp_path, Inject(0.1, KILL, Boundary("db", "disk", 2)), lookups=2).notice
+
+
+def test_a_fixed_program_passes_and_its_moved_fault_is_named(tmp_path):
+    saved = replay(tmp_path, delay=0.001, fixed=True)
+    assert (saved.record.failure, saved.stale) == (None, None)
+    assert "did not return at" in saved.notice
+
+
+def test_a_nearby_failure_that_cannot_be_saved_is_still_reported(tmp_path):
+    (tmp_path / "out").touch()
+    saved = replay(tmp_path, delay=0.001)
+    assert saved.record.failure
+    assert "cannot be saved" in saved.notice
