@@ -201,8 +201,8 @@ class _UndamagedDiskMonitor(_OperationMonitor):
 class StartsAgain:
     """The daemon always accepts its own files at startup, unless a fault has damaged them.
 
-    Formula: no host observes `refused` with a DamageError before a fault that damages durable data.  Evidence: `refused`.  Cost: a look-up
-    per event.
+    Formula: no host observes `refused` with a DamageError or a ForeignDirectoryError before a fault that damages durable data.
+    Evidence: `refused`.  Cost: a look-up per event.
     """
 
     name: str = "StartsAgain"
@@ -220,7 +220,7 @@ class _StartsAgainMonitor(_UndamagedDiskMonitor):
         if isinstance(event, Observe) and not self.damaged:
             self.judged += "recovered" in event.values or "refused" in event.values
             kind, why = cast("tuple[str, str]", event.values.get("refused", ("", "")))
-            if kind == "DamageError":
+            if kind in ("DamageError", "ForeignDirectoryError"):
                 evidence = Evidence("refused", (why,), (), (event.index,), (event.host,))
                 return Verdict(self.name, Status.INVALID, f"{event.host} refuses to start, though no fault has damaged its files", evidence)
         return super().feed(event)

@@ -21,7 +21,7 @@ from zlib import crc32
 from ..wal.ordinary import make_directory, read_file, try_lock
 from .records import Records
 from .snapshots import Snapshots
-from .storage import END_MARK, MARK, DamageError, DirectoryError, Storage
+from .storage import END_MARK, MARK, DamageError, DirectoryError, ForeignDirectoryError, Storage
 
 __all__ = ["CommitMark", "DirectoryLock", "Recovery", "explain"]
 
@@ -35,6 +35,7 @@ FILES = (
     "history",
     "snapshots",
     "statehouse.db",
+    "statehouse.db-journal",  # SQLite makes it while switching a new database to WAL mode
     "statehouse.db-wal",
     "statehouse.db-shm",
 )
@@ -104,7 +105,7 @@ class DirectoryLock:
                 )
         foreign = [name for name in names if name not in FILES and name != "lost+found"]
         if foreign:
-            raise DirectoryError(
+            raise ForeignDirectoryError(
                 f"{self._directory} holds files of another program, such as {foreign[0]!r}: set STATEHOUSE_DATA_DIR to an empty directory"
             )
 

@@ -25,6 +25,7 @@ __all__ = [
     "MARK",
     "DamageError",
     "DirectoryError",
+    "ForeignDirectoryError",
     "MemoryStorage",
     "Storage",
     "StorageError",
@@ -36,6 +37,10 @@ __all__ = [
 
 class DirectoryError(Exception):
     """The data directory cannot be used.  The message gives the reason and a remedy."""
+
+
+class ForeignDirectoryError(DirectoryError):
+    """The data directory holds files that Statehouse does not write."""
 
 
 class DamageError(Exception):

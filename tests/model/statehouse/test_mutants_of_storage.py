@@ -14,6 +14,7 @@ import pytest
 from killpoint import Boundary, Call, ClusterMachine, Inject, Schedule
 from killpoint.cli import main
 from killpoint.explore.campaign import search
+from killpoint.model.statehouse import recovery
 from killpoint.model.statehouse.scenario import LostFiles, RottingDisk, SharedConnection, StatehouseScenario
 from killpoint.model.wal.scenario import MissingFile
 from killpoint.sim.fault import Fault
@@ -145,3 +146,13 @@ def test_a_cluster_machine_has_a_rule_for_the_mutants_own_operation() -> None:
         mutant = "commit-never-split"
 
     assert hasattr(Machine, "call_replay_twice")
+
+
+@pytest.mark.medium
+def test_the_daemon_starts_if_a_power_loss_leaves_the_journal_of_sqlite_without_the_database(monkeypatch: pytest.MonkeyPatch) -> None:
+    pytest.importorskip("apsw")
+    loss = strike(0.0, "disk:fsync", fault=PowerLoss(target="db", keep="subset:58500", duration=0.01))
+    schedule = Schedule(scenario="statehouse", settings={"storage": "sqlite"}, persistence="posix", actions=(loss,))
+    assert run(schedule, StatehouseScenario).status.value == "valid"
+    monkeypatch.setattr(recovery, "FILES", [name for name in recovery.FILES if not name.endswith("-journal")])
+    assert run(schedule, StatehouseScenario).failure.name == "StartsAgain"
