@@ -2,6 +2,9 @@
 
 Each client or host is a row.  A node is placed to the right of the earlier nodes that share its row or an edge with it.  So most edges
 point to the right, and an edge that closes a cycle points to the left.  Distances do not show time.
+
+A notebook shrinks a wide figure to fit, but lets a tall one scroll.  So a story or a long graph is turned: each host is a column,
+and edges point down.
 """
 
 from __future__ import annotations
@@ -29,6 +32,9 @@ from .style import BLUE, GREY, OUTCOMES, RED, axes, label, no_data
 __all__ = ["graph"]
 
 MOST_NODES = 60
+
+_MOST_COLUMNS = 6
+"""The nodes that fit side by side in a notebook."""
 
 EDGES: dict[str, tuple[str, Literal["-", "--", ":"]]] = {
     "real-time": (GREY, "-"),
@@ -84,17 +90,24 @@ def graph(
     marked = {*_highlighted(highlight), *(node for node, data in drawn.nodes(data=True) if data.get("violation"))}
     places, rows = _layout(drawn)
     columns = 1 + max((x for x, _y in places.values()), default=0)
-    width = 1.75 if columns <= 5 else 1.35
-    ax = axes(ax, height=1.5 + 0.85 * max(len(rows), 1), width=max(6.0, 1.5 + width * columns))
-    ax.set(xlim=(-0.6, columns - 0.4), ylim=(max(len(rows), 1) - 0.3, -0.9), xticks=[])
-    ax.set_yticks(range(len(rows)), [label(row, 16) for row in rows])
+    is_story = any("row" in data for _node, data in drawn.nodes(data=True))
+    is_long = columns > max(_MOST_COLUMNS, len(rows))
+    is_turned = ax is None and (is_story or is_long)
+    if is_turned:
+        ax = _make_tall_axes(columns, rows)
+        points = {node: (y, x) for node, (x, y) in places.items()}
+    else:
+        ax = _make_wide_axes(ax, columns, rows)
+        points = places
     ax.tick_params(length=0)
     ax.spines[:].set_visible(False)
-    ax.grid(axis="y", alpha=0.25, linewidth=0.5)
-    boxes = {node: _draw_node(ax, place, drawn.nodes[node], marked=node in marked) for node, place in places.items()}
+    ax.grid(alpha=0.25, linewidth=0.5)
+    # Story rows are sentences, so they get the room that few columns leave.
+    letters = min(max(100 // len(rows), 16), 40) if is_turned else 16
+    boxes = {node: _draw_node(ax, point, drawn.nodes[node], letters, marked=node in marked) for node, point in points.items()}
     legend = _draw_edges(ax, edges, places, boxes)
-    for node, place in places.items():  # again, so that an arrow passes behind the nodes in its way
-        _draw_node(ax, place, drawn.nodes[node], marked=node in marked).set_zorder(5)
+    for node, point in points.items():  # again, so that an arrow passes behind the nodes in its way
+        _draw_node(ax, point, drawn.nodes[node], letters, marked=node in marked).set_zorder(5)
     if legend:
         ax.legend(handles=legend, loc="upper center", bbox_to_anchor=(0.5, 0.0), ncols=5, frameon=False, fontsize="small")
     if isinstance(source, Counterexample):
@@ -102,6 +115,22 @@ def graph(
         ax.set_title("\n".join(label(line, 80) for line in lines), loc="left", fontsize="medium")
     if not drawn:
         no_data(ax, "the graph is empty")
+    return ax
+
+
+def _make_wide_axes(ax: Axes | None, columns: int, hosts: list[str]) -> Axes:
+    width = 1.75 if columns <= 5 else 1.35
+    ax = axes(ax, height=1.5 + 0.85 * max(len(hosts), 1), width=max(6.0, 1.5 + width * columns))
+    ax.set(xlim=(-0.6, columns - 0.4), ylim=(max(len(hosts), 1) - 0.3, -0.9), xticks=[])
+    ax.set_yticks(range(len(hosts)), [label(host, 16) for host in hosts])
+    return ax
+
+
+def _make_tall_axes(steps: int, hosts: list[str]) -> Axes:
+    ax = axes(None, height=1.0 + 0.95 * steps, width=max(9.0, 1.4 * len(hosts)))
+    ax.set(xlim=(-0.55, len(hosts) - 0.45), ylim=(steps - 0.4, -0.6), yticks=[])
+    ax.set_xticks(range(len(hosts)), [label(host, 16) for host in hosts])
+    ax.xaxis.tick_top()
     return ax
 
 
@@ -146,7 +175,7 @@ def _layout(drawn: HistoryGraph) -> tuple[dict[Node, tuple[int, int]], list[str]
     return places, rows
 
 
-def _draw_node(ax: Axes, place: tuple[int, int], data: Mapping[str, Any], *, marked: bool) -> Text:
+def _draw_node(ax: Axes, place: tuple[int, int], data: Mapping[str, Any], letters: int, *, marked: bool) -> Text:
     operation: Operation | None = data.get("operation")
     if operation is not None:
         answered = operation.ok and (operation.result is not None or operation.argument is None or operation.function in ("read", "get"))
@@ -154,7 +183,7 @@ def _draw_node(ax: Axes, place: tuple[int, int], data: Mapping[str, Any], *, mar
         lines = [call_text(operation.function, operation.argument), f"\u2192 {end}"]
         color = OUTCOMES[operation.outcome]
     elif "event" not in data:
-        lines = [f"row {data['row']}", *wrap(data["text"], 18, max_lines=3, placeholder="\u2026")]
+        lines = [f"row {data['row']}", *wrap(data["text"], letters, max_lines=3, placeholder="\u2026")]
         color = RED if data["kind"] == "fault" else GREY
     else:
         kind, _space, details = describe_event(data["event"]).partition(" ")
@@ -165,8 +194,8 @@ def _draw_node(ax: Axes, place: tuple[int, int], data: Mapping[str, Any], *, mar
         "edgecolor": RED if marked else color,
         "linewidth": 1.8 if marked else 0.9,
     }
-    text = "\n".join(label(line, 20) for line in lines)
-    return ax.text(*place, text, ha="center", va="center", fontsize=9 if operation is not None else 7.5, bbox=box, zorder=3)
+    text = "\n".join(label(line, max(letters, 20)) for line in lines)
+    return ax.text(*place, text, ha="center", va="center", fontsize=7.5 if "event" in data else 9, bbox=box, zorder=3)
 
 
 def _draw_edges(
@@ -194,5 +223,5 @@ def _draw_edges(
         arrow |= {"connectionstyle": f"arc3,rad={bend}", "shrinkA": 1, "shrinkB": 2}
         ends = {"patchA": boxes[source].get_bbox_patch(), "patchB": boxes[target].get_bbox_patch()}
         # The boxes get their size when they are drawn, so the arrows must be drawn after them.
-        ax.annotate("", (to_x, to_y), (x, y), arrowprops=arrow | ends, zorder=4)
+        ax.annotate("", boxes[target].get_position(), boxes[source].get_position(), arrowprops=arrow | ends, zorder=4)
     return [*legend.values()]

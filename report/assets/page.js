@@ -17,7 +17,8 @@
   const storyRows = all("[data-row]"), storyEvents = storyRows.map(eventOfRow);
   const drawing = makeDrawing(run, svg, storyEvents), { view, visible, spot } = drawing;
   const details = makeDetails(run, one(".panel"), tip, (i) => { select(i); go(i); });
-  const HEAD = heads.offsetHeight, clamp = (value, low, high) => Math.min(Math.max(value, low), high);
+  // A notebook may run this script before the frame has a layout, so no size is measured in advance.
+  const clamp = (value, low, high) => Math.min(Math.max(value, low), high);
   const CARD_SHARE = 0.25;                        // the most of the diagram's visible height that the card may take
   let currentRow = -1, selected = -1, hovered = -1, hits = [], touched = false, normal = 1;
 
@@ -40,7 +41,7 @@
     svg.classList.toggle("farther", view.scale < 0.15);
     drawing.lay();
     drawing.paint();
-    if (card) card.style.top = `${view.Y[run.violation] + HEAD + 12}px`;
+    if (card) card.style.top = `${view.Y[run.violation] + heads.offsetHeight + 12}px`;
     heads.style.width = svg.style.width = `${Math.ceil(view.right)}px`;
     heads.classList.toggle("crowded", run.lanes.some(({ number, name }) => view.column[number] < wide(name.slice(0, 20), 13, true) + 6));
     for (const { number } of run.lanes) {
@@ -74,7 +75,7 @@
   };
   const widen = (wanted) => { view.spread = clamp(wanted, 0.25, 8); draw(); };
   const whole = () => {                           // the scale at which the whole run fits
-    const most = scroll.clientHeight - HEAD - view.room;
+    const most = scroll.clientHeight - heads.offsetHeight - view.room;
     return view.scale * Math.max(most / (view.height - view.room), 0.01);
   };
   const go = (i, where = 0.45) => {
@@ -184,7 +185,7 @@
     event.preventDefault();
     const factor = Math.exp(-(event.deltaY || event.deltaX) * 0.002);
     if (event.shiftKey) widen(view.spread * factor);
-    else zoom(view.scale * factor, event.clientY - scroll.getBoundingClientRect().top - HEAD);
+    else zoom(view.scale * factor, event.clientY - scroll.getBoundingClientRect().top - heads.offsetHeight);
   }, { passive: false });
   let scrolled = 0;
   scroll.addEventListener("scroll", () => { cancelAnimationFrame(scrolled); scrolled = requestAnimationFrame(look); });
@@ -346,7 +347,8 @@
     draw(first >= 0 ? first : undefined);
     normal = view.scale = clamp(whole(), 1, 1.7); // a short run may fill the window
     draw(first >= 0 ? first : undefined);
-    if (first >= 0) scroll.scrollTop = view.Y[first] + (first === run.violation ? view.room : 30) - scroll.clientHeight + HEAD;
+    const below = first === run.violation ? view.room : 30;
+    if (first >= 0) scroll.scrollTop = view.Y[first] + below - scroll.clientHeight + heads.offsetHeight;
     if (first >= 0) scroll.scrollLeft = spot(first) + 80 - scroll.clientWidth;
     const row = all("[data-mark=fault]").at(-1) ?? one("[data-mark=related]"), rows = row?.closest(".rows");
     if (row) rows.scrollTop = row.offsetTop - rows.clientHeight / 2;

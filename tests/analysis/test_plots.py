@@ -2,12 +2,14 @@
 
 from collections.abc import Iterator
 
+import networkx as nx
 import pytest
 
 pytest.importorskip("matplotlib")
 
 import numpy as np
 from analysis_scenarios import Standby, Volatile, lost_write, scripted
+from matplotlib import pyplot as plt
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 
@@ -120,6 +122,20 @@ def test_text_from_users_is_not_read_as_mathematics(ax: Axes) -> None:
     history = History([Invoke(0, 0.0, "$c^^$", 0, "$f_^$", "$^^$"), Complete(1, 1.0, "$c^^$", 0, Outcome.OK)])
     plots.graph(graph_of(history, events=True), ax=ax)
     assert legend(plots.latency(history, ax=ax.figure.add_subplot())) == [r"\$f_^\$ ok"]
+
+
+@pytest.mark.medium
+def test_a_long_story_is_readable_at_the_width_of_a_notebook() -> None:
+    story = nx.path_graph(20, nx.MultiDiGraph)
+    for row, data in story.nodes(data=True):
+        data.update(row=row, host=f"n{row // 4}", kind="change", text="sends a long message to another host " * 3)
+    ax = plots.graph(story)
+    ax.figure.draw_without_rendering()
+    boxes = [text.get_bbox_patch().get_window_extent() for text in ax.texts[:20]]
+    plt.close(ax.figure)
+    assert ax.figure.get_figwidth() <= 9
+    assert ax.texts[0].get_fontsize() >= 9
+    assert [box.count_overlaps(boxes) for box in boxes] == [1] * 20
 
 
 def test_a_graph_that_is_too_large_is_refused(outage: Run) -> None:

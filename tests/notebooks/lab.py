@@ -42,15 +42,31 @@ class Tab:
         self._lab = lab
         self._numbers = count(1)
         self._session: dict[str, str] = {}
+        self._errors: list[str] = []
         target = self.send("Target.createTarget", url="about:blank")
         self._session = self.send("Target.attachToTarget", flatten=True, **target)
         self.send("Emulation.setDeviceMetricsOverride", width=1400, height=1100, deviceScaleFactor=1, mobile=False)
+        self.send("Runtime.enable")
+        self.send("Target.setAutoAttach", autoAttach=True, waitForDebuggerOnStart=False, flatten=True)
+
+    def list_errors(self) -> list[str]:
+        """Return the uncaught JavaScript errors of embedded pages so far.  JupyterLab's own are left out."""
+        self.evaluate("0")  # events are read only while a reply is awaited
+        return self._errors
+
+    def _handle_event(self, method: str | None, parameters: dict[str, Any]) -> None:
+        if method == "Target.attachedToTarget" and parameters["targetInfo"]["type"] == "iframe":
+            # A sandboxed frame can have its own process.  Enabling it also reports its earlier errors.
+            self._socket.send(json.dumps({"id": next(self._numbers), "method": "Runtime.enable", "sessionId": parameters["sessionId"]}))
+        elif method == "Runtime.exceptionThrown" and "about:srcdoc" in json.dumps(parameters):
+            details = parameters["exceptionDetails"]
+            self._errors.append(details.get("exception", {}).get("description", details["text"]))
 
     def send(self, method: str, **parameters: object) -> dict[str, Any]:
         number = next(self._numbers)
         self._socket.send(json.dumps({"id": number, "method": method, "params": parameters, **self._session}))
         while (reply := json.loads(self._socket.recv(PATIENCE))).get("id") != number:
-            pass
+            self._handle_event(reply.get("method"), reply.get("params", {}))
         return reply.get("result", {})  # an error, as during a navigation, leaves the caller waiting
 
     def evaluate(self, script: str) -> Any:

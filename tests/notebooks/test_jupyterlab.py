@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import shutil
 from pathlib import Path
 
@@ -12,6 +13,8 @@ pytest.importorskip("nbformat")
 import nbformat
 from lab import BROWSER, LAB, Tab, open_lab, wait_for
 from matplotlib.image import imread
+
+from killpoint.report.page import wrap_in_iframe
 
 FOLDER = Path(__file__).resolve().parents[2] / "notebooks"
 STILL = ".killpoint-still img"
@@ -26,6 +29,7 @@ run = cluster.finish()
 print("original:", run.comparison, "| variant:", run.what_if(without="partition").comparison)
 run.explain()
 """
+HISTORY = 'killpoint.draw(run.history, "register")'
 
 
 def find_visible(selector: str) -> str:
@@ -37,6 +41,7 @@ def wait_for_diagram(tab: Tab, selector: str, theme: str, path: Path) -> None:
     """Wait until the screen shows the element with the background of `theme`, and with the red of a violation."""
 
     def look() -> bool:
+        assert tab.list_errors() == []
         script = f"(e => (e.scrollIntoView({{block: 'center'}}), e.getBoundingClientRect().toJSON()))({find_visible(selector)})"
         box = tab.wait(script)
         screen = imread(tab.photograph(path))
@@ -58,7 +63,8 @@ def wait_for_diagram(tab: Tab, selector: str, theme: str, path: Path) -> None:
 def test_diagrams_are_static_until_a_cell_runs_and_follow_the_theme(tmp_path: Path) -> None:
     served = shutil.copytree(FOLDER, tmp_path / "notebooks")
     first_look = nbformat.read(FOLDER / "first_look.ipynb", as_version=4)
-    cells = [nbformat.v4.new_code_cell(source) for source in (first_look.cells[1].source, EXPERIMENT, "run.timeline()")]
+    sources = first_look.cells[1].source, EXPERIMENT, "run.timeline()", HISTORY
+    cells = [nbformat.v4.new_code_cell(source) for source in sources]
     nbformat.write(nbformat.v4.new_notebook(cells=cells, metadata=first_look.metadata), served / "live.ipynb")
 
     with open_lab(served, tmp_path) as tab:
@@ -81,3 +87,11 @@ def test_diagrams_are_static_until_a_cell_runs_and_follow_the_theme(tmp_path: Pa
         wait_for_diagram(tab, FRAME, "Dark", tmp_path / "trusted-dark.png")
         wait_for_diagram(tab, FRAME, "Light", tmp_path / "trusted-light.png")
         assert tab.evaluate(f"document.querySelector('{STILL}').offsetHeight") == 0
+        tab.wait(f"document.querySelectorAll('{FRAME}').length == 2")
+        tab.evaluate(f"document.querySelectorAll('{FRAME}')[1].scrollIntoView()")
+        tab.photograph(tmp_path / "trusted-history.png")
+
+        broken = wrap_in_iframe("<script>planted()</script>", 10)
+        tab.evaluate(f"document.body.insertAdjacentHTML('beforeend', {json.dumps(broken)})")
+        errors = wait_for("the planted error", tab.list_errors)
+        assert [error.splitlines()[0] for error in errors] == ["ReferenceError: planted is not defined"]

@@ -25,6 +25,7 @@ window.ResizeObserver = class {
 };
 const errors = [];
 addEventListener("error", (event) => errors.push(event.message));
+addEventListener("unhandledrejection", (event) => errors.push(String(event.reason)));
 const press = (...keys) => { for (const key of keys) dispatchEvent(new KeyboardEvent("keydown", { key })); };
 const text = (selector) => document.querySelector(selector)?.textContent ?? null;
 const drawn = () => new Promise((done) => setTimeout(done, 20));

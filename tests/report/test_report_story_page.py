@@ -116,3 +116,17 @@ def test_25_hosts_fit_and_their_evidence_does_not_cover_the_diagram(page, tmp_pa
     assert card["height"] <= area["height"] / 4
     assert area["top"] < found["violation"]["top"] < card["top"] < card["bottom"] <= area["bottom"]
     assert found["lane"]["right"] <= area["right"]
+
+
+@pytest.mark.smoke
+@pytest.mark.slow
+@needs_browser
+def test_the_card_is_below_the_violation_if_the_page_gets_its_layout_late(page, tmp_path):
+    late = page.replace("<body>", '<body style="display: none">', 1).replace(
+        "</script></body>", ";document.body.style = ''</script></body>"
+    )
+    script = """
+        const [card, line] = [".card", "path.violation"].map((name) => document.querySelector(name).getBoundingClientRect());
+        return { gap: card.top - line.bottom };
+    """
+    assert asked(late, script, tmp_path)["gap"] >= 10

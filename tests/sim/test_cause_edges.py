@@ -33,7 +33,7 @@ def greet(_host):
 
 
 class Mixed(Scenario):
-    hosts = {"n1": relay, "n2": relay, "web": greet}
+    hosts = {"n1": relay, "n2": relay, "web": greet}  # noqa: RUF012
     tolerates = 1
     check_hangs = False
     keys = ("k1", "k2")

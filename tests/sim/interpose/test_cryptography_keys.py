@@ -173,7 +173,7 @@ def test_keys_that_only_their_run_holds_get_no_warning(recwarn, tmp_path):
             host.receive().reply(secret)
 
     class Vault(Scenario):
-        hosts = {"vault": serve, "issuer": app(str(script))}
+        hosts = {"vault": serve, "issuer": app(str(script))}  # noqa: RUF012
 
         @operation()
         async def fetch(self, client):
