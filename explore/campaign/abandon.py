@@ -10,7 +10,6 @@ from __future__ import annotations
 import os
 import signal
 import threading
-from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from types import FrameType
@@ -19,6 +18,7 @@ from ...properties._support.interruption import check_watcher
 from ...sim.engines.driving import stopped_by_debugger
 from ...sim.engines.watchdog import watchdog
 from ...sim.world import World, open_worlds
+from ..support.options import current
 
 __all__ = ["SHOW_CURSOR", "RunAbandoned", "abandon_runs", "enforce_ctrl_c", "interruptible", "spare_runs"]
 
@@ -31,8 +31,8 @@ GRACE = 0.15
 SPARE = 2.0
 """Further seconds for the runs that the report of an interrupted command needs.  The value is a judgement of how long a user will wait."""
 
-STUCK = 5.0
-"""Seconds that one slice of an abandoned run may last before the process exits.  Nobody may be there to send a second signal."""
+STUCK = 10.0
+"""Seconds after a stop request at which the process exits.  A CI runner sends no second signal, and a normal stop takes under three."""
 
 SHOW_CURSOR = "\x1b[?25h"
 """The escape code that restores the cursor, which the progress display hides."""
@@ -104,7 +104,10 @@ def _handle_ctrl_c(handler: Callable[[int, FrameType | None], None]) -> Iterator
 
 @contextmanager
 def abandon_runs(stop: Callable[[], bool]) -> Iterator[None]:
-    """Inside the block, make every run raise `RunAbandoned` soon after `stop` returns True.  Another thread calls `stop`."""
+    """Inside the block, make every run raise `RunAbandoned` soon after `stop` returns True.  Another thread calls `stop`.
+
+    The process exits if the block has not ended `STUCK` seconds later.
+    """
     ended = threading.Event()
 
     def watch() -> None:
@@ -113,12 +116,14 @@ def abandon_runs(stop: Callable[[], bool]) -> Iterator[None]:
                 return
         ended.wait(GRACE)
         spared = 0.0
-        stuck: Counter[tuple[int, int]] = Counter()
+        waited = 0.0
         while not ended.is_set():
             spared = spared + POLL if _is_spared.is_set() else 0.0
             if not 0 < spared <= SPARE:
                 _abandon_driven_worlds()
-                _exit_if_stuck(stuck)
+            waited = 0.0 if stopped_by_debugger() else waited + POLL
+            if waited >= STUCK:
+                _exit_process()
             ended.wait(POLL)
 
     thread = threading.Thread(target=watch, name="killpoint stop", daemon=True)
@@ -154,16 +159,12 @@ def _abandon_driven_worlds() -> None:
     watchdog.expire()
 
 
-def _exit_if_stuck(polls: Counter[tuple[int, int]]) -> None:
-    """Count a poll for each slice in progress, and end the process once a slice has lasted `STUCK` seconds."""
-    for world in _list_driven_worlds():
-        host = world.running
-        if host is None or stopped_by_debugger(world):
-            continue
-        key = id(world), world.slices
-        polls[key] += 1
-        if polls[key] * POLL >= STUCK:
-            cursor = SHOW_CURSOR if os.isatty(2) else ""
-            with suppress(OSError):
-                os.write(2, f"{cursor}aborted, because the code of the host {host.name!r} cannot be interrupted\n".encode())
-            os._exit(_INTERRUPTED)
+def _exit_process() -> None:
+    message = f"aborted, because the running code could not be interrupted within {STUCK:g} s"
+    try:
+        if current().node:  # pytest captures standard error
+            current().tell(message)
+        else:
+            os.write(2, f"{SHOW_CURSOR if os.isatty(2) else ''}{message}\n".encode())
+    finally:
+        os._exit(_INTERRUPTED)

@@ -98,7 +98,8 @@ def _run(arguments: Sequence[str] | None) -> int:
     command = import_module(f".{options.command}", __package__)
     if options.command in ("check", "convert"):  # these have their own time limits
         return int(command.run(options))
+    from ..explore.campaign.abandon import enforce_ctrl_c  # noqa: PLC0415  # slow to import
     from .heartbeat import judging_limit, watch_progress  # noqa: PLC0415  # slow to import
 
-    with watch_progress(judging_limit(options)) as options.heartbeat:
+    with enforce_ctrl_c(), watch_progress(judging_limit(options)) as options.heartbeat:
         return int(command.run(options))

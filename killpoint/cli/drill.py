@@ -9,7 +9,7 @@ import tempfile
 import traceback
 from argparse import Namespace
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -100,7 +100,8 @@ class _Drills:
             _prepare_folder(options.report)
         if options.real is not None:
             self._refuse_used_folders()
-        with self.interrupt, suppress(RunAbandoned), abandon_runs(self.interrupt), progress_bar(quiet=options.json) as progress:
+        abandoning = abandon_runs(self.interrupt) if options.real is None else nullcontext()  # a real run must end its processes
+        with self.interrupt, suppress(RunAbandoned), abandoning, progress_bar(quiet=options.json) as progress:
             steps = conduct(
                 self.drills,
                 self.scenario,

@@ -56,10 +56,11 @@ def _store(results: Results, seed: int, batch: Batch) -> None:
     try:
         results.add(seed, batch)
     except ResultsError as error:
-        lines = [str(error)]
-        for failed in batch.failures:
-            lines.append(f"{clean(failed.property, 100)} fails in schedule {failed.number} of seed {seed}: {clean(failed.reason, 300)}")
-        raise ResultsError("\n".join(lines)) from None
+        lines = [
+            f"{clean(each.property, 100)} fails in schedule {each.number} of seed {seed}: {clean(each.reason, 300)}"
+            for each in batch.failures
+        ]
+        raise ResultsError("\n".join([str(error), *lines])) from None
 
 
 def run_into_results(options: Namespace, scenario: type[Scenario], limit: float) -> int:

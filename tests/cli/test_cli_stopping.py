@@ -15,7 +15,7 @@ from cli_runs import Killpoint
 from killpoint.sim import codec
 
 SLOW = """
-import trio
+import itertools, socket, trio
 from killpoint import Scenario, operation
 
 def announce():
@@ -48,6 +48,19 @@ class Ticking(Scenario):
 class Spinning(Ticking):
     hosts = {"a": spinning}
 
+def retrying(host):
+    for attempt in itertools.count():
+        try:
+            if attempt == 0:
+                announce()
+            sum(range(1_000_000))
+            socket.create_connection(("a", 80))
+        except BaseException:
+            pass
+
+class Retrying(Ticking):
+    hosts = {"a": retrying}
+
 RUNS = []
 
 async def slow_after_the_first_run(host):
@@ -73,10 +86,10 @@ PROMPT = 5.0
 """Seconds from a signal to the exit.  That takes less than one, plus two for a story, and each of these runs takes ten or more."""
 
 
-def interrupt(number: signal.Signals, *arguments: str) -> tuple[int, str, str]:
+def interrupt(number: signal.Signals, *arguments: str, module: str = "killpoint") -> tuple[int, str, str]:
     """Send a signal to a command when a slow run has begun.  Return its exit code, its output, and its errors before the signal."""
     Path("slow.py").write_text(SLOW)
-    command = [sys.executable, "-m", "killpoint", *arguments]
+    command = [sys.executable, "-m", module, *arguments]
     environment = {**os.environ, "KILLPOINT_ESCAPES": "warn"}
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, env=environment) as process:
         try:
@@ -143,3 +156,24 @@ def test_sigterm_to_the_process_group_interrupts_a_determinism_check() -> None:
     ended = subprocess.run(command, capture_output=True, text=True, timeout=60, start_new_session=True, check=False)
     assert ended.returncode == 130, ended.stderr
     assert "cannot run" not in ended.stderr
+
+
+@pytest.mark.smoke
+@pytest.mark.slow
+@pytest.mark.real_processes
+def test_a_host_that_catches_everything_cannot_swallow_ctrl_c() -> None:
+    Path("test_slow.py").write_text("import killpoint, slow\nTestIt = killpoint.machine(slow.Retrying).TestCase")
+    assert interrupt(signal.SIGINT, "run", "slow.py:Retrying")[0] == 130
+    code, output, _ = interrupt(signal.SIGINT, "-s", "--killpoint-escapes=warn", "test_slow.py", module="pytest")
+    assert code == pytest.ExitCode.INTERRUPTED
+    assert "to repeat: --killpoint-seed=" in output
+
+
+@pytest.mark.smoke
+@pytest.mark.slow
+def test_the_process_exits_if_a_stop_request_has_no_effect() -> None:
+    code = "import time\nfrom killpoint.explore.campaign import abandon\nabandon.STUCK = 0.1\n"
+    code += "with abandon.abandon_runs(lambda: True): time.sleep(60)"
+    ended = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=False)
+    assert ended.returncode == 130
+    assert "could not be interrupted" in ended.stderr

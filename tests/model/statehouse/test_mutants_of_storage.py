@@ -152,7 +152,7 @@ def test_a_cluster_machine_has_a_rule_for_the_mutants_own_operation() -> None:
 def test_the_daemon_starts_if_a_power_loss_leaves_the_journal_of_sqlite_without_the_database(monkeypatch: pytest.MonkeyPatch) -> None:
     pytest.importorskip("apsw")
     loss = strike(0.0, "disk:fsync", fault=PowerLoss(target="db", keep="subset:58500", duration=0.01))
-    schedule = Schedule(scenario="statehouse", settings={"storage": "sqlite"}, persistence="posix", actions=(loss,))
+    schedule = Schedule(scenario="statehouse", seed=0, settings={"storage": "sqlite"}, persistence="posix", actions=(loss,))
     assert run(schedule, StatehouseScenario).status.value == "valid"
     monkeypatch.setattr(recovery, "FILES", [name for name in recovery.FILES if not name.endswith("-journal")])
     assert run(schedule, StatehouseScenario).failure.name == "StartsAgain"
