@@ -1,7 +1,7 @@
 """Abandon the run in progress when a stop is requested, so that a slow system does not delay Ctrl-C.
 
 An abandoned run has no record.  Its world stops at the next event, and `RunAbandoned` is raised outside the hosts' code.  A host that
-computes without yielding is interrupted by the watchdog.  A long call into C, or nested loops that catch every exception,
+computes without yielding is interrupted by the watchdog.  A long call into C, or a busy loop that catches every exception,
 cannot be interrupted, so the process exits after `STUCK` seconds.
 """
 
@@ -10,11 +10,13 @@ from __future__ import annotations
 import os
 import signal
 import threading
+import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from types import FrameType
 
 from ...properties._support.interruption import check_watcher
+from ...sim.engines.debugging import is_traced
 from ...sim.engines.driving import stopped_by_debugger
 from ...sim.engines.watchdog import watchdog
 from ...sim.world import World, open_worlds
@@ -78,7 +80,8 @@ def enforce_ctrl_c() -> Iterator[None]:
 
     def interrupt(_number: int, _frame: FrameType | None) -> None:
         nonlocal requested
-        if not stopped_by_debugger():  # at a prompt, Ctrl-C only discards the line
+        is_at_prompt = is_traced() and stopped_by_debugger()  # the latter alone is also true inside the sampling timer
+        if not is_at_prompt:  # there, Ctrl-C only discards the line
             for world in _list_driven_worlds():
                 world.drive.abort(KeyboardInterrupt())
                 requested = True
@@ -116,13 +119,12 @@ def abandon_runs(stop: Callable[[], bool]) -> Iterator[None]:
                 return
         ended.wait(GRACE)
         spared = 0.0
-        waited = 0.0
+        deadline = time.monotonic() + STUCK
         while not ended.is_set():
             spared = spared + POLL if _is_spared.is_set() else 0.0
             if not 0 < spared <= SPARE:
                 _abandon_driven_worlds()
-            waited = 0.0 if stopped_by_debugger() else waited + POLL
-            if waited >= STUCK:
+            if time.monotonic() >= deadline and not stopped_by_debugger():
                 _exit_process()
             ended.wait(POLL)
 

@@ -15,7 +15,7 @@ from cli_runs import Killpoint
 from killpoint.sim import codec
 
 SLOW = """
-import itertools, socket, trio
+import itertools, time, trio
 from killpoint import Scenario, operation
 
 def announce():
@@ -53,8 +53,8 @@ def retrying(host):
         try:
             if attempt == 0:
                 announce()
-            sum(range(1_000_000))
-            socket.create_connection(("a", 80))
+            sum(range(100_000))
+            time.sleep(0.0001)
         except BaseException:
             pass
 

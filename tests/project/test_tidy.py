@@ -316,6 +316,7 @@ ALLOWED = {
     ("explore/support/workers.py", "threading"): "listens for a stop request while a batch runs",
     ("explore/campaign/sampling_timer.py", "threading"): "leaves other threads alone",
     (
+        "explore/campaign/abandon.py",
         "explore/campaign/check_timeout.py",
         "time",
     ): "a check that times out is unknown, and its verdict says that this depends on the machine",
