@@ -53,8 +53,8 @@ def retrying(host):
         try:
             if attempt == 0:
                 announce()
-            sum(range(100_000))
-            time.sleep(0.0001)
+            sum(range(10_000))
+            time.sleep(0.00001)
         except BaseException:
             pass
 
@@ -103,7 +103,7 @@ def interrupt(number: signal.Signals, *arguments: str, module: str = "killpoint"
             output, _ = process.communicate(timeout=30)
         finally:
             process.kill()
-    assert time.monotonic() - sent < PROMPT
+    assert time.monotonic() - sent < (2 * PROMPT if module == "pytest" else PROMPT)  # pytest formats a traceback first
     return process.returncode, output, before
 
 

@@ -315,8 +315,8 @@ ALLOWED = {
     ("explore/marked/scenario.py", "time"): "sleeps inside a host, in virtual time",
     ("explore/support/workers.py", "threading"): "listens for a stop request while a batch runs",
     ("explore/campaign/sampling_timer.py", "threading"): "leaves other threads alone",
+    ("explore/campaign/abandon.py", "time"): "limits the wait after a stop request",
     (
-        "explore/campaign/abandon.py",
         "explore/campaign/check_timeout.py",
         "time",
     ): "a check that times out is unknown, and its verdict says that this depends on the machine",
