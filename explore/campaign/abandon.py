@@ -19,7 +19,8 @@ from ...properties._support.interruption import check_watcher
 from ...sim.engines.debugging import is_traced
 from ...sim.engines.driving import stopped_by_debugger
 from ...sim.engines.watchdog import watchdog
-from ...sim.world import World, open_worlds
+from ...sim.machine import MachineWorld
+from ...sim.world import open_worlds
 from ..support.options import current
 
 __all__ = ["SHOW_CURSOR", "RunAbandoned", "abandon_runs", "enforce_ctrl_c", "interruptible", "spare_runs"]
@@ -147,7 +148,7 @@ def spare_runs() -> Iterator[None]:
         _is_spared.clear()
 
 
-def _list_driven_worlds() -> list[World]:
+def _list_driven_worlds() -> list[MachineWorld]:
     try:
         return [world for world in open_worlds if world.drive.is_entered]
     except RuntimeError:  # a world was created meanwhile; the next call sees it

@@ -20,7 +20,7 @@ from __future__ import annotations
 import shlex
 import time
 from collections.abc import Callable, Mapping
-from contextlib import nullcontext, suppress
+from contextlib import suppress
 from pathlib import Path
 from types import MappingProxyType
 
@@ -34,7 +34,7 @@ from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ..campaign.abandon import RunAbandoned
 from ..campaign.check_timeout import seconds_in
-from ..determinism.confirm import INTERRUPTED, Confirmation, confirm_meanwhile
+from ..determinism.confirm import Confirmation, confirm_meanwhile
 from ..explain.failed_start import list_crash_cause
 from ..explain.failure import EXT4_LIMIT, FailureReport, command_lines, explain_failure
 from ..shrink.ordering import size
@@ -252,8 +252,7 @@ def shrink_and_save(
         draft.path.unlink(missing_ok=True)
     original = original or backup
     stop = shrinker.interrupted
-    confirming = nullcontext(lambda: INTERRUPTED) if attempt.problem else confirm_meanwhile(path, shrunk.record, stop)
-    with confirming as wait_for_confirmation:
+    with confirm_meanwhile(path, shrunk.record, lambda: bool(attempt.problem) or stop()) as wait_for_confirmation:
         begin("explaining the failure")
         report = explain_in_time(shrunk.record, scenario, stop, seconds)
         with suppress(RunAbandoned):  # Ctrl-C may cost this warning, but not the report

@@ -120,7 +120,8 @@ class Regressions:
         if saved.shrunk or not self._config.has_phase(Phase.shrink):
             return self._reporter.report_saved(saved)
         failed = self._reporter.report_shrunk(saved.record)
-        saved.discard_draft()
+        if not self._reporter.unsaved:
+            saved.discard_draft()
         return failed
 
     def _note_move(self, notice: str) -> None:
