@@ -60,9 +60,9 @@ class CandidateRunner:
         each: Callable[[], None],
         stop: Callable[[], bool],
     ) -> None:
-        assert record.failure is not None, "only a failing run can be shrunk"
         if (pinned := _pin(record.schedule)) != record.schedule:
             record = replace(record, schedule=pinned)
+        assert record.failure is not None, "only a failing run can be shrunk"
         self._each = each
         self._stop = stop
         self.scenario = scenario
