@@ -17,8 +17,8 @@ from types import FrameType
 
 from ...properties._support.interruption import check_watcher
 from ...sim.engines.debugging import is_traced
-from ...sim.engines.driving import stopped_by_debugger
 from ...sim.engines.watchdog import watchdog
+from ...sim.interpose.current import stopped_by_debugger
 from ...sim.machine import MachineWorld
 from ...sim.world import open_worlds
 from ..support.options import current

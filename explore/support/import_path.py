@@ -32,7 +32,7 @@ def list_added_folders() -> list[str]:
         return [short_path(entry) for entry in sys.path if entry in _added]
     installed = [*map(sysconfig.get_path, ("stdlib", "scripts")), *site.getsitepackages(), site.getusersitepackages()]
     given = {Path(entry).absolute() for entry in os.environ.get("PYTHONPATH", "").split(os.pathsep) if entry}
-    given.add(Path(__file__).parents[3])  # an editable installation of Killpoint
+    given.add(Path(sys.modules["killpoint"].__path__[0]).parent)  # an editable installation of Killpoint
     folders = []
     for folder in dict.fromkeys(Path(entry).absolute() for entry in sys.path):
         if folder in given or any(map(folder.is_relative_to, installed)):
