@@ -12,6 +12,8 @@ import weakref
 from collections.abc import Generator, Iterator
 from typing import TYPE_CHECKING, Any
 
+import extras
+import late_rewriting
 import pytest
 
 if TYPE_CHECKING:
@@ -20,6 +22,12 @@ if TYPE_CHECKING:
 
 
 def pytest_configure(config: pytest.Config) -> None:
+    config.pluginmanager.register(extras)
+    config.pluginmanager.register(late_rewriting)
+    _share_bytecode(config)
+
+
+def _share_bytecode(config: pytest.Config) -> None:
     """Give all processes of a session one bytecode cache if Python may not write bytecode beside the modules.
 
     Containers often forbid that.  Hundreds of processes would then each compile Killpoint, which takes as long as their work.

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import pytest
 from effort import effort
 
 from killpoint import machine
 from killpoint.model.shardex.scenario import ShardexScenario
+
+pytest.importorskip("numpy")
 
 TestShardexInvariants = machine(ShardexScenario, examples=effort(10, 300)).TestCase
