@@ -1,12 +1,14 @@
 """Measure how fast the default search finds the bugs that are planted in `protocols/`, for docs/benchmarks/track-record.md.
 
-    python -m benchmarks.search.deep_bugs [--production] [--seeds 3] [--seconds 60] [--shrink] [--clean N] [PROTOCOL[:MUTANT] ...]
+    python -m benchmarks.search.deep_bugs [--production] [--seeds 3] [--seconds 60] [--shrink | --rules KIND] [--clean N]
+        [PROTOCOL[:MUTANT] ...]
 
 Each search runs in a new process, so it pays for its own calibration.  Seconds are CPU time.  Each result is printed when it is known, and
 a table follows at the end.  `--seeds 0 --clean N` runs only the correct protocols.  The exit code is 1 if a correct protocol fails.
 
 The protocols were written without looking at the generator.  Those in `_systems.HELD_OUT` must stay out of all tuning.
 `--production` selects the systems in `production/`, whose bugs are behind long timeouts and large thresholds.
+`--rules` searches with a `ClusterMachine`: a `plain` one, one with an `invariant`, or one with a `rule`.  Both of these do nothing.
 """
 
 from __future__ import annotations
@@ -16,13 +18,22 @@ import statistics
 import sys
 import time
 from concurrent.futures import ProcessPoolExecutor
+from dataclasses import replace
 from typing import NamedTuple
+
+from hypothesis import Phase, settings
+from hypothesis.stateful import invariant, rule
 
 from benchmarks.search._systems import HELD_OUT, PRODUCTION, PROTOCOLS, load
 from benchmarks.support.command import Parser, Table
+from killpoint import ClusterMachine
 from killpoint.explore.campaign import search
 from killpoint.explore.findings.finding import LIMIT
 from killpoint.explore.shrink import Shrinker
+from killpoint.explore.support.options import ExploreOptions
+from killpoint.testing.config import configure
+from killpoint.testing.progress import Progress
+from killpoint.testing.stateful import explore_stateful
 
 
 class Search(NamedTuple):
@@ -58,6 +69,29 @@ def run_search(job: Search, options: argparse.Namespace) -> Search:
         return job
     began = time.process_time()
     return job._replace(actions=Shrinker(scenario, record, stop=lambda: time.process_time() - began >= LIMIT).shrink().actions)
+
+
+def run_rules(job: Search, options: argparse.Namespace) -> Search:
+    """Search with a `ClusterMachine` until the first failure or the limit."""
+
+    class Timed(Progress):
+        @property
+        def seconds(self) -> float:
+            return time.process_time() - began
+
+    def own(_state: ClusterMachine) -> None:
+        pass
+
+    members = {"plain": {}, "invariant": {"own": invariant()(own)}, "rule": {"own": rule()(own)}}[options.rules]
+    kind = type("Rules", (ClusterMachine,), {"scenario": load(job.protocol).SCENARIO, "mutant": job.mutant, **members})
+    chosen = ExploreOptions(seed=job.seed, seed_source="killpoint", examples=sys.maxsize if job.mutant else options.clean)
+    config = configure(kind, settings(database=None, phases=[Phase.generate]), chosen)
+    if job.mutant:
+        config = replace(config, limit=options.seconds)
+    began = time.process_time()
+    progress = Timed(config, kind.expected())
+    failure = explore_stateful(kind, progress, lambda _run, _error: None)
+    return job._replace(found=failure is not None, schedules=progress.tally.schedules, seconds=progress.seconds)
 
 
 def list_searches(options: argparse.Namespace) -> list[Search]:
@@ -97,13 +131,15 @@ def main() -> int:
     selection.add_argument("--production", action="store_true", help="search the systems in production/")
     parser.add_argument("--seeds", type=int, default=3, help="search with the seeds 1 to N")
     parser.add_argument("--seconds", type=float, default=60.0, help="the CPU seconds of one search")
-    parser.add_argument("--shrink", action="store_true", help="shrink the finds of seed 1")
+    mode = parser.add_mutually_exclusive_group()
+    mode.add_argument("--rules", choices=["plain", "invariant", "rule"], help="search with a ClusterMachine")
+    mode.add_argument("--shrink", action="store_true", help="shrink the finds of seed 1")
     parser.add_argument("--clean", type=int, default=0, metavar="N", help="run N schedules of each correct protocol")
     parser.add_argument("--jobs", type=int, default=2)
     options = parser.parse_args()
     jobs, results = list_searches(options), []
     with ProcessPoolExecutor(options.jobs, max_tasks_per_child=1) as pool:
-        for result in pool.map(run_search, jobs, [options] * len(jobs)):
+        for result in pool.map(run_rules if options.rules else run_search, jobs, [options] * len(jobs)):
             results.append(result)
             print(result, file=sys.stderr, flush=True)
     bugs, clean = [each for each in results if each.mutant], [each for each in results if not each.mutant]

@@ -22,6 +22,7 @@ from ..explore.support.options import PROFILES, ExploreOptions, as_seed, current
 from .marker import MARKED, is_marked
 from .stale_schedules import Explored
 from .summary import INTERRUPTED, PREFIX, write_summary
+from .uncollected import pytest_pycollect_makeitem  # noqa: F401  # a hook
 from .whole_suite import WholeSuite
 
 if TYPE_CHECKING:
@@ -147,21 +148,6 @@ def pytest_report_header(config: pytest.Config) -> str:
 
 
 # -- collecting -------------------------------------------------------------------------------------
-
-
-def pytest_pycollect_makeitem(collector: pytest.Module | pytest.Class, name: str, obj: Any) -> None:
-    """Refuse a machine that is named like a test.  pytest would skip it with a warning, and nothing would be explored.
-
-    Raises:
-        CollectError: `.TestCase` is missing.
-    """
-    ours = sys.modules.get("killpoint.testing.base_machine")
-    if ours is not None and isinstance(obj, type) and issubclass(obj, ours.BaseMachine) and collector.classnamefilter(name):
-        kind: Any = obj
-        if kind.TestCase in vars(collector.obj).values():
-            return
-        right = f"{name}Case = {name}.TestCase" if kind.is_stateful() else f"{name} = machine({kind.scenario.__name__}).TestCase"
-        raise pytest.Collector.CollectError(f"{name} is a state machine, not a test: write {right}")
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:

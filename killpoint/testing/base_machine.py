@@ -19,7 +19,7 @@ from ..explore.nemeses.default import LONG
 from ..explore.support.catch_up import has_silent_break, repeat_with_catch_up
 from ..report.campaigns.stats import Tally
 from ..sim.record import Record
-from ..sim.scenario import Scenario, ScenarioError
+from ..sim.scenario import Failed, Scenario, ScenarioError, Unknown
 from ..sim.scenario.validation import first_scenario_problem
 from ..sim.schedule import QUORUM_SAFE, UNLIMITED, Schedule
 from ..sim.session import run as run_schedule
@@ -29,11 +29,16 @@ from .errors import PropertyFailedError, is_failure
 from .hypothesis_adapter import postpone_initializers, wrap_rules
 from .misplaced import refuse_misplaced_checks
 from .progress import events_of
-from .stateful import MachineRun, UnshrunkFailure
+from .stateful import MachineRun, RunPlan, UnshrunkFailure
 
 __all__ = ["BaseMachine"]
 
 __tracebackhide__ = True  # pytest shows the user's frames only
+
+_OUTCOME_ADVICE = (
+    "{name}() did not catch {outcome}.  Under faults, a call can end that way in a correct system too.  "
+    "Catch it, as in `with contextlib.suppress(Failed, Unknown):`.  After Unknown, the call may still take effect."
+)
 
 
 class BaseMachine(RuleBasedStateMachine):
@@ -78,6 +83,8 @@ class BaseMachine(RuleBasedStateMachine):
             return
         if cls.teardown is not BaseMachine.teardown and not hasattr(cls.teardown, "finishes_run"):
             cls.teardown = _then_finish(cls.teardown)  # type: ignore[method-assign, assignment]
+        if not cls.__init__.__module__.startswith(f"{__package__}."):
+            cls.__init__ = _require_base_init(cls.__init__)  # type: ignore[method-assign]
         case = type(f"Test{cls.__name__}", (MachineTestCase,), {"killpoint_machine": cls, "__module__": cls.__module__})
         cls.TestCase = case  # type: ignore[assignment]  # replaces Hypothesis's descriptor
         if not hasattr(cls, "scenario"):  # a base for other machines
@@ -121,13 +128,17 @@ class BaseMachine(RuleBasedStateMachine):
 
     @classmethod
     def _plans_runs(cls) -> bool:
-        """Return True if the machine takes each run's number from `MachineRun.number`."""
+        """Return True if the machine takes each run's plan from `MachineRun.plan`."""
         return False
 
     @classmethod
-    def _limit_steps(cls, _number: int, /) -> int | None:
-        """Return the steps of a planned run, if it should have fewer than Hypothesis's default."""
-        return None
+    def _plan_run(cls, earlier: int, /) -> RunPlan:
+        """Return the plan of the run that comes after `earlier` runs."""
+        return RunPlan(earlier)
+
+    def _has_long_steps(self) -> bool:
+        """Return True if single steps of this run do so much that Hypothesis would shrink it slowly."""
+        return LONG in self._nemeses
 
     @classmethod
     def chosen_nemesis(cls) -> str | NemesisLike | None:
@@ -191,12 +202,13 @@ class BaseMachine(RuleBasedStateMachine):
             return
         if state.progress is not None and state.failing is None and isinstance(run, Record):
             state.progress.add(run)
+            state.progress.add_names(self.cluster._sought, run)
         if error is None:
             return
         is_first, state.failing = state.failing is None, run
         if not is_first:
             return
-        shrinks_itself = state.shrinks_itself or LONG in self._nemeses  # Hypothesis would repeat a whole long run for every attempt
+        shrinks_itself = state.shrinks_itself or self._has_long_steps()
         if shrinks_itself and isinstance(error, PropertyFailedError) and isinstance(run, Record):
             raise UnshrunkFailure(run)
         if state.before_shrinking is not None:
@@ -205,7 +217,7 @@ class BaseMachine(RuleBasedStateMachine):
 
 @cache
 def _count_calls(function: Callable[..., Any]) -> Callable[..., Any]:
-    """Wrap a rule or an invariant, so that the summary can name those that never ran."""
+    """Wrap a rule or an invariant, so that the summary can name those that never ran.  Add advice to an uncaught outcome."""
     if hasattr(function, "is_counted"):
         return function
 
@@ -214,9 +226,26 @@ def _count_calls(function: Callable[..., Any]) -> Callable[..., Any]:
         state = getattr(self, "_machine_run", None)  # a mixin's rules may also serve a machine without Killpoint
         if state is not None and state.progress is not None:
             state.progress.rule_calls[function.__name__] += 1
-        return function(self, **arguments)
+        try:
+            return function(self, **arguments)
+        except (Failed, Unknown) as error:
+            if not hasattr(error, "__notes__"):  # an invariant can run inside a rule
+                error.add_note(_OUTCOME_ADVICE.format(name=function.__name__, outcome="Failed" if isinstance(error, Failed) else "Unknown"))
+            raise
 
     wrapped.is_counted = True  # type: ignore[attr-defined]
+    return wrapped
+
+
+def _require_base_init(init: Callable[..., None]) -> Callable[..., None]:
+    """Wrap an `__init__` method, so that it raises ScenarioError if it does not call its base."""
+
+    @wraps(init)
+    def wrapped(self: BaseMachine, /, *arguments: object, **keywords: object) -> None:
+        init(self, *arguments, **keywords)
+        if "_release_initializers" not in vars(self):
+            raise ScenarioError(f"{init.__qualname__} does not set up the state machine: call super().__init__() in its first line")
+
     return wrapped
 
 

@@ -202,6 +202,8 @@ class Cluster:
         self._saves = True
         self._unique = 0
         self._awaited: list[int] = []
+        self._sought: dict[str, None] = {}
+        """The names that `find` was asked for."""
         self._record: Record | None = None
         self._closed = False
         self._unreported = False
@@ -542,6 +544,7 @@ class Cluster:
         Args:
             observed: The values to match, as in `find(role="leader")`.
         """
+        self._sought.update(dict.fromkeys(observed))
         machines = self._session.world.machines.values()
         return tuple(machine.name for machine in machines if machine.alive and observed.items() <= machine.observed.items())
 
@@ -622,7 +625,7 @@ class Cluster:
             strike = unreached[0]
             raise ClusterError(f"{strike.fault} (step {strike.action + 1}) {strike_text(strike, at_length=True)}")
         if self._check and self._saves:
-            report_script_doubts(record, self._kind, self._options)
+            report_script_doubts(record, self._kind, self._options, self._sought)
 
     def _finish(self) -> Record:
         if self._record is None:

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property, partial
+from inspect import isfunction
 from random import Random
-from typing import Any
+from typing import Any, ClassVar
 
 from hypothesis import currently_in_test_context
 from hypothesis import strategies as st
@@ -44,15 +45,19 @@ from .cluster_strategies import (
     SEEDS,
     FaultDrawer,
     Injection,
+    Opening,
     draw_noisy_header,
     keys,
     measure,
     nested_keys,
+    openings,
+    schedule_parts,
     skip_repeated_simplest,
-    variants,
 )
-from .hypothesis_adapter import prefer_rules
+from .following import Follower, draw_followed, restrict_scenario
+from .hypothesis_adapter import is_rule_or_invariant, list_rule_signatures, prefer_rules, run_invariants
 from .schedule_strategy import uniform_integers
+from .stateful import RunPlan
 
 __all__ = ["ClusterMachine"]
 
@@ -80,6 +85,11 @@ _OWN_SHARE = 1 / 3
 """The share of the other steps that is reserved for the user's rules."""
 _SWARM_ONE_IN = 3
 """One run in this many reserves none for them.  Some bugs show only while a rule stays disabled."""
+
+_FIRST_FREE, _FREE_ONE_IN = 6, 8
+"""The free runs of a machine without rules of its own.  A free run follows no schedule, and Hypothesis picks all its steps."""
+_BETWEEN_SHARE = 0.5
+"""The share of the steps that the user's rules get between the parts of a schedule."""
 
 _DIRECTOR_WEIGHT = 4
 """How often the director plays the rule `hand_over`, relative to each other nemesis.  Its bugs need the most tries."""
@@ -116,16 +126,17 @@ class ClusterMachine(BaseMachine):
     not apply does nothing here, so that Hypothesis can delete any rule while it shrinks.  These methods obey the limits of the mix: a
     fault ends after `longest` at the latest, and does nothing to a host that the mix spares.
 
-    In two runs of three, a third of the steps is reserved for your own rules.  Every second run takes `hand_over`.  Long runs and lasting
-    faults come at the same places of a search as in `explore`.  Runs of these three kinds have 15 steps, unless you set
-    `stateful_step_count`.
+    Every second run follows the next schedule of `explore`, with your rules between or after its actions, and your invariants after
+    each.  Without rules of your own, seven runs in eight do.  In the other runs, Hypothesis picks among all rules.
 
-    `inject_at`, `hand_over` and `run_long` leave out the faults and calls of a rule that is overridden or removed.  Without the standard
-    `inject_background`, the machine injects only the kinds of fault in the mix.
+    `follow_schedule`, `inject_at`, `hand_over` and `run_long` leave out the faults and calls of a rule that is overridden or removed.
+    Without the standard `inject_background`, the machine injects only the kinds of fault in the mix.
     """
 
     _opening_rule = "start"
-    _steps_format = 1
+    _steps_format = 2
+    _followed_scenario: ClassVar[type[Scenario]]
+    """The scenario without the faults and calls whose rules the user has overridden or removed."""
 
     def __init_subclass__(cls) -> None:
         """Add the rules that fit the scenario."""
@@ -134,6 +145,7 @@ class ClusterMachine(BaseMachine):
             raise ScenarioError(f"{cls.__name__}.nemesis has no effect, because Hypothesis draws the steps; subclass machine(...) instead")
         if hasattr(cls, "scenario"):
             _install_rules(cls)
+            cls._followed_scenario = _restrict_to_standard_rules(cls)
 
     def __init__(self) -> None:
         if self._machine_run is not None and self._plans_runs():
@@ -143,27 +155,47 @@ class ClusterMachine(BaseMachine):
         self._background_end = 0.0
         self._phases = 0
         self._number = 0
+        self._follower: Follower | None = None
         names = [each.function.__name__ for each in self.rules]
         own = [name for name in names if not _is_generated(getattr(self, name, None))]
-        long, directed = ([] if name in own else [name] for name in ("run_long", "hand_over"))
-        prefer_rules(self, [long, directed, own], self._find_shares)
+        long, directed, following = ([] if name in own else [name] for name in ("run_long", "hand_over", "follow_schedule"))
+        prefer_rules(self, [long, directed, own, following], self._find_shares)
         drawn_rules = (self.inject_at, self.hand_over, self.inject_background)
         if currently_in_test_context() and any(map(_is_generated, drawn_rules)):
             measure(self.scenario)
 
-    def _find_shares(self) -> tuple[float, float, float]:
-        """Return the shares of this run's steps that are reserved for `run_long`, for `hand_over` and for the user's rules."""
+    def _find_shares(self) -> tuple[float, float, float, float]:
+        """Return the shares of the next step for `run_long`, for `hand_over`, for the user's rules and for `follow_schedule`."""
+        if self._follower is not None:
+            if not self._follower.remaining:
+                return 0.0, 0.0, 1.0, 0.0
+            return 0.0, 0.0, _BETWEEN_SHARE if self._follower.interleaves else 0.0, 1.0
         long = _LONG_SHARE if _is_long(self.scenario, self._number) else 0.0
         directed = _HAND_OVER_SHARE if _hands_over(self._number) else 0.0
         own = _OWN_SHARE if (self._number + 1) % _SWARM_ONE_IN else 0.0
-        return long, directed, own
+        return long, directed, own, 0.0
 
     @classmethod
     def _plans_runs(cls) -> bool:
         return _is_generated(cls.start)
 
     @classmethod
+    def _plan_run(cls, earlier: int) -> RunPlan:
+        has_own_rules = _has_user_rules(cls)
+        free = range(2, earlier + 1, 2) if has_own_rules else range(_FIRST_FREE, earlier + 1, _FREE_ONE_IN)
+        if earlier in free or not _is_generated(cls.follow_schedule):
+            return RunPlan(earlier, steps=cls._limit_steps(earlier))
+        number = earlier - len(free) - 1  # run 0 is free too
+        if has_own_rules or not _may_follow(cls, number):
+            return RunPlan(number, follows=True, steps=_NEMESIS_STEPS)
+        return RunPlan(number, follows=True, steps=0 if _is_plain(cls) else 2)  # `start` and `follow_schedule`
+
+    def _has_long_steps(self) -> bool:
+        return self._follower is not None or super()._has_long_steps()
+
+    @classmethod
     def _limit_steps(cls, number: int) -> int | None:
+        """Return the steps of a free run, if it should have fewer than Hypothesis's default."""
         if _hands_over(number) and _is_generated(cls.hand_over):
             return _NEMESIS_STEPS
         if _is_long(cls.scenario, number % NUMBERS) and _is_generated(cls.run_long):
@@ -198,6 +230,7 @@ class ClusterMachine(BaseMachine):
         settings: Mapping[str, Value] | None = None,
         variant: int = 0,
         noise_variant: int | None = None,
+        schedule: tuple[int, int] | None = None,
     ) -> None:
         """Start the cluster.  Hypothesis calls this once, before the other rules.
 
@@ -207,10 +240,17 @@ class ClusterMachine(BaseMachine):
             settings: Values for the scenario's `settings`.
             variant: The seed for the random choices of hosts and of the noise.  Its last four digits are the run's number in a search.
             noise_variant: Draw the kinds and amounts of noise as `explore` does, including late timers and preemptions of threads.
+            schedule: The seed and the number of a schedule of `explore`.  The run takes its budget, noise, settings and random choices
+                from that schedule, and `follow_schedule` applies its actions.
 
         Raises:
-            ScenarioError: both `noisy` and `noise_variant` are given, or there is no such budget.
+            ScenarioError: two arguments contradict each other, or there is no such budget.
         """
+        if schedule is not None:
+            if (budget, noisy, settings, noise_variant) != (QUORUM_SAFE, False, None, None):
+                raise ScenarioError("start() takes the budget, the noise and the settings from `schedule`; leave them out")
+            self._start_following(*schedule, interleaves=variant // NUMBERS % 2 == 1)
+            return
         if noisy and noise_variant is not None:
             raise ScenarioError("start() takes `noisy` for fixed noise or `noise_variant` for drawn noise; leave out one of them")
         self._number = variant % NUMBERS
@@ -226,6 +266,29 @@ class ClusterMachine(BaseMachine):
             header = draw_noisy_header(self.scenario, self.mutant, noise_variant)
             cluster = Cluster.from_schedule(self.scenario, header.replace(seed=variant, settings=dict(settings or {}), budget=budget))
         self._open(cluster)
+
+    def _start_following(self, seed: int, number: int, *, interleaves: bool) -> None:
+        drawn = draw_followed(self._followed_scenario, self.mutant, self.budget, seed, number)
+        self._nemeses = drawn.nemeses
+        self._open(Cluster.from_schedule(self.scenario, drawn.schedule.replace(actions=())))
+        self._follower = Follower(self.cluster, drawn, interleaves=interleaves and _has_user_rules(type(self)))
+
+    def follow_schedule(self, actions: Sequence[Action]) -> None:
+        """Apply actions of the schedule that `start` has named, and check the invariants after each.
+
+        Overriding or removing `start`, `inject_at`, `inject_chain` or `hand_over` also removes this rule.
+
+        Args:
+            actions: Their times count from the start of the run.  Time that other rules have taken delays them.
+
+        Raises:
+            ScenarioError: `start` was called without `schedule`.
+        """
+        if self._follower is None:
+            raise ScenarioError("follow_schedule() needs start(schedule=...); use inject_chain() for actions of your own")
+        for action in actions:
+            self._follower.apply(action)
+            run_invariants(self)
 
     def advance(self, seconds: float) -> None:
         """Let virtual time pass.
@@ -366,6 +429,9 @@ class ClusterMachine(BaseMachine):
         self._prepare_nemesis(long_runs.name, ctx)
         self.cluster._play(lambda session: play_long_run(ctx, session, operations))
 
+    def _has_actions_left(self) -> bool:
+        return self._follower is not None and bool(self._follower.remaining)
+
     def _may_run_long(self) -> bool:
         return _is_long(self.scenario, self._number) and long_runs.name not in self._nemeses
 
@@ -426,6 +492,8 @@ class ClusterMachine(BaseMachine):
     def _complete_example(self) -> None:
         """End some runs with a lasting fault, if the scenario declares `Available`."""
         cluster = self.cluster
+        if self._follower is not None:
+            return
         if cluster._closed or cluster.schedule.budget != QUORUM_SAFE:
             return
         ctx = _make_lasting_context(type(self), cluster.schedule.seed)
@@ -497,21 +565,60 @@ def _plan_header(cls: type[ClusterMachine], variant: int) -> Schedule | None:
 
 
 def _start_rule(cls: type[ClusterMachine]) -> Callable[..., Any]:
-    variant = variants()
-    headers = st.shared(variant.map(partial(_plan_header, cls)))
+    def plan_arguments(opening: Opening) -> dict[str, object]:
+        if opening.schedule is not None:
+            return {"budget": QUORUM_SAFE, "noise_variant": None, "settings": None}
+        header = _plan_header(cls, opening.variant)
+        if header is None:
+            return {}
+        return {"budget": header.budget, "noise_variant": None, "settings": dict(header.settings)}
 
-    def unless_planned(free: st.SearchStrategy[Any], read: Callable[[Schedule], object]) -> st.SearchStrategy[Any]:
-        return headers.flatmap(lambda header: free if header is None else st.just(read(header)))
+    opening = openings(partial(_may_follow, cls))
+    plans = st.shared(opening.map(plan_arguments))
+
+    def unless_planned(name: str, free: st.SearchStrategy[Any]) -> st.SearchStrategy[Any]:
+        return plans.flatmap(lambda planned: st.just(planned[name]) if planned else free)
 
     budgets = st.sampled_from([cls.budget] if cls.budget else BUDGETS)
     settings = st.fixed_dictionaries({name: st.sampled_from(list(values)) for name, values in cls.scenario.settings.items()})
     noise_variants = st.booleans().flatmap(lambda noisy: uniform_integers() if noisy else st.none())
     return initialize(
-        budget=unless_planned(budgets, lambda header: header.budget),
-        noise_variant=unless_planned(noise_variants, lambda _header: None),
-        settings=unless_planned(settings, lambda header: dict(header.settings)),
-        variant=variant,
+        budget=unless_planned("budget", budgets),
+        noise_variant=unless_planned("noise_variant", noise_variants),
+        settings=unless_planned("settings", settings),
+        schedule=opening.map(lambda drawn: drawn.schedule),
+        variant=opening.map(lambda drawn: drawn.variant),
     )(ClusterMachine.start)
+
+
+def _may_follow(cls: type[ClusterMachine], number: int) -> bool:
+    if _is_long(cls.scenario, number) and not _is_generated(cls.run_long):
+        return False
+    return _is_generated(cls.follow_schedule)
+
+
+def _has_user_rules(cls: type[ClusterMachine]) -> bool:
+    return not all(_is_generated(getattr(cls, name, None)) for name, _ in list_rule_signatures(cls))
+
+
+def _is_plain(cls: type[ClusterMachine]) -> bool:
+    """Return True if no code of the user's would run beside a schedule, and no rule is removed."""
+    names = [name for base in cls.__mro__ if base not in ClusterMachine.__mro__ for name in vars(base)]
+    for name in names:
+        member = getattr(cls, name, None)
+        is_override = isfunction(getattr(ClusterMachine, name, None))
+        if (is_override or is_rule_or_invariant(member)) and not _is_standard(cls, name):
+            return False
+    return cls._followed_scenario is cls.scenario
+
+
+def _restrict_to_standard_rules(cls: type[ClusterMachine]) -> type[Scenario]:
+    kinds, operations = _create_drawer(cls).kinds, _list_standard_operations(cls)
+    has_all_kinds = kinds == list(fault_mix(cls.scenario, cls.mutant))
+    has_all_calls = all(name in operations for name, spec in cls.scenario.mutant(cls.mutant).operations().items() if spec.weight > 0)
+    if has_all_kinds and has_all_calls and _is_standard(cls, "inject_background"):
+        return cls.scenario
+    return restrict_scenario(cls.scenario, cls.mutant, kinds, operations, extra_faults=hand_overs.name in _list_adding_nemeses(cls))
 
 
 def _is_generated(member: object) -> bool:
@@ -645,6 +752,8 @@ def _nemesis_rules(cls: type[ClusterMachine]) -> list[Callable[..., Any]]:
         players = st.deferred(lambda: st.sampled_from([hand_overs.name] * _DIRECTOR_WEIGHT + _list_rehearsed(drawer.make_context(0))))
         hand_over = rule(phases=PHASES, variant=SEEDS, nemesis=players)(ClusterMachine.hand_over)
         rules.append(precondition(ClusterMachine._may_hand_over)(hand_over))
+        if all(_is_standard(cls, name) for name in ("start", "inject_at", "hand_over")):
+            rules.append(precondition(ClusterMachine._has_actions_left)(rule(actions=schedule_parts())(ClusterMachine.follow_schedule)))
     return rules
 
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from math import inf
 from random import Random
-from typing import Any, TypeAlias
+from typing import Any, NamedTuple, TypeAlias
 
 from hypothesis import reject
 from hypothesis import strategies as st
@@ -23,20 +23,23 @@ from ..properties.history import Value
 from ..sim.fault import Fault
 from ..sim.scenario import OperationSpec, Scenario
 from ..sim.scenario.placeholders import fill_keys
-from ..sim.schedule import Boundary, Inject, Schedule
+from ..sim.schedule import Action, Boundary, Inject, Schedule
 from .hypothesis_adapter import ForcedInteger, WeightedStrategy, draw_now
+from .schedule_strategy import KEEP
 from .stateful import MachineRun
 
 __all__ = [
     "NUMBERS",
     "FaultDrawer",
     "Injection",
+    "Opening",
     "draw_noisy_header",
     "keys",
     "measure",
     "nested_keys",
+    "openings",
+    "schedule_parts",
     "skip_repeated_simplest",
-    "variants",
 ]
 
 Injection: TypeAlias = tuple[Fault, Boundary | None]
@@ -45,6 +48,7 @@ Injection: TypeAlias = tuple[Fault, Boundary | None]
 SEEDS = st.integers(0, 2**16)
 NUMBERS = 10_000
 """The remainder of a variant by this is the number of its run."""
+_SEED_END = 2**63
 _DIGITS = st.shared(st.binary(min_size=4, max_size=4).map(int.from_bytes))
 AFTER_READ_BACK = 0.1
 """The share of single faults that wait for the read-back, if the scenario has one."""
@@ -64,16 +68,33 @@ def draw_noisy_header(scenario: type[Scenario], mutant: str | None, seed: int) -
     return drawn.replace(actions=(), calm_at=0.0, until_return=False, keeps_fault=False, servers=())
 
 
-def variants() -> st.SearchStrategy[int]:
-    """Return a strategy for the variant of a run: random digits, and then the run's number.  Its draws in one run give the same value."""
+class Opening(NamedTuple):
+    """The `variant` and the `schedule` with which a run starts.  See `ClusterMachine.start`."""
 
-    def build(draw: Callable[..., Any], _draw_boolean: Callable[[float], bool]) -> int:
+    variant: int
+    schedule: tuple[int, int] | None
+
+
+def openings(may_follow: Callable[[int], bool]) -> st.SearchStrategy[Opening]:
+    """Return a strategy whose draws in one run give the same value.  `may_follow` takes the number of a schedule."""
+
+    def build(draw: Callable[..., Any], _draw_boolean: Callable[[float], bool]) -> Opening:
         search = draw(st.runner())._machine_run or MachineRun()
-        digits: int = draw(_DIGITS)
-        number: int = draw(ForcedInteger(NUMBERS, None if search.number is None else search.number % NUMBERS))
-        return digits * NUMBERS + number
+        digits = draw(_DIGITS)
+        planned: tuple[int | None, ...] = (None, None, None)
+        if search.plan is not None and search.progress is not None:
+            planned = (int(search.plan.follows), search.progress.config.seed % _SEED_END, search.plan.number)
+        follows, seed, number = [draw(ForcedInteger(end, value)) for end, value in zip((2, _SEED_END, _SEED_END), planned, strict=True)]
+        if follows and may_follow(number):
+            return Opening(digits * NUMBERS, (seed, number))
+        return Opening(digits * NUMBERS + number % NUMBERS, None)
 
     return st.shared(_Built(build))
+
+
+def schedule_parts() -> st.SearchStrategy[list[Action]]:
+    """Return a strategy for the next actions of the schedule that a run follows.  Shrinking deletes some of them."""
+    return _Built(lambda draw, draw_boolean: draw(st.runner())._follower.take_part(partial(draw_boolean, KEEP)))
 
 
 def skip_repeated_simplest(search: MachineRun) -> None:

@@ -141,7 +141,7 @@ def prefer_rules(machine: RuleBasedStateMachine, groups: Sequence[Sequence[str]]
 
 def run_invariants(machine: RuleBasedStateMachine) -> None:
     """Run the invariants whose preconditions hold.  As in Hypothesis, they wait for the `@initialize` rules."""
-    if machine._initialize_rules_to_run:
+    if machine._initialize_rules_to_run and hypothesis.currently_in_test_context():  # pasted steps leave the list as it is
         return
     for each in machine.invariants:
         if all(holds(machine) for holds in each.preconditions):

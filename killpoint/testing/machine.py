@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import inspect
-from collections import deque
 from typing import ClassVar
 
-import msgspec
 from hypothesis import strategies as st
 from hypothesis.stateful import initialize, rule
 
@@ -16,10 +14,10 @@ from ..explore.support.options import current
 from ..report.campaigns.stats import Tally
 from ..report.formatting import format_count
 from ..sim.scenario import Scenario
-from ..sim.schedule import Action
 from .base_machine import BaseMachine
 from .cluster import Cluster
 from .errors import NotDeterministicError, NothingSucceededError, PropertyFailedError
+from .following import Follower
 from .hypothesis_adapter import is_rule_or_invariant, run_invariants
 from .schedule_strategy import GeneratedSchedules
 
@@ -80,21 +78,17 @@ class ScenarioMachine(BaseMachine):
     def begin(self, schedule: _Drawn) -> None:
         """Start the cluster under a generated schedule."""
         drawn, self._nemeses, _ = schedule.generated
-        self._actions: deque[Action] = deque(drawn.actions)
-        self._delay = 0.0
         self._open(Cluster.from_schedule(self.scenario, drawn.replace(actions=())), simplest=schedule.simplest)
-        self.cluster._reserve_unique(*drawn.actions)
+        self._follower = Follower(self.cluster, schedule.generated)
 
     @rule()  # type: ignore[untyped-decorator, unused-ignore]
     def act(self) -> None:
         """Apply the next action of the schedule.  Time that the user's rules have taken delays the rest of the schedule."""
-        if self._actions:
-            action = self._actions.popleft()
-            self._delay = max(self._delay, self.cluster.now - action.at)
-            self.cluster._apply(msgspec.structs.replace(action, at=max(round(action.at + self._delay, 6), self.cluster.now)))
+        if self._follower.remaining:
+            self._follower.apply(self._follower.remaining.popleft())
 
     def _complete_example(self) -> None:
-        while self._actions:
+        while self._follower.remaining:
             self.act()
             run_invariants(self)
 

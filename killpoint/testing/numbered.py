@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from hypothesis import Verbosity
 
 from ..explore.campaign.loop import search
+from ..explore.catalog import reference_to
 from ..report.formatting import format_count
 from ..sim.record import Record
 from .progress import Progress, events_of
@@ -22,8 +23,8 @@ if TYPE_CHECKING:
 __all__ = ["explore_numbered"]
 
 
-def explore_numbered(kind: type[BaseMachine], progress: Progress) -> Record | None:
-    """Run schedules until the configuration is satisfied.  Return the first failing run, or None."""
+def explore_numbered(kind: type[BaseMachine], progress: Progress, only: int | None = None) -> Record | None:
+    """Run schedules until the configuration is satisfied, or `only` the one with that number.  Return the first failing run, or None."""
     config = progress.config
     previous = time.perf_counter()
 
@@ -40,12 +41,13 @@ def explore_numbered(kind: type[BaseMachine], progress: Progress) -> Record | No
     return search(
         kind.scenario,
         seed=config.seed,
-        examples=config.most,
+        first=only or 0,
+        examples=config.most if only is None else only + 1,
         mutant=kind.mutant,
         budget=kind.budget,
         nemesis=kind.chosen_nemesis(),
-        max_actions=config.max_actions,
-        reference=kind.reference,
+        max_actions=config.max_actions if only is None else None,  # a whole schedule is one step of a `ClusterMachine`
+        reference=reference_to(kind.scenario),
         each=count,
         stop=lambda: config.is_enough(progress.tally.schedules, progress.seconds),
     )

@@ -16,11 +16,11 @@ from ..sim.scenario import Scenario
 from ..sim.schedule import Noise, drop_needless_keys, pin_choices
 from .hypothesis_adapter import WeightedStrategy
 
-__all__ = ["GeneratedSchedules", "uniform_integers"]
+__all__ = ["KEEP", "GeneratedSchedules", "uniform_integers"]
 
 _T = TypeVar("_T")
 
-_KEEP = 1 - 2**-24
+KEEP = 1 - 2**-24
 """The probability of keeping an action.  The choice exists only so that Hypothesis's shrinker can flip it."""
 
 
@@ -51,6 +51,6 @@ class GeneratedSchedules(WeightedStrategy[_T]):
         schedule, nemeses, _ = generate_named(
             self._scenario, 0, number, mutant=self._mutant, budget=self._budget, nemesis=self._nemesis, arguments=argument
         )
-        noise = schedule.noise if draw_boolean(_KEEP) else Noise()
-        actions = drop_needless_keys(action for action in pin_choices(schedule.actions) if draw_boolean(_KEEP))
+        noise = schedule.noise if draw_boolean(KEEP) else Noise()
+        actions = drop_needless_keys(action for action in pin_choices(schedule.actions) if draw_boolean(KEEP))
         return self._wrap(Generated(schedule.replace(noise=noise, actions=actions), nemeses), simplest=not number)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import warnings
+from collections.abc import Collection
 
 import msgspec
 
@@ -17,6 +18,7 @@ from ..sim.record import Record
 from ..sim.scenario import Scenario
 from .doubts import UNDECIDED, list_failing, make_doubt_error, note_doubts
 from .errors import KillpointWarning
+from .observed_names import check_sought_names, list_observed_names
 
 __all__ = ["note_undecided", "report_script_doubts"]
 
@@ -31,14 +33,18 @@ def note_undecided(record: Record, scenario: type[Scenario], options: ExploreOpt
     note_doubts(options, [doubt for doubt in _count(record, scenario).doubts if doubt.code in UNDECIDED])
 
 
-def report_script_doubts(record: Record, scenario: type[Scenario], options: ExploreOptions) -> None:
+def report_script_doubts(record: Record, scenario: type[Scenario], options: ExploreOptions, sought: Collection[str] = ()) -> None:
     """Name the doubts of a finished script: in pytest's summary, or else as a `KillpointWarning`.
+
+    `sought` holds the names that the script has passed to `find`.
 
     Raises:
         AssertionError: A doubt voids a check, or the test is strict.
     """
     tally = _count(record, scenario)
     doubts = _select(tally)
+    if "name-never-reported" not in tally.waive:
+        doubts += check_sought_names(sought, list_observed_names(record))
     if failing := list_failing(doubts, options):
         raise make_doubt_error(failing)
     if options.clusters is None:

@@ -12,7 +12,7 @@ from binascii import crc32
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 import hypothesis
 from hypothesis import HealthCheck, Phase, settings
@@ -27,12 +27,13 @@ from ..sim.schedule import Schedule
 from .config import Config
 from .errors import is_failure
 from .hypothesis_adapter import StaleStepsError, limit_shrinking, list_rule_signatures, repeat_steps, take_blob, use_seed
+from .numbered import explore_numbered
 from .progress import Progress
 
 if TYPE_CHECKING:
     from .base_machine import BaseMachine
 
-__all__ = ["STEPS", "MachineRun", "StepsFailure", "UnshrunkFailure", "explore_stateful", "replay_steps"]
+__all__ = ["STEPS", "MachineRun", "RunPlan", "StepsFailure", "UnshrunkFailure", "explore_stateful", "replay_steps"]
 
 __tracebackhide__ = True  # pytest shows the user's frames only
 
@@ -54,6 +55,20 @@ class UnshrunkFailure(BaseException):
         self.record = record
 
 
+class RunPlan(NamedTuple):
+    """The part of a run that Hypothesis does not choose.
+
+    Attributes:
+        number: The number of the schedule that the run follows, or else the count of the earlier runs.
+        follows: Whether the run follows a schedule of `explore`.
+        steps: The most steps, or None for Hypothesis's default.  With 0, the machine has nothing to add to the schedule.
+    """
+
+    number: int
+    follows: bool = False
+    steps: int | None = None
+
+
 @dataclass
 class MachineRun:
     """The link between a test and the machine instances that Hypothesis creates for it."""
@@ -61,8 +76,8 @@ class MachineRun:
     progress: Progress | None = None
     """Counts the runs until the first failure.  Runs that only shrink are not counted."""
     batch: int = 0
-    number: int | None = None
-    """The number of the batch's only run, or None if Hypothesis draws the numbers."""
+    plan: RunPlan | None = None
+    """The plan of the batch's only run, or None if Hypothesis draws the plans."""
     failing: Record | Schedule | None = None
     """The latest failing run.  Hypothesis runs its smallest example last."""
     shrinks_itself: bool = False
@@ -97,23 +112,29 @@ def _run_batches(kind: type[BaseMachine], progress: Progress, state: MachineRun)
     config = progress.config
     while not config.is_enough(progress.tally.schedules, progress.seconds):
         done = progress.tally.schedules
-        state.number = None
+        state.plan = None
         if progress.statistics.has_targets:
             size = min(TARGETED_BATCH, config.most - done)
         elif kind._plans_runs():
             size = 1
-            state.number = done or None  # the first batch may repeat examples from the database, which have their own numbers
+            if done:  # the first batch may repeat examples from the database, which have their own plans
+                state.plan = kind._plan_run(done)
         else:
             size = min(BATCH, config.most - done)
         progress.batch_end = done + size
+        if state.plan is not None and state.plan.steps == 0:
+            record = explore_numbered(kind, progress, state.plan.number)
+            if record is not None:
+                return record
+            continue
         skipped = {Phase.explain}
         if state.batch or not config.reuses_database:
             skipped.add(Phase.reuse)
         if not read_shrink_limit():
             skipped.add(Phase.shrink)
         chosen = _settings(config, skipped, max_examples=size, database=config.database)
-        if state.number is not None and config.max_actions is None:
-            chosen = settings(chosen, stateful_step_count=kind._limit_steps(state.number) or chosen.stateful_step_count)
+        if state.plan is not None and config.max_actions is None:
+            chosen = settings(chosen, stateful_step_count=state.plan.steps or chosen.stateful_step_count)
         seed = keyed_integer(config.seed, "batch", state.batch)
         try:
             with progress.statistics.collect(), _limit_shrinking(), use_seed(kind, seed):

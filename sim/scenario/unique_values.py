@@ -13,7 +13,7 @@ from . import OperationSpec, Unique
 from .nested_values import map_leaves
 from .placeholders import fill_keys, find_layout
 
-__all__ = ["count_unused", "has_unique", "map_unique", "number_in_order", "renew_unique"]
+__all__ = ["count_unused", "has_unique", "map_unique", "number_in_order", "renew_unique", "renumber_action"]
 
 
 def has_unique(spec: OperationSpec) -> bool:
@@ -72,20 +72,21 @@ def number_in_order(operations: Mapping[str, OperationSpec], actions: Sequence[A
     if not all(find_layout(source).explains(value) for source, value in _list_arguments(operations, actions)):
         return tuple(actions)
     numbers = count(1)
+    return tuple(renumber_action(operations, action, numbers) for action in actions)
+
+
+def renumber_action(operations: Mapping[str, OperationSpec], action: Action, numbers: Iterator[int]) -> Action:
+    """Return an action with the next numbers in the `unique` values of its calls."""
 
     def renumber(call: Call) -> Call:
         return replace(call, arguments=renew_unique(operations[call.operation], call.arguments, numbers))
 
-    numbered: list[Action] = []
-    for action in actions:
-        if isinstance(action, Call):
-            numbered.append(renumber(action))
-        elif isinstance(action.boundary, Trigger):
-            calls = tuple(map(renumber, action.boundary.calls))
-            numbered.append(replace(action, boundary=replace(action.boundary, calls=calls)))
-        else:
-            numbered.append(action)
-    return tuple(numbered)
+    if isinstance(action, Call):
+        return renumber(action)
+    if isinstance(action.boundary, Trigger):
+        calls = tuple(map(renumber, action.boundary.calls))
+        return replace(action, boundary=replace(action.boundary, calls=calls))
+    return action
 
 
 def _list_arguments(operations: Mapping[str, OperationSpec], actions: Iterable[Action]) -> Iterator[tuple[object, Value]]:

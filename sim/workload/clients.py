@@ -203,6 +203,8 @@ class Clients:
                 ended = await execute_operation(self._scenario, spec, host, arguments, limit, engine.timeout_type, is_abandoned)
             if client.machine.handle is not handle:  # the client was killed
                 return
+            if ended[2] == "timed out" and handle is not None and (sender := handle.find_unread_sender(invoke.time)):
+                ended = INFO, None, f"timed out with an unread message from {sender}; answer a request with message.reply(), not send()"
             for doubt in calls.doubts.values():
                 self._world.event_log.add_doubt(doubt)
             if not self._finish_call(client, spec, invoke, *revise_outcome(ended, calls)):

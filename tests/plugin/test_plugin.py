@@ -265,7 +265,7 @@ def test_a_passing_test_shows_vacuity_warnings(project: pytest.Pytester) -> None
     vacuous = r"warning \[write-never-ok\]: test_example\.py::TestRefused: No ask was ok of \d+\."
     assert re.search(vacuous, result.stdout.str())
     told = [r".*::TestRefused: 2 schedules, \d+ virtual seconds, 0 faults injected", r"    ask 0 of \d+ ok, think (\d+) of \1 ok"]
-    result.stdout.re_match_lines([told[0], r"    longest history \d+ calls?$", "note: "], consecutive=True)
+    result.stdout.re_match_lines([told[0], "    Checked: NoCrash", r"    longest history \d+ calls?$", "note: "], consecutive=True)
     project.runpytest_inprocess("--killpoint-examples=2", "--killpoint-seed=1", "-v").stdout.re_match_lines(told, consecutive=True)
     quiet = project.runpytest_inprocess("--killpoint-examples=2", "--killpoint-seed=1", "-q").stdout.str()
     assert re.search(vacuous, quiet)
@@ -424,6 +424,18 @@ def test_a_plugin_that_cannot_load_stops_only_sessions_that_use_killpoint(projec
     stopped = project.run(*start, "test_example.py")
     assert stopped.ret == pytest.ExitCode.USAGE_ERROR
     assert reason in stopped.stderr.str()
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize(
+    ("use", "warns"),
+    [("", True), ("Rules.TestCase.settings = None", True), ("TestRules = Rules.TestCase", False), ("def test_it(): print(Rules)", False)],
+)
+def test_a_machine_that_nothing_runs_is_named(project: pytest.Pytester, use: str, warns: bool) -> None:
+    project.makepyfile(test_example=f"{EXAMPLE}\nRules = machine(ReplicatedRegister)\n{use}\n")
+    result = project.runpytest_inprocess("--collect-only", "-Werror::killpoint.KillpointWarning")
+    assert result.ret == 0
+    assert ("add `TestRules = Rules.TestCase`" in result.stdout.str()) == warns
 
 
 def test_odd_properties_and_exceptions_of_other_tests_are_left_alone(project: pytest.Pytester) -> None:

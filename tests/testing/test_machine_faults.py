@@ -88,10 +88,10 @@ class Steps(ClusterMachine):
     scenario = Store
 
 
-def explore(kind, examples, *, steps=20, shrinks=False):
+def explore(kind, examples, *, steps=20, shrinks=False, seed=1):
     phases = [Phase.generate, Phase.shrink] if shrinks else [Phase.generate]
     kind.TestCase.settings = settings(settings.get_profile("default"), database=None, stateful_step_count=steps, phases=phases)
-    options = ExploreOptions(seed=1, examples=examples)
+    options = ExploreOptions(seed=seed, examples=examples)
     with use(options):
         kind.TestCase("runTest").runTest()
     return options.notes
@@ -116,7 +116,7 @@ def test_a_hand_over_finds_a_crash_during_recovery_and_is_shrunk_and_saved_as_or
         inject_at = inject_background = None
 
     with pytest.raises(PropertyFailedError, match="Linearizable") as caught:
-        explore(Planted, 500, steps=3, shrinks=True)
+        explore(Planted, 500, steps=3, shrinks=True, seed=2)
     steps = [line for line in str(caught.value).splitlines() if line.startswith("state.")]
     assert len(steps) <= 4
     assert any(step.startswith("state.hand_over(") for step in steps)
@@ -130,7 +130,7 @@ def test_a_hand_over_finds_a_crash_during_recovery_and_is_shrunk_and_saved_as_or
     assert "Shrunk from" in str(caught.value)
 
     with pytest.raises(PropertyFailedError) as again:
-        explore(Planted, 500, steps=3, shrinks=True)
+        explore(Planted, 500, steps=3, shrinks=True, seed=2)
     assert again.value.path.samefile(caught.value.path)
     assert [line for line in str(again.value).splitlines() if line.startswith("state.")] == steps
     assert again.value.record.digest == caught.value.record.digest

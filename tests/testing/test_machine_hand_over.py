@@ -70,6 +70,7 @@ def test_a_machine_finds_a_deep_bug_whose_schedule_passes_without_it():
     class Planted(ClusterMachine):
         scenario = Paxos
         mutant = "learns-any-ballot"
+        follow_schedule = None
 
     Planted.TestCase.settings = settings(database=None, phases=[Phase.generate])
     with use(ExploreOptions(seed=1, examples=300)), pytest.raises(PropertyFailedError, match=r"state\.hand_over\(") as caught:

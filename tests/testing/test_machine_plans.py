@@ -21,7 +21,11 @@ def explore(kind, examples, seed_source="killpoint", **values):
         kind.TestCase("runTest").runTest()
 
 
-def watch(system, examples, base=ClusterMachine, **values):
+class Free(ClusterMachine):
+    follow_schedule = None
+
+
+def watch(system, examples, base=Free, **values):
     """Return the finished machine of each run of a search."""
     runs = []
 
@@ -77,7 +81,7 @@ def test_the_run_with_lagging_hosts_has_the_budget_and_the_settings_that_it_need
         settings = {"snapshot_every": tuple(range(100, 0, -1))}  # noqa: RUF012
         liveness = (Available(within=30),)
 
-    runs = watch(Promising, 11, stateful_step_count=2)
+    runs = watch(Promising, 11, ClusterMachine, stateful_step_count=2)
     assert [number for number, state in enumerate(runs) if "lasting-fault" in state._nemeses] == [6, 10]
     assert (runs[10].header.budget, runs[10].header.settings) == ("quorum-safe", {"snapshot_every": 1})
 
@@ -96,7 +100,7 @@ def test_a_machine_with_its_own_start_runs_all_examples_and_hands_over():
 
 @pytest.mark.medium
 def test_the_example_database_repeats_a_failure_with_its_number(tmp_path, monkeypatch):
-    class Late(ClusterMachine):
+    class Late(Free):
         scenario = Correct
 
         @invariant()

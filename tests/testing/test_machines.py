@@ -70,6 +70,7 @@ class Watched(machine(Correct)):
 
 class StaleSteps(ClusterMachine):
     scenario = StaleReads
+    follow_schedule = None
 
 
 class InterruptedTestError(BaseException):
@@ -355,10 +356,10 @@ def test_the_rules_follow_the_scenario_and_can_be_removed():
         scenario = type("Clocks", (Forgetful,), {"faults": faults.kills() | faults.clocks(), "waive": ["never-written"]})
         call_write = None
 
-    drawn = {"inject_at", "inject_background", "hand_over", "run_long"}
+    drawn = {"inject_at", "inject_background", "hand_over", "run_long", "follow_schedule"}
     assert rules_of(Steps) == {"advance", "call_read", "call_write", "pause", "resume", "partition", "heal", *drawn}
     assert rules_of(Other) == {"advance", "call_read", "kill", "kill_at", "restart", "inject", *drawn}
-    assert rules_of(type("Earlier", (Steps,), {"inject_chain": None})) == rules_of(Steps) - {"hand_over", "run_long"}
+    assert rules_of(type("Earlier", (Steps,), {"inject_chain": None})) == rules_of(Steps) - {"hand_over", "run_long", "follow_schedule"}
     assert "clock-" in run_test(Other, examples=10)["struck"]
 
 

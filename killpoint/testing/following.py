@@ -1,0 +1,92 @@
+"""Let a state machine follow a numbered schedule of `explore`, with its own rules and invariants between the actions.
+
+Rules that are picked one by one seldom put a crash between a write and its sync, and seldom read that write afterwards.  The nemeses do.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Collection, Sequence
+from functools import lru_cache
+from itertools import count
+from math import ceil
+from typing import Any
+
+from msgspec.structs import replace
+
+from ..explore.generate import Generated, generate_named
+from ..explore.nemeses.default import LONG
+from ..explore.nemeses.kinds import Kind
+from ..explore.nemeses.selection import is_built_in
+from ..sim.fault import FaultMix
+from ..sim.scenario import Scenario
+from ..sim.scenario.unique_values import renumber_action
+from ..sim.schedule import Action, Load, pin_choices
+from .cluster import Cluster
+
+__all__ = ["Follower", "draw_followed", "restrict_scenario"]
+
+_PARTS = 4
+"""The parts into which a schedule is cut if rules may come between its actions."""
+
+
+class Follower:
+    """Applies the actions of a schedule to a cluster.  Time that rules take in between delays the remaining actions."""
+
+    def __init__(self, cluster: Cluster, generated: Generated, *, interleaves: bool = False) -> None:
+        actions = generated.schedule.actions
+        self._cluster = cluster
+        self._delay = 0.0
+        self.remaining = deque(pin_choices(actions))  # rules and shrinking change the positions
+        has_load = any(isinstance(action, Load) for action in actions)
+        self.interleaves = interleaves and not has_load  # a load keeps the clients busy, so a rule could not call
+        self._part = ceil(len(actions) / _PARTS) if self.interleaves else len(actions)
+        self._may_renumber = all(map(is_built_in, generated.nemeses))  # a user's nemesis may use a value in another call
+        if not self._may_renumber:
+            cluster._reserve_unique(*actions)
+        self._unique = cluster._unique
+        """The highest `unique` number, for as long as no rule has taken one."""
+
+    def take_part(self, keeps: Callable[[], bool]) -> list[Action]:
+        """Remove the next part from `remaining`, and return those of its actions for which `keeps` returns True."""
+        part = [self.remaining.popleft() for _ in range(min(self._part, len(self.remaining)))]
+        return [action for action in part if keeps()]
+
+    def apply(self, action: Action) -> None:
+        """Advance to the time of an action, and apply it."""
+        cluster = self._cluster
+        now = cluster.now
+        self._delay = max(self._delay, now - action.at)
+        if self._delay:
+            action = replace(action, at=max(round(action.at + self._delay, 6), now))
+        is_overtaken = cluster._unique != self._unique
+        if is_overtaken and self._may_renumber:  # `unique` values rise with time
+            action = renumber_action(cluster._session.operations, action, count(cluster._unique + 1))
+        cluster._reserve_unique(action)
+        if not is_overtaken:
+            self._unique = cluster._unique
+        cluster._apply(action)
+
+
+@lru_cache(maxsize=1)  # Hypothesis asks for the same schedule in each attempt to shrink, and drawing it can cost a run
+def draw_followed(scenario: Any, mutant: str | None, budget: str | None, seed: int, number: int) -> Generated:
+    """Return schedule `number` of a seed, without its run."""
+    schedule, nemeses, _ = generate_named(scenario, seed, number, mutant=mutant, budget=budget)
+    if LONG in nemeses:  # only the drawn run is known to need no time to catch up
+        schedule = schedule.replace(catch_up=True)
+    return Generated(schedule, nemeses)
+
+
+def restrict_scenario(
+    scenario: type[Scenario], mutant: str | None, kinds: Sequence[Kind], operations: Collection[str], *, extra_faults: bool
+) -> type[Scenario]:
+    """Return a scenario for which the built-in nemeses draw only these kinds of fault and these operations.  It includes the mutant."""
+    planted = scenario.mutant(mutant)
+    members: dict[str, object] = {"__module__": scenario.__module__, "__qualname__": scenario.__qualname__}
+    members["mutant"] = classmethod(lambda kind, _name: kind)
+    members["faults"] = FaultMix(kinds)
+    members["nemesis"] = None  # a user's nemesis may name any fault or operation
+    members["extra_faults"] = extra_faults
+    specs = {name: spec if name in operations else replace(spec, weight=0.0) for name, spec in planted.operations().items()}
+    members["operations"] = classmethod(lambda _kind: dict(specs))
+    return type(scenario.__name__, (planted,), members)

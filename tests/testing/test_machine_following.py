@@ -1,0 +1,145 @@
+"""A `ClusterMachine` follows the schedules of `explore`, and names the usual mistakes in rules."""
+
+from contextlib import suppress
+
+import pytest
+from hypothesis import Phase, settings
+from hypothesis.stateful import invariant, rule
+from small_systems import Correct
+
+import killpoint
+from killpoint import Cluster, ClusterMachine, Scenario, ScenarioError, Unknown, faults, operation
+from killpoint.explore.campaign import search
+from killpoint.explore.support.options import ExploreOptions, use
+from killpoint.sim.session import run
+from killpoint.testing.progress import Progress
+
+pytestmark = pytest.mark.medium
+
+
+@pytest.fixture
+def records(monkeypatch):
+    found, add = [], Progress.add
+    monkeypatch.setattr(Progress, "add", lambda self, record: (found.append(record), add(self, record)))
+    return found
+
+
+def explore(kind, examples, *phases):
+    kind.TestCase.settings = settings(database=None, phases=[Phase.generate, *phases])
+    options = ExploreOptions(seed=1, seed_source="killpoint", examples=examples)
+    with use(options):
+        kind.TestCase("runTest").runTest()
+    return options.notes
+
+
+class Plain(ClusterMachine):
+    scenario = Correct
+
+
+class Watched(Plain):
+    @invariant()
+    def time_is_not_negative(self):
+        assert self.cluster.now >= 0
+
+
+@pytest.mark.parametrize("kind", [Plain, Watched])
+def test_most_runs_are_those_of_a_search_with_the_same_seed(kind, records):
+    digests = []
+    search(Correct, seed=1, examples=12, each=lambda _, record: digests.append(record.digest))
+    explore(kind, 14)
+    assert [record.digest for number, record in enumerate(records) if number not in (0, 6)] == digests
+
+
+def test_rules_come_between_the_actions_and_unique_values_keep_rising(records):
+    interleaved = []
+
+    class Writing(Plain):
+        @rule()
+        def write(self):
+            interleaved.append(self._has_actions_left())
+            with suppress(Unknown):
+                self.cluster.call("write")
+
+    explore(Writing, 14)
+    assert any(interleaved)
+    for record in records:
+        values = [each.argument for each in record.history.operations if each.function == "write"]
+        assert values == sorted(set(values))
+        assert run(record.schedule, Correct).digest == record.digest
+
+
+def test_an_invariant_sees_a_passing_fault_and_its_shrunk_steps_can_be_pasted(monkeypatch):
+    class Nervous(Plain):
+        @invariant()
+        def no_link_is_cut(self):
+            assert not self.cluster.cuts, "a cut"
+
+    monkeypatch.setenv("KILLPOINT_SHRINKING", "60")
+    with pytest.raises(AssertionError, match="a cut") as caught:
+        explore(Nervous, 6, Phase.shrink)
+    notes = "\n".join(caught.value.__notes__)
+    steps = notes[notes.index("state = ") : notes.index("state.teardown()")]
+    assert "follow_schedule" in steps
+    assert steps.count("Inject(") == 1
+    with pytest.raises(AssertionError, match="a cut"):
+        exec(steps, {**vars(faults), "Inject": killpoint.Inject, "Call": killpoint.Call, "Nervous": Nervous})
+
+
+def test_an_init_that_forgets_its_base_is_named():
+    class Forgetful(Plain):
+        def __init__(self):
+            self.model = {}
+
+    with pytest.raises(ScenarioError, match=r"Forgetful.__init__ .* call super\(\).__init__\(\)"):
+        explore(Forgetful, 1)
+
+
+def test_an_uncaught_unknown_gets_its_remedy():
+    class Careless(Plain):
+        @rule()
+        def read(self):
+            self.pause("n1")
+            self.cluster.call("read")
+
+    with pytest.raises(Unknown, match=r"read\(\) did not catch Unknown.*suppress"):
+        explore(Careless, 20)
+
+
+async def answer_by_send(host):
+    host.observe(role="leader")
+    while True:
+        message = await host.receive()
+        if message.body == "send":
+            host.send(message.sender, "pong")
+        elif message.body == "reply":
+            message.reply("pong")
+
+
+class Pings(Scenario):
+    hosts = {"db": answer_by_send}  # noqa: RUF012
+
+    @operation(how=["reply"])
+    async def ping(self, client, how):
+        return await client.request("db", how, timeout=1.0)
+
+
+def test_a_name_that_no_host_observes_is_a_doubt():
+    class Misspelt(ClusterMachine):
+        scenario = Pings
+
+        @invariant()
+        def at_most_one_leader(self):
+            assert len(self.cluster.find(rol="leader") + self.cluster.find(role="follower")) <= 1
+
+    doubts = explore(Misspelt, 4)["doubts"]
+    assert "find(rol=...)" in doubts
+    assert "find(role=...)" not in doubts
+
+
+def test_only_a_request_that_is_answered_by_send_gets_that_advice():
+    cluster = Cluster(Pings)
+    with pytest.raises(Unknown, match=r"unread message from db; .*reply\(\)"):
+        cluster.call("ping", "send")
+    with pytest.raises(Unknown, match=r"^timed out$"):
+        cluster.call("ping", "ignore")
+    cluster.close()
