@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from ...sim.processes import find_process_hosts
 from ...sim.record import Record, Strike
 from ...sim.scenario import Scenario
-from ...sim.schedule import Inject, Schedule, drop_needless_keys, pin_choices
+from ...sim.schedule import Call, Inject, Schedule, drop_needless_keys, pin_choices
 from ...sim.session import LINGER, run
 from ..nemeses.context import find_contract
 
@@ -97,7 +97,11 @@ def _shift_from(schedule: Schedule, position: int, seconds: float) -> tuple[str,
 
 
 def _move(schedule: Schedule, shifts: Mapping[int, float]) -> Schedule:
+    """Return the schedule with shifted actions, or unchanged if a call would overtake another.  `unique` values must keep rising."""
     actions = list(schedule.actions)
     for position, seconds in shifts.items():
         actions[position] = replace(actions[position], at=max(round(actions[position].at + seconds, 9), 0.0))
+    times = [action.at for action in actions if isinstance(action, Call)]
+    if times != sorted(times):
+        return schedule
     return schedule.replace(actions=tuple(sorted(actions, key=lambda action: action.at)))

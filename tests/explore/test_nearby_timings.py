@@ -6,6 +6,7 @@ import pytest
 import trio
 
 from killpoint import Call, Inject, Scenario, faults, operation
+from killpoint.explore.findings.nearby import list_nearby
 from killpoint.explore.findings.regressions import saved_failures
 from killpoint.explore.storage.schedule_files import save
 from killpoint.sim import codec
@@ -73,3 +74,10 @@ def test_a_nearby_failure_that_cannot_be_saved_is_still_reported(tmp_path):
     saved = replay(tmp_path, delay=0.001)
     assert saved.record.failure
     assert "cannot be saved" in saved.notice
+
+
+def test_calls_keep_their_order_so_that_unique_values_still_rise():
+    scenario = make_scenario(fixed=True)
+    actions = (Call(0.1, "c1", "work"), TIMED, Call(0.105, "c2", "work"))
+    nearby = list_nearby(run(Schedule("Locking", 0, actions), scenario), scenario)
+    assert {tuple(each.client for each in schedule.actions if isinstance(each, Call)) for _, schedule in nearby} == {("c1", "c2")}
