@@ -548,8 +548,7 @@ def _make_lasting_context(cls: type[ClusterMachine], variant: int) -> Context | 
     if earlier is None or not list_promises(scenario):
         return None
     drawer = _create_drawer(cls)
-    drawn = [name for name, spec in scenario.operations().items() if spec.weight > 0]
-    if not drawer.kinds or drawn != list(_list_standard_operations(cls)):  # the check would bypass the user's rules
+    if not drawer.kinds or not _has_all_calls(cls):  # the check would bypass the user's rules
         return None
     ctx = drawer.make_context(variant)
     ctx.earlier = earlier % _LASTING_PLANS
@@ -594,7 +593,16 @@ def _start_rule(cls: type[ClusterMachine]) -> Callable[..., Any]:
 def _may_follow(cls: type[ClusterMachine], number: int) -> bool:
     if _is_long(cls.scenario, number) and not _is_generated(cls.run_long):
         return False
+    is_lasting = find_share(lasting_fault.name).count_earlier(cls.scenario, number) is not None
+    if is_lasting and list_promises(cls.scenario.mutant(cls.mutant)) and not _has_all_calls(cls):  # `Available` calls every operation
+        return False
     return _is_generated(cls.follow_schedule)
+
+
+def _has_all_calls(cls: type[ClusterMachine]) -> bool:
+    """Return True if the user has left the rule of every drawn operation alone."""
+    drawn = [name for name, spec in cls.scenario.mutant(cls.mutant).operations().items() if spec.weight > 0]
+    return drawn == list(_list_standard_operations(cls))
 
 
 def _has_user_rules(cls: type[ClusterMachine]) -> bool:
@@ -615,8 +623,7 @@ def _is_plain(cls: type[ClusterMachine]) -> bool:
 def _restrict_to_standard_rules(cls: type[ClusterMachine]) -> type[Scenario]:
     kinds, operations = _create_drawer(cls).kinds, _list_standard_operations(cls)
     has_all_kinds = kinds == list(fault_mix(cls.scenario, cls.mutant))
-    has_all_calls = all(name in operations for name, spec in cls.scenario.mutant(cls.mutant).operations().items() if spec.weight > 0)
-    if has_all_kinds and has_all_calls and _is_standard(cls, "inject_background"):
+    if has_all_kinds and _has_all_calls(cls) and _is_standard(cls, "inject_background"):
         return cls.scenario
     return restrict_scenario(cls.scenario, cls.mutant, kinds, operations, extra_faults=hand_overs.name in _list_adding_nemeses(cls))
 

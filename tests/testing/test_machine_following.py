@@ -11,6 +11,7 @@ import killpoint
 from killpoint import Cluster, ClusterMachine, Scenario, ScenarioError, Unknown, faults, operation
 from killpoint.explore.campaign import search
 from killpoint.explore.support.options import ExploreOptions, use
+from killpoint.properties import Available
 from killpoint.sim.session import run
 from killpoint.testing.progress import Progress
 
@@ -143,3 +144,16 @@ def test_only_a_request_that_is_answered_by_send_gets_that_advice():
     with pytest.raises(Unknown, match=r"^timed out$"):
         cluster.call("ping", "ignore")
     cluster.close()
+
+
+def test_the_check_of_availability_does_not_call_an_operation_whose_rule_is_removed(records):
+    class Promising(Correct):
+        liveness = (Available(within=30),)
+        waive = ("never-written",)
+
+    class Reading(ClusterMachine):
+        scenario = Promising
+        call_write = None
+
+    explore(Reading, 13)
+    assert {each.function for record in records for each in record.history.operations} == {"read"}
