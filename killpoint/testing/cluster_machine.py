@@ -268,7 +268,7 @@ class ClusterMachine(BaseMachine):
         self._open(cluster)
 
     def _start_following(self, seed: int, number: int, *, interleaves: bool) -> None:
-        drawn = draw_followed(self._followed_scenario, self.mutant, self.budget, seed, number)
+        drawn = draw_followed(self._followed_scenario, self.mutant, self.budget, seed, number)  # type: ignore[arg-type]  # hashable
         self._nemeses = drawn.nemeses
         self._open(Cluster.from_schedule(self.scenario, drawn.schedule.replace(actions=())))
         self._follower = Follower(self.cluster, drawn, interleaves=interleaves and _has_user_rules(type(self)))
