@@ -15,21 +15,22 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from .options import current
-from .user_modules import short_path
 
 __all__ = ["add_folders", "list_added_folders", "note_import_path", "restore_import_path"]
 
 _NOTE = "import path"
 """The key of the note in a schedule file.  It is stored, and cannot change."""
 
+_PROJECT_FILES = (".git", "pyproject.toml", "pytest.ini", "setup.cfg", "tox.ini")
+
 _added: set[str] = set()
 """The folders that this process has taken over from a test, and passes on to the files that it writes."""
 
 
 def list_added_folders() -> list[str]:
-    """Return the folders that a test has added to the import path.  Those below the working folder are relative."""
+    """Return the folders that a test has added to the import path.  Those in the project are relative."""
     if not current().node:
-        return [short_path(entry) for entry in sys.path if entry in _added]
+        return [_spell_folder(Path(entry)) for entry in sys.path if entry in _added]
     installed = [*map(sysconfig.get_path, ("stdlib", "scripts")), *site.getsitepackages(), site.getusersitepackages()]
     given = {Path(entry).absolute() for entry in os.environ.get("PYTHONPATH", "").split(os.pathsep) if entry}
     given.add(Path(sys.modules["killpoint"].__path__[0]).parent)  # an editable installation of Killpoint
@@ -38,8 +39,17 @@ def list_added_folders() -> list[str]:
         if folder in given or any(map(folder.is_relative_to, installed)):
             continue
         if os.access(folder, os.R_OK):
-            folders.append(short_path(folder))
+            folders.append(_spell_folder(folder))
     return folders
+
+
+def _spell_folder(folder: Path) -> str:
+    """Return a relative path for a folder of the project.  With an absolute one, a second checkout would replay the first one's code."""
+    here = Path.cwd()
+    roots = [root for root in here.parents if any(os.access(root / name, os.F_OK) for name in _PROJECT_FILES)]
+    if any(map(folder.is_relative_to, (here, *roots))):
+        return os.path.relpath(folder)
+    return str(folder)
 
 
 def note_import_path() -> dict[str, str]:
@@ -50,7 +60,7 @@ def note_import_path() -> dict[str, str]:
 
 def add_folders(folders: Iterable[Path]) -> None:
     """Put a test's folders first on the import path, as pytest does.  Leave out those that this machine lacks."""
-    entries = [str(folder.absolute()) for folder in folders if os.access(folder, os.R_OK)]
+    entries = [os.path.normpath(folder.absolute()) for folder in folders if os.access(folder, os.R_OK)]
     _added.update(entries)
     sys.path[:0] = [entry for entry in entries if entry not in sys.path]
 
