@@ -202,7 +202,7 @@ class BaseMachine(RuleBasedStateMachine):
             return
         if state.progress is not None and state.failing is None and isinstance(run, Record):
             state.progress.add(run)
-            state.progress.add_names(self.cluster._sought, run)
+            state.progress.sought.update(self.cluster._sought)
         if error is None:
             return
         is_first, state.failing = state.failing is None, run

@@ -4,17 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from ..properties.history import Observe
 from ..report.formatting import clean
 from ..sim.base.doubts import Doubt, Severity
-from ..sim.record import Record
 
-__all__ = ["check_sought_names", "list_observed_names"]
-
-
-def list_observed_names(record: Record) -> set[str]:
-    """Return the names that the hosts of a run have passed to `host.observe`."""
-    return {name for event in record.history if isinstance(event, Observe) for name in event.values}
+__all__ = ["check_sought_names"]
 
 
 def check_sought_names(sought: Collection[str], observed: Collection[str]) -> list[Doubt]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 
 from ..explore.campaign.check_timeout import CheckTimer
 from ..explore.campaign.coverage import Novelty
@@ -21,7 +21,7 @@ from ..sim.record import Record
 from .config import Config
 from .doubts import note_doubts
 from .hypothesis_adapter import Statistics
-from .observed_names import check_sought_names, list_observed_names
+from .observed_names import check_sought_names
 
 __all__ = ["Progress", "events_of"]
 
@@ -44,8 +44,8 @@ class Progress:
         """The number of schedules at the end of the current batch.  Repeating a batch needs its full size."""
         self.rule_calls: Counter[str] = Counter()
         """How often each rule and invariant has run."""
-        self._sought: set[str] = set()
-        self._observed: set[str] = set()
+        self.sought: set[str] = set()
+        """The names that rules and invariants have passed to `find`."""
         self._novelty = Novelty()
         self._digests: set[str] = set()
         self._started = time.monotonic()
@@ -70,11 +70,6 @@ class Progress:
         self._novelty.add(alone)
         self.tally.merge(alone)
         self._digests.add(record.digest)
-
-    def add_names(self, sought: Iterable[str], record: Record) -> None:
-        """Remember the names that the rules of a run have passed to `find`, and those that its hosts have observed."""
-        self._sought.update(sought)
-        self._observed.update(list_observed_names(record))
 
     def write_notes(self, *, failed: bool) -> None:
         """Leave the summary where the pytest plugin finds it."""
@@ -120,7 +115,7 @@ class Progress:
             if not runs:
                 remedy = "Check its precondition and its bundles."
                 tally.given_doubts.append(Doubt("rule-never-ran", Severity.WARNING, f"{name}() never ran.", remedy))
-        tally.given_doubts += check_sought_names(self._sought, self._observed)
+        tally.given_doubts += check_sought_names(self.sought, tally.observed)
         if self._is_out_of_time():
             message = f"Only {tally.schedules:,} of the usual {config.least:,} schedules ran within the time limit of {config.limit:g} s."
             remedy = "Set examples= or --killpoint-examples to run more."

@@ -18,7 +18,7 @@ from ..sim.record import Record
 from ..sim.scenario import Scenario
 from .doubts import UNDECIDED, list_failing, make_doubt_error, note_doubts
 from .errors import KillpointWarning
-from .observed_names import check_sought_names, list_observed_names
+from .observed_names import check_sought_names
 
 __all__ = ["note_undecided", "report_script_doubts"]
 
@@ -44,7 +44,7 @@ def report_script_doubts(record: Record, scenario: type[Scenario], options: Expl
     tally = _count(record, scenario)
     doubts = _select(tally)
     if "name-never-reported" not in tally.waive:
-        doubts += check_sought_names(sought, list_observed_names(record))
+        doubts += check_sought_names(sought, tally.observed)
     if failing := list_failing(doubts, options):
         raise make_doubt_error(failing)
     if options.clusters is None:

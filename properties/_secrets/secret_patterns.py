@@ -72,12 +72,13 @@ _HEADER_VALUE = re.compile(r"""(?:(?:Bearer|Basic|Token|ApiKey) )?[^\s'"\\]+(?:(
 _EXPRESSION = re.compile(r"[A-Za-z_.]+")
 _CHANGE = " -> "
 
-_FORM_HINT = re.compile(r"://|earer |Basic |eyJ|-----|k[_-]|gh[opsu]_|_pat_|glpat|whsec|xox|AKIA")
+_FORM_HINT = re.compile(r"://|earer |Basic |eyJ|-----|k[_-]|gh[opsu]_|_pat_|glpat|whsec|xox|AKIA|kty")
 _FORMS = re.compile(
     r"""  ://[^\s:/@'"]{0,64}:(?!\d+/)([^\s@'"]{1,256}(?:@[^\s@'"/,]{1,64})*)@
         | [Bb]earer[ ](?![a-z]{1,14}\b(?![-.]\w))([\w.~+/-]{4,}=*)
         | Basic[ ](?![A-Z]?[a-z]+\b)([A-Za-z0-9+/]{8,}=*)
         | (?<![\w-])(eyJ[\w-]{8,}+\.[\w-]{2,}+\.[\w-]*)
+        | ['"](?:[dkpq]|d[pq]|qi)\\?['"]:[ ]?\\?['"]([\w-]{43,}+)    # a private member of a JSON web key
         | -----BEGIN[ A-Z]{1,20}PRIVATE[ ]KEY(?:[ ]BLOCK)?-----(?:\s|\\n)*+((?:[^-'"]|-(?!-))++)
         | (?<![\w-])((?:[sr]k_(?:live|test)_|sk-|gh[opsu]_|github_pat_|glpat-|whsec_|xox[abps]-|AKIA)[\w-]{10,})
     """,

@@ -7,8 +7,7 @@ from hypothesis import Phase, settings
 from hypothesis.stateful import invariant, rule
 from small_systems import Correct
 
-import killpoint
-from killpoint import Cluster, ClusterMachine, Scenario, ScenarioError, Unknown, faults, operation
+from killpoint import Cluster, ClusterMachine, Scenario, ScenarioError, Unknown, operation
 from killpoint.explore.campaign import search
 from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.properties import Available
@@ -83,7 +82,7 @@ def test_an_invariant_sees_a_passing_fault_and_its_shrunk_steps_can_be_pasted(mo
     assert "follow_schedule" in steps
     assert steps.count("Inject(") == 1
     with pytest.raises(AssertionError, match="a cut"):
-        exec(steps, {**vars(faults), "Inject": killpoint.Inject, "Call": killpoint.Call, "Nervous": Nervous})
+        exec(f"from killpoint import *\nfrom killpoint.faults import *\n{steps}", {"Nervous": Nervous})
 
 
 def test_an_init_that_forgets_its_base_is_named():
