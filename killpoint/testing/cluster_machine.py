@@ -86,7 +86,7 @@ _OWN_SHARE = 1 / 3
 _SWARM_ONE_IN = 3
 """One run in this many reserves none for them.  Some bugs show only while a rule stays disabled."""
 
-_FIRST_FREE, _FREE_ONE_IN = 6, 8
+_FIRST_FREE, _FREE_ONE_IN = 6, 16
 """The free runs of a machine without rules of its own.  A free run follows no schedule, and Hypothesis picks all its steps."""
 _BETWEEN_SHARE = 0.5
 """The share of the steps that the user's rules get between the parts of a schedule."""
@@ -127,7 +127,7 @@ class ClusterMachine(BaseMachine):
     fault ends after `longest` at the latest, and does nothing to a host that the mix spares.
 
     Every second run follows the next schedule of `explore`, with your rules between or after its actions, and your invariants after
-    each.  Without rules of your own, seven runs in eight do.  In the other runs, Hypothesis picks among all rules.
+    each.  Without rules of your own, 15 runs in 16 do.  In the other runs, Hypothesis picks among all rules.
 
     `follow_schedule`, `inject_at`, `hand_over` and `run_long` leave out the faults and calls of a rule that is overridden or removed.
     Without the standard `inject_background`, the machine injects only the kinds of fault in the mix.
