@@ -1,4 +1,4 @@
-"""Abandon the run in progress when a stop is requested, so that a slow system does not delay Ctrl-C.
+"""Abandon the run in progress at a stop request or a time limit, so that a slow system does not delay Ctrl-C or a report.
 
 An abandoned run has no record.  Its world stops at the next event, and `RunAbandoned` is raised outside the hosts' code.  A host that
 computes without yielding is interrupted by the watchdog.  A long call into C, or a busy loop that catches every exception,
@@ -11,7 +11,7 @@ import os
 import signal
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Container, Iterator
 from contextlib import contextmanager, suppress
 from types import FrameType
 
@@ -23,7 +23,7 @@ from ...sim.machine import MachineWorld
 from ...sim.world import open_worlds
 from ..support.options import current
 
-__all__ = ["SHOW_CURSOR", "RunAbandoned", "abandon_runs", "enforce_ctrl_c", "interruptible", "spare_runs"]
+__all__ = ["SHOW_CURSOR", "SPARE", "RunAbandoned", "abandon_after", "abandon_runs", "enforce_ctrl_c", "interruptible", "spare_runs"]
 
 POLL = 0.05
 """Seconds between two checks for a stop request."""
@@ -46,7 +46,7 @@ _is_spared = threading.Event()
 
 
 class RunAbandoned(BaseException):
-    """A run was ended because a stop was requested.  It is not an `Exception`, so that nothing reports it as an error."""
+    """A run was ended by a stop request or a time limit.  It is not an `Exception`, so that nothing reports it as an error."""
 
 
 @contextmanager
@@ -125,10 +125,39 @@ def abandon_runs(stop: Callable[[], bool]) -> Iterator[None]:
             spared = spared + POLL if _is_spared.is_set() else 0.0
             if not 0 < spared <= SPARE:
                 _abandon_driven_worlds()
+                watchdog.expire()
             if time.monotonic() >= deadline and not stopped_by_debugger():
                 _exit_process()
             ended.wait(POLL)
 
+    with _watch_in_thread(watch, ended):
+        yield
+
+
+@contextmanager
+def abandon_after(seconds: float) -> Iterator[None]:
+    """Make the runs that begin inside the block raise `RunAbandoned` at their next event, once `seconds` of real time have passed.
+
+    No host is interrupted between two events, because the process has to stay fit for further runs.
+    """
+    if seconds > threading.TIMEOUT_MAX:
+        yield
+        return
+    ended = threading.Event()
+    earlier = _list_driven_worlds()
+
+    def watch() -> None:
+        ended.wait(max(seconds, GRACE))
+        while not ended.is_set():
+            _abandon_driven_worlds(spared=earlier)
+            ended.wait(POLL)
+
+    with _watch_in_thread(watch, ended):
+        yield
+
+
+@contextmanager
+def _watch_in_thread(watch: Callable[[], None], ended: threading.Event) -> Iterator[None]:
     thread = threading.Thread(target=watch, name="killpoint stop", daemon=True)
     thread.start()
     try:
@@ -155,11 +184,10 @@ def _list_driven_worlds() -> list[MachineWorld]:
         return []
 
 
-def _abandon_driven_worlds() -> None:
+def _abandon_driven_worlds(spared: Container[MachineWorld] = ()) -> None:
     for world in _list_driven_worlds():
-        if not world.stopped:  # a stopped world is being torn down, which must finish
+        if world not in spared and not world.stopped:  # a stopped world is being torn down, which must finish
             world.drive.abort(RunAbandoned())
-    watchdog.expire()
 
 
 def _exit_process() -> None:

@@ -14,6 +14,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
+from math import inf
 from pathlib import Path
 from typing import Any
 
@@ -80,8 +81,13 @@ def confirm(path: Path, record: Record) -> Confirmation:
 
 
 @contextmanager
-def confirm_meanwhile(path: Path, record: Record, stop: Callable[[], bool] = lambda: False) -> Iterator[Callable[[], Confirmation]]:
-    """Replay a schedule file in a fresh process while the block runs.  Yield a function that waits for the result."""
+def confirm_meanwhile(
+    path: Path, record: Record, stop: Callable[[], bool] = lambda: False, due: float = inf
+) -> Iterator[Callable[[], Confirmation]]:
+    """Replay a schedule file in a fresh process while the block runs.  Yield a function that waits for the result.
+
+    The wait ends when `time.monotonic` reaches `due`.
+    """
     if stop():
         yield lambda: INTERRUPTED
         return
@@ -94,18 +100,20 @@ def confirm_meanwhile(path: Path, record: Record, stop: Callable[[], bool] = lam
         return
     with process:
         try:
-            yield partial(_await_confirmation, process, record, stop)
+            yield partial(_await_confirmation, process, record, stop, due)
         finally:
             process.kill()
 
 
-def _wait(process: subprocess.Popen[str], stop: Callable[[], bool]) -> subprocess.CompletedProcess[str] | None:
-    """Return the result of a process, or None after `PATIENCE` seconds or when `stop` returns True."""
-    due = time.monotonic() + PATIENCE
-    while not stop() and time.monotonic() < due:
+def _wait(process: subprocess.Popen[str], stop: Callable[[], bool], due: float) -> subprocess.CompletedProcess[str] | None:
+    """Return the result of a process, or None after `PATIENCE` seconds, at `due` or when `stop` returns True."""
+    due = min(due, time.monotonic() + PATIENCE)
+    while not stop():
         with suppress(subprocess.TimeoutExpired):
             output, errors = process.communicate(timeout=0.1)
             return subprocess.CompletedProcess(process.args, process.returncode, output, errors)
+        if time.monotonic() >= due:  # only now, so that a result that is ready counts
+            break
     return None
 
 
@@ -124,11 +132,13 @@ def _describe_end(ended: subprocess.CompletedProcess[str]) -> str:
     return f"{how}: {clean(complaint, 300)}"
 
 
-def _await_confirmation(process: subprocess.Popen[str], record: Record, stop: Callable[[], bool]) -> Confirmation:
+def _await_confirmation(process: subprocess.Popen[str], record: Record, stop: Callable[[], bool], due: float) -> Confirmation:
     assert record.failure is not None, "only a failure can be confirmed"
-    ended = _wait(process, stop)
+    ended = _wait(process, stop, due)
     if stop():  # Ctrl-C reaches the fresh process too
         return INTERRUPTED
+    if ended is None and time.monotonic() >= due:
+        return Confirmation(False, "not replayed in a fresh process within the time limit")
     if ended is None:
         return Confirmation(False, f"NOT confirmed: a fresh process did not finish within {PATIENCE:.0f} s")
     seen = _read_output(ended.stdout)

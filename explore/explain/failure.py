@@ -31,7 +31,7 @@ from ...report.wire import build_statement_report
 from ...sim.base.user_errors import describe_user_error
 from ...sim.record import Record
 from ...sim.scenario import Scenario
-from ..campaign.abandon import RunAbandoned, spare_runs
+from ..campaign.abandon import SPARE, RunAbandoned, abandon_after, spare_runs
 from .annotate import annotate_run
 from .crashes import explain_crashes
 from .ext4_check import Ext4Check, check_on_ext4, ext4_lines
@@ -52,7 +52,10 @@ EXT4_LIMIT = 30.0
 """Seconds of real time that checking one failure under ext4 may take."""
 
 _WAIT_SHARE, _LEAST = 1 / 3, 5.0
-"""The share of that time for runs with a longer `calm`, which often use all of it, and the least seconds for the work after the story."""
+"""The share of that time for runs with a longer `calm`, which often use all of it, and the least seconds for explaining."""
+
+_BRIEF_STORY = 15.0
+"""Seconds of real time for the story when shrinking is off.  The value is a judgement."""
 
 _HEIGHT = 34
 """The lines of a short report.  With the commands and the summary of the search, a failure then takes 40."""
@@ -197,12 +200,14 @@ def explain_failure(
     """Run a failing schedule again for each explanation that applies to it.  A run that did not fail gets none.
 
     `scenario` is the class without the mutant.  Once `stop` returns True or `seconds` have passed, runs start only for the story's events.
-    0 seconds still allow the whole story.  `trial_seconds` limits each search over disk states.  An explanation that is cut short or
-    raises an exception becomes a warning, so that the failure is still reported.
+    A run in progress is abandoned `SPARE` seconds later.  0 seconds stand for `_BRIEF_STORY`, and `_LEAST` more after the story.
+    `trial_seconds` limits each search over disk states.  An explanation that is cut short or raises an exception becomes a warning, so
+    that the failure is still reported.
     """
     if record.failure is None:
         return FailureReport(record)
-    warnings, unfinished, due = [], [], time.monotonic() + (seconds or inf)
+    warnings, unfinished = [], []
+    due = time.monotonic() + max(seconds or _BRIEF_STORY, _LEAST)
 
     def is_over() -> bool:
         return stop() or time.monotonic() >= due
@@ -214,7 +219,9 @@ def explain_failure(
     def attempt(what: str, explain: Callable[[], _T], *, always: bool = False) -> _T | None:
         result = None
         try:
-            result = explain() if always or not is_over() else None
+            if always or not is_over():
+                with abandon_after(due + SPARE - time.monotonic()):
+                    result = explain()
         except RunAbandoned:
             always = False
         except Exception as error:  # noqa: BLE001
@@ -229,7 +236,8 @@ def explain_failure(
         story = attempt("story", lambda: build_story(shown, scenario, is_over), always=True)
         if "story" in unfinished and shown.trace:  # its events need no run
             story = attempt("story", lambda: build_story(shown, scenario, is_over), always=True)
-    due = max(due if seconds else 0.0, time.monotonic() + _LEAST)
+    if not seconds:
+        due = time.monotonic() + _LEAST
     # The searches come last, because they may use all the time that is left.
     races = attempt("interleaving", lambda: explain_races(record, scenario, is_over))
     graph = attempt("check on the graph", lambda: confirm_on_graph(record, scenario))
@@ -241,7 +249,7 @@ def explain_failure(
     statements = attempt("statements", lambda: build_statement_report(shown, story=story), always=True)
     if unfinished:
         cause = "was interrupted" if stop() else "reached the time limit"
-        warnings += wrap_line(f"Explaining {cause}, and left out (`killpoint replay` adds them): {', '.join(unfinished)}.")
+        warnings += wrap_line(f"Explaining {cause}, and left out (`killpoint replay` adds them): {', '.join(dict.fromkeys(unfinished))}.")
     failed_start = is_failed_start(record, scenario)
     return FailureReport(shown, statements, races, graph, crashes, ext4, shared, tuple(warnings), story, held, calm, failed_start)
 

@@ -8,6 +8,7 @@ from contextlib import closing
 from ...properties.verdict import Status
 from ...sim.engines.debugging import ignoring_breakpoints
 from ...sim.record import Record
+from ...sim.recovery import find_deadline
 from ...sim.scenario import Scenario
 from ...sim.schedule import Schedule
 from ...sim.session import Session
@@ -25,9 +26,11 @@ def find_sufficient_calm(record: Record, scenario: type[Scenario], stop: Callabl
     """Return a `calm` with which a run whose final state was wrong passes, or None.  Cost: up to three longer runs."""
     if not record.may_be_late:
         return None
-    latest = record
+    latest, waited = record, scenario.mutant(record.schedule.mutant).calm
+    if record.schedule.catch_up:
+        waited += find_deadline(scenario.mutant(record.schedule.mutant)(), 0.0)
     for calm in _CALMS:
-        if calm <= scenario.mutant(record.schedule.mutant).calm:
+        if calm <= waited:
             continue
         if latest.statistics.events * calm > _MOST_EVENTS * latest.ended:
             return None

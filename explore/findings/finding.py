@@ -32,7 +32,7 @@ from ...report.run_secrets import note_run_secrets
 from ...report.text import conditions_text, unusual_conditions_text
 from ...sim.record import Record
 from ...sim.scenario import Scenario
-from ..campaign.abandon import RunAbandoned
+from ..campaign.abandon import SPARE, RunAbandoned, abandon_after
 from ..campaign.check_timeout import seconds_in
 from ..determinism.confirm import Confirmation, confirm_meanwhile
 from ..explain.failed_start import list_crash_cause
@@ -53,6 +53,9 @@ stopped, and `killpoint shrink` continues there.
 
 _EXPLAINING_SHARE = 1 / 6
 """The share of the limit that shrinking leaves for explaining.  Of a minute, that is enough for most searches over disk states."""
+
+_CONFIRMING = 20.0
+"""The least seconds of real time for the fresh process, which has to import the program again.  The value is a judgement."""
 
 BRIEF_TRIALS = 2.0
 """Seconds of real time for each search over disk states when shrinking is off.
@@ -170,6 +173,33 @@ class _UnshrunkFile:
             self._save()
 
 
+class _ShrinkingClock:
+    """Ends shrinking in time for the explanation, and for the full run that a result of glances needs."""
+
+    def __init__(self, shrinker: Shrinker, limit: float) -> None:
+        self._shrinker = shrinker
+        self._first = shrinker.best
+        self.seconds = limit * (1 - _EXPLAINING_SHARE)
+        self._asked_at = time.monotonic()
+        self._due = self._asked_at + self.seconds
+        self._longest_run = 0.0
+
+    def is_late(self) -> bool:
+        """Return True if no further candidate may start.  The time between two calls counts as one run."""
+        now = time.monotonic()
+        self._longest_run = max(self._longest_run, now - self._asked_at)
+        self._asked_at = now
+        if self._shrinker.is_unconfirmed and now + self._estimate_full_run() >= self._due:
+            self._due = now
+        return now >= self._due
+
+    def _estimate_full_run(self) -> float:
+        """Return the seconds to keep for one more glance and a full run, with a margin."""
+        if self._shrinker.best is self._first:  # only glances were measured, and a full run waits about 20 times as long
+            return min(20 * self._longest_run, self.seconds / 2)
+        return 1.5 * self._longest_run
+
+
 def read_shrink_limit() -> float:
     """Return the time limit for shrinking and explaining in seconds, from `KILLPOINT_SHRINKING` or `LIMIT`.  0 disables shrinking.
 
@@ -235,11 +265,13 @@ def shrink_and_save(
     saved(draft.path if draft.exists else None)
     started = time.monotonic()
     limit = read_shrink_limit()  # after the save, so that a mistyped variable cannot lose the failure
-    shrinker.late = lambda: time.monotonic() >= started + limit * (1 - _EXPLAINING_SHARE)
+    clock = _ShrinkingClock(shrinker, limit)
+    shrinker.late = clock.is_late
     shrinker.better = draft.improve
     if limit:
         begin("shrinking")
-    shrunk = shrinker.shrink()
+    with abandon_after(clock.seconds + SPARE):
+        shrunk = shrinker.shrink()
     begin("saving the failure")
     seconds = time.monotonic() - started
     if backup is not None and shrunk.schedule == unshrunk.schedule:  # the final file would be a duplicate, and the draft still exists
@@ -252,10 +284,14 @@ def shrink_and_save(
         draft.path.unlink(missing_ok=True)
     original = original or backup
     stop = shrinker.interrupted
-    with confirm_meanwhile(path, shrunk.record, lambda: bool(attempt.problem) or stop()) as wait_for_confirmation:
+    due = max(started + limit, time.monotonic() + _CONFIRMING)
+    with confirm_meanwhile(path, shrunk.record, lambda: bool(attempt.problem) or stop(), due) as wait_for_confirmation:
         begin("explaining the failure")
         report = explain_in_time(shrunk.record, scenario, stop, seconds)
-        with suppress(RunAbandoned):  # Ctrl-C may cost this warning, but not the report
+        with (
+            suppress(RunAbandoned),
+            abandon_after(started + limit + SPARE - time.monotonic()),
+        ):  # a stop may cost this warning, but not the report
             if original is not None and not stop():
                 doubt = describe_slippage(unshrunk, shrunk.record, shrunk.deleted_to, scenario)
                 if doubt:

@@ -3,7 +3,11 @@
 `budget` limits the number of runs.  `SLOW_RUNS` limits the runs in which a host hangs or floods the network, because each takes many
 seconds.  Whether a candidate is kept never depends on the speed of the machine.
 
-The candidates of a stall get only a glance (`sim/recovery/glances.py`).  A result counts once `_confirm` has run it in full.
+A candidate runs only as far as the failure needs:
+
+- It is probed for hangs only if `NoHang` has failed.
+- It skips a long recovery phase if the failure came before that phase.
+- It gets only a glance (`sim/recovery/glances.py`) if the failure follows a long wait.  A result counts once `_confirm` has run it in full.
 """
 
 from __future__ import annotations
@@ -21,7 +25,7 @@ from ...properties.verdict import Status, verdict_of
 from ...sim.faults.message_noise import allows_fault, restrict_noise
 from ...sim.record import Record
 from ...sim.recording.trace import TraceEvent
-from ...sim.recovery import glance
+from ...sim.recovery import glance, skip_probes
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Inject, Schedule, pin_choices
 from ...sim.session import Session, run
@@ -34,6 +38,9 @@ __all__ = ["BudgetSpent", "CandidateRunner", "Pass"]
 
 SLOW, SLOW_RUNS = ("crash:NeverYields", "crash:Flood"), 2
 """The kinds of evidence whose runs take ten seconds or more, and the number of such runs that ends shrinking."""
+
+_LONG_CALM = 10.0
+"""The virtual seconds above which a recovery phase is long.  A short one is worth its cost, because its reads can replace actions."""
 
 Pass: TypeAlias = Callable[["CandidateRunner"], None]
 
@@ -80,6 +87,8 @@ class CandidateRunner:
         self._checkpoints: list[Record] = []
         self._confirmed: Record | None = None
         """The latest record of a full run, while candidates get only a glance."""
+        self._was_misled = False
+        """Whether a glance has shown a failure that the full run lacks.  From then on, a glance can only reject a candidate."""
         self._traced: Schedule | None = None
         self._hits: list[tuple[TraceEvent, InjectionPoint]] = []
         self.record = record
@@ -98,6 +107,11 @@ class CandidateRunner:
     def best(self) -> Record:
         """The smallest failing record so far.  It differs from `record` only during `reduce`, and before `_confirm`."""
         return self._confirmed or min((*self._checkpoints, self.record), key=lambda record: size(record.schedule, self.scenario))
+
+    @property
+    def is_unconfirmed(self) -> bool:
+        """True if the progress since `best` still needs a full run."""
+        return self._confirmed is not None and self._confirmed is not self.record
 
     def attempt(self, candidate: Schedule) -> bool:
         """Run a candidate if it is smaller.  Keep it and return True if it fails in the same way."""
@@ -158,7 +172,9 @@ class CandidateRunner:
     def observe(self, schedule: Schedule, *, trace: bool = False, judge: bool = True, keep_noise: bool = False) -> Record:
         """Run a schedule that is not a candidate, to learn about it.  The run counts against the budget."""
         self.count_run()
-        with glance(enabled=self._confirmed is not None):
+        if judge and self._skips_recovery():
+            schedule = schedule.replace(catch_up=False)
+        with glance(enabled=self._confirmed is not None), skip_probes():
             record = run(schedule, self.scenario, trace=trace, judge=judge, keep_noise=keep_noise)
         self._each()
         return record
@@ -177,15 +193,25 @@ class CandidateRunner:
         If the run `like` failed before its recovery phase, the candidate must too.  Passing candidates can then skip that phase.
         """
         self.count_run()
-        early = like is not None and not any(isinstance(event, Incident) and event.kind == "calm" for event in like.history)
-        with glance(enabled=self._confirmed is not None):
-            record = (_run_until_recovery if early else run)(self._limit(self._restrict(_pin(candidate))), self.scenario)
+        candidate = self._limit(self._restrict(_pin(candidate)))
+        is_early = like is not None and _ended_before_recovery(like)
+        execute = _run_until_recovery if is_early or self._skips_recovery() else run
+        with skip_probes(enabled=self._failure.name != "NoHang"):
+            with glance(enabled=self._confirmed is not None or self._was_misled):
+                record = execute(candidate, self.scenario)
+            if self._was_misled and record is not None and record.failure is not None:
+                record = execute(candidate, self.scenario)
         self._each()
         if record is None or record.failure is None:
             return None
         self._slow_left -= record.failure.signature[1] in SLOW
         wanted = same_reason(self._failure, record.failure, self.scenario) and self.accepts(record)
         return record if wanted and self._has_same_failure(record) else None
+
+    def _skips_recovery(self) -> bool:
+        """Return True if the recovery phase is long, and the current failure does not need it."""
+        is_long = self.schedule.catch_up or self.scenario.calm > _LONG_CALM
+        return is_long and _ended_before_recovery(self.record)
 
     def _begin_glancing(self) -> None:
         """Give the candidates only a glance from now on, if that shows the current failure."""
@@ -194,7 +220,7 @@ class CandidateRunner:
             self._confirmed = None
 
     def _confirm(self) -> bool:
-        """Run a schedule that had only a glance in full, beyond any limit.  If it does not fail, go back, end the glances and return False."""
+        """Run a schedule that had only a glance in full, beyond the budget.  If it does not fail, go back and return False."""
         confirmed = self._confirmed
         if confirmed is None or confirmed is self.record:
             return True
@@ -202,6 +228,7 @@ class CandidateRunner:
         record = run(schedule, self.scenario)
         if record.failure is None or record.failure.signature != self._signature or not self.accepts(record):
             self._confirmed = None
+            self._was_misled = True
             self._seen.clear()
             return False
         self._confirmed = record
@@ -275,6 +302,10 @@ class CandidateRunner:
 def _pin(schedule: Schedule) -> Schedule:
     """Return the schedule in a form whose faults keep their hosts when a pass deletes or moves other actions."""
     return schedule.replace(actions=pin_choices(schedule.actions))
+
+
+def _ended_before_recovery(record: Record) -> bool:
+    return not any(isinstance(event, Incident) and event.kind == "calm" for event in record.history)
 
 
 def _run_until_recovery(schedule: Schedule, scenario: type[Scenario]) -> Record | None:

@@ -26,13 +26,27 @@ from .ordering import load
 from .passes.deletion import delete_after_failure, delete_idle, delete_large_chunks
 from .passes.long_runs import is_long_run
 from .passes.stalls import delete_after_last_success
-from .passes.table import LONG_OPENING, ROUND, PassGroup, Shape, add_long_groups, choose_round, shape_of
+from .passes.table import (
+    LONG_OPENING,
+    ONE_FAULT_ROUND,
+    ROUND,
+    PassGroup,
+    Shape,
+    add_long_groups,
+    choose_round,
+    has_one_fault,
+    list_large_cuts,
+    shape_of,
+)
 from .runner import BudgetSpent, CandidateRunner, Pass
 
 __all__ = ["BUDGET", "Shrinker", "Shrunk", "shrink"]
 
 BUDGET = 10_000
 """The default limit on the runs for shrinking one failure.  The commands and the pytest plugin also have a time limit."""
+
+_MANY_EVENTS = 10_000
+"""The events above which a run is costly even without an app.  They take up to a second or two."""
 
 
 class Shrunk(msgspec.Struct, frozen=True):
@@ -138,14 +152,23 @@ class Shrinker(CandidateRunner):
     def _list_groups(self) -> list[PassGroup]:
         """Return the groups of one round for the current schedule."""
         shape = shape_of(self.schedule)
-        groups = add_long_groups(self._round, self.schedule) if is_long_run(self.schedule) else self._round
+        groups = self._round
+        if groups is not ROUND and has_one_fault(self.schedule):
+            groups = ONE_FAULT_ROUND
+        if is_long_run(self.schedule):
+            groups = add_long_groups(groups, self.schedule)
         return [group for group in groups if shape in group.shapes]
 
     def _cut_roughly(self) -> None:
-        """Delete the actions after the failure.  If many runs are affordable, also delete idle actions and large chunks."""
+        """Delete the actions after the failure.  Try the large cuts if runs are costly, and large chunks if many are affordable."""
         if is_stall(self.record):
             self._begin_glancing()
             self.run_pass(delete_after_last_success)
+        elif self.schedule.catch_up and not self._skips_recovery():
+            self._begin_glancing()
+        if self._first == 0 and self._needs_large_cuts():
+            for function in (delete_after_failure, *list_large_cuts(self.schedule)):
+                self.run_pass(function)
         if self._first == 0 and is_long_run(self.schedule):
             for function in (delete_after_failure, *LONG_OPENING):
                 self.run_pass(function)
@@ -156,6 +179,12 @@ class Shrinker(CandidateRunner):
         self.run_pass(delete_after_failure)
         if self._first == 0 and shape_of(self.schedule) is Shape.OVER_40:
             self.run_pass(delete_large_chunks)  # this may save most of the work
+
+    def _needs_large_cuts(self) -> bool:
+        """Return True if runs are costly.  With loads, `LONG_OPENING` has cheaper candidates."""
+        if self.record.loads:
+            return False
+        return self._round is not ROUND or self.record.statistics.events > _MANY_EVENTS
 
     def _pin_triggers(self) -> None:
         """Continue with ordinary actions in place of triggered ones, which every deletion would move."""
@@ -172,6 +201,7 @@ class Shrinker(CandidateRunner):
         if plain == drop_needless_keys(actions):
             return
         schedule = self.schedule.replace(actions=plain)
+        self._confirmed = None  # a glance can have another digest
         observed = self.observe(schedule)
         if (observed.digest, observed.strikes) == (self.record.digest, self.record.strikes):
             self.record = msgspec.structs.replace(self.record, schedule=schedule)

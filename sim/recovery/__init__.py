@@ -6,12 +6,22 @@
 - `read_back` and `finals` read the final state, as part of the history.
 - `hangs` is the check `NoHang`.  It calls the `rounds` of `probes`, and compares them with a `control` run without faults.
 - `availability` is the check `Available`, under `lasting_faults`.
-- `glances` shortens both checks while a stall is shrunk or explained.
+- `glances` shortens both checks while a failure is shrunk or explained.
 """
 
 from .availability import find_patience, list_promises
-from .glances import glance, is_glance, is_stall
+from .glances import glance, is_glance, is_stall, skip_probes
 from .lasting_faults import can_last
-from .promise import measure_longest_outage
+from .promise import find_deadline, measure_longest_outage
 
-__all__ = ["can_last", "find_patience", "glance", "is_glance", "is_stall", "list_promises", "measure_longest_outage"]
+__all__ = [
+    "can_last",
+    "find_deadline",
+    "find_patience",
+    "glance",
+    "is_glance",
+    "is_stall",
+    "list_promises",
+    "measure_longest_outage",
+    "skip_probes",
+]

@@ -1,4 +1,4 @@
-"""A glance: a short form of the checks `NoHang` and `Available`, for the many variations of a run that is known to stall.
+"""A glance: a short form of `NoHang`, `Available` and catching up, for the many variations of a run that is known to fail.
 
 Most of such a run only shows that the stall lasts.  A glance makes fewer calls and waits for seconds, not minutes.  It can take a slow
 recovery for a stall, or miss a rare one.  So it only selects candidates, and the full check decides.
@@ -12,7 +12,7 @@ from contextvars import ContextVar
 
 from ..record import Record
 
-__all__ = ["glance", "is_glance", "is_stall", "limit_wait"]
+__all__ = ["glance", "is_glance", "is_stall", "limit_wait", "skip_probes", "skips_probes"]
 
 _SECONDS = 30.0
 """The virtual seconds after which a glance ends.  They outlast most elections, retries and circuit breakers."""
@@ -21,6 +21,7 @@ _STALLS = ("no-recovery", "unreadable-key", "hang", "unavailable")
 """The kinds of evidence that take a wait for the deadline."""
 
 _is_glance = ContextVar("is_glance", default=False)
+_skips_probes = ContextVar("skips_probes", default=False)
 
 
 def is_stall(record: Record) -> bool:
@@ -41,6 +42,21 @@ def glance(*, enabled: bool = True) -> Iterator[None]:
 def is_glance() -> bool:
     """Return True inside `glance`."""
     return _is_glance.get()
+
+
+@contextmanager
+def skip_probes(*, enabled: bool = True) -> Iterator[None]:
+    """Leave out `NoHang` in the runs inside the block.  A run with another failure is never probed, so its record stays the same."""
+    token = _skips_probes.set(enabled)
+    try:
+        yield
+    finally:
+        _skips_probes.reset(token)
+
+
+def skips_probes() -> bool:
+    """Return True inside `skip_probes`."""
+    return _skips_probes.get()
 
 
 def limit_wait(seconds: float) -> float:

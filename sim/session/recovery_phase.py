@@ -23,6 +23,7 @@ from ..kernel.tcp import SILENCE
 from ..recording.monitoring import excuse_progress
 from ..recovery.caller import Caller
 from ..recovery.finals import call_final, list_final_calls
+from ..recovery.glances import limit_wait
 from ..recovery.hangs import Terms
 from ..recovery.promise import Recovery, classify_recovery, find_deadline, measure_longest_outage
 from ..recovery.read_back import Unread, read_keys_back
@@ -157,7 +158,7 @@ class RecoveryPhase:
         if header.catch_up:
             before = world.now
             has_processes = any(machine.processes is not None for machine in world.machines.values())
-            self.is_hurried = not self._caller.wait(self._find_deadline(), _PROCESS_WORK if has_processes else None)
+            self.is_hurried = not self._caller.wait(limit_wait(self._find_deadline()), _PROCESS_WORK if has_processes else None)
             self._caught_up = world.now - before
             self._waits_for_tcp = len(world.network.list_dropped_ends())
         self._hooks.prolong_phase(world)
@@ -181,7 +182,7 @@ class RecoveryPhase:
         if not any(end.has_undelivered for end in self._world.network.list_dropped_ends()):
             return False
         self._waits_for_tcp -= 1
-        self.is_hurried = not self._caller.wait(SILENCE + self._scenario.calm)
+        self.is_hurried = not self._caller.wait(limit_wait(SILENCE) + self._scenario.calm)
         return not self.is_hurried
 
     def state_terms(self) -> Terms:

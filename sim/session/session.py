@@ -45,6 +45,7 @@ from ..recording.monitoring import start_monitor
 from ..recording.trace import TraceEvent
 from ..recovery.availability import check_availability, is_service_owed
 from ..recovery.caller import Caller
+from ..recovery.glances import skips_probes
 from ..recovery.hangs import HangCheck, judge_overdue
 from ..recovery.promise import Recovery
 from ..scenario import Scenario
@@ -458,7 +459,7 @@ class Session:
 
     def _check_hang(self, record: Record) -> Record:
         """Add a verdict or a doubt to a record if the system or a client has stopped working for good."""
-        if record.failure is not None or not self._may_hang():
+        if record.failure is not None or skips_probes() or not self._may_hang():
             return record
         self._cut_short = False  # the run has reached its end, even if the probes stop the world
         result = None

@@ -45,12 +45,14 @@ def test_explaining_gets_the_time_that_shrinking_has_left(monkeypatch, spent, is
         assert (words in text) != is_complete
 
 
-def test_with_shrinking_off_a_slow_story_is_still_whole(monkeypatch):
+@pytest.mark.parametrize(("seconds", "is_whole"), [(10.0, True), (20.0, False)])
+def test_with_shrinking_off_the_story_has_its_own_limit(monkeypatch, seconds, is_whole):
     monkeypatch.setenv("KILLPOINT_SHRINKING", "0")
     record = run(LOST, Forgetful)
-    take_seconds(monkeypatch, annotate_run=100.0, explain_races=100.0)
+    take_seconds(monkeypatch, annotate_run=seconds, explain_races=100.0)
     report = explain_in_time(record, Forgetful)
-    assert report.story == failure.explain_failure(record, Forgetful).story
+    assert report.story.rows
+    assert (report.story == failure.explain_failure(record, Forgetful).story) == is_whole
     assert report.ext4 is None
 
 

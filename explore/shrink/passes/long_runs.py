@@ -62,7 +62,7 @@ def _list_loads(schedule: Schedule) -> list[tuple[int, Load]]:
 # -- deleting ---------------------------------------------------------------------------------------
 
 
-def _keep_only(schedule: Schedule, actions: Iterable[Action]) -> Schedule:
+def keep_only(schedule: Schedule, actions: Iterable[Action]) -> Schedule:
     """Return the schedule with fewer actions.  The recovery phase does not end the remaining faults earlier than before."""
     kept = tuple(actions)
     ends = [action.at + (action.fault.duration or inf) + LINGER for action in kept if isinstance(action, Inject)]
@@ -102,7 +102,7 @@ def delete_classes(runner: CandidateRunner) -> None:
         actions = runner.schedule.actions
         kept = [action for place, action in enumerate(actions) if not selects(action, _count_started(runner.record, place))]
         if len(kept) < len(actions):
-            runner.attempt(_keep_only(runner.schedule, kept))
+            runner.attempt(keep_only(runner.schedule, kept))
 
     delete(lambda action, _: isinstance(action, Call))
     delete(lambda action, _: isinstance(action, Inject))
@@ -115,7 +115,7 @@ def delete_keeping_outages(runner: CandidateRunner) -> None:
     """Delete as many actions as possible.  The last ones go first, because the run before them stays the same."""
     actions = runner.schedule.actions
     smallest_chunk = max(len(actions) // LONG, 1)  # hundreds of single actions would use up the time limit
-    runner.delete(actions[::-1], lambda kept: _keep_only(runner.schedule, reversed(kept)), smallest_chunk)
+    runner.delete(actions[::-1], lambda kept: keep_only(runner.schedule, reversed(kept)), smallest_chunk)
 
 
 def absorb_calls(runner: CandidateRunner) -> None:

@@ -13,11 +13,11 @@ from enum import Flag, auto
 from functools import partial, update_wrapper
 
 from ....sim.scenario import Scenario
-from ....sim.schedule import Schedule
+from ....sim.schedule import Inject, Schedule
 from ...inspection.cost import is_expensive
 from ..ordering import LONG, READABLE, SHORT, has_noise, load
 from ..runner import CandidateRunner, Pass
-from . import arguments, deletion, details, gil, idle_time, injection, long_runs, noise, process_delays, search, single_fault
+from . import arguments, deletion, details, gil, idle_time, injection, large_cuts, long_runs, noise, process_delays, search, single_fault
 
 
 class Shape(Flag):
@@ -145,6 +145,17 @@ SHORT_ROUND = (
 )
 """The groups of a round that takes a few dozen runs."""
 
+_ROUND_TIMES = update_wrapper(partial(details.simplify_times, singly=False), details.simplify_times)
+
+_TRY_ONE_CALL = _limit_search(7, single_fault.try_single_fault)
+_TIDY = (deletion.delete_delays, gil.move_to_gil_switches, arguments.shorten_arguments, details.simplify_actions, _ROUND_TIMES)
+
+ONE_FAULT_ROUND = (
+    PassGroup(Shape.ANY, deletion.delete_idle, deletion.delete_actions, _TRY_ONE_CALL, details.replace_harmless_power_losses),
+    PassGroup(Shape.ANY, _limit_search(6, deletion.delete_after_arming), _limit_search(10, deletion.change_settings)),
+    PassGroup(Shape.ANY, *_TIDY, idle_time.remove_idle_time),
+)
+"""Replaces `SHORT_ROUND` once a schedule `has_one_fault`.  A search would take most of the time, and save an action at best."""
 
 LONG_OPENING = (
     noise.remove_all_noise,
@@ -162,9 +173,26 @@ _LONG_GROUPS = (
 )
 
 
+def list_large_cuts(schedule: Schedule) -> list[Pass]:
+    """Return the passes that run once, before the rounds, if runs are costly.  Guesses of two actions come first, because they are short."""
+    guesses = []
+    if not long_runs.is_long_run(schedule):
+        guesses.append(_TRY_ONE_CALL)
+        if has_noise(schedule):
+            guesses.append(_limit_search(4, noise.keep_two_calls))
+    return [*guesses, noise.remove_all_noise, large_cuts.keep_last_faults, large_cuts.keep_one_fault, large_cuts.keep_few_calls]
+
+
+def has_one_fault(schedule: Schedule) -> bool:
+    """Return True for a readable schedule with exactly one fault, and without any noise."""
+    if shape_of(schedule) is not Shape.READABLE or schedule.overrides:
+        return False
+    return sum(isinstance(action, Inject) for action in schedule.actions) == 1
+
+
 def add_long_groups(groups: tuple[PassGroup, ...], schedule: Schedule) -> tuple[PassGroup, ...]:
     """Return the round for a long schedule.  Once that is readable, the random searches of `ROUND` are not worth their runs."""
-    if shape_of(schedule) is Shape.READABLE:
+    if groups is ROUND and shape_of(schedule) is Shape.READABLE:
         return (*_LONG_GROUPS, *SHORT_ROUND)
     return (*_LONG_GROUPS, *groups)
 
