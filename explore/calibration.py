@@ -41,6 +41,7 @@ from .inspection.cost import is_expensive, is_protocol
 from .inspection.elections import SETTLED, USUAL, await_first, await_successor, let_settle, measure_outage
 from .inspection.reloading import find_reloaded
 from .inspection.scratch import drop_scratch_work, list_first_changes
+from .inspection.work_limit import choose_most_work, run_within
 
 __all__ = [
     "RUNS",
@@ -66,6 +67,9 @@ RUNS = 6
 
 EVENTS, EXPENSIVE_EVENTS = 200_000, 3_000
 """The number of traced events after which calibration ends, in general and for an expensive scenario without roles and phases."""
+
+_WORK_FACTOR, _LEAST_WORK = 5, 15_000
+"""The limit on work as a multiple of a calibration run's, and its least value.  Below that value, a cut would save under two CPU seconds."""
 
 STARTED, FAILOVER_TIMEOUT = SETTLED, USUAL
 
@@ -139,6 +143,7 @@ class RunObservation(NamedTuple):
         has_threads: A host ran with several threads.
         aborted: A host hung or flooded the network.
         first_changes: The host and the ordinal of each disk operation of a first start.
+        work: The events and wake-ups up to the last action.  Later ones may depend on whether the run is checked.
     """
 
     points: frozenset[InjectionPoint]
@@ -146,6 +151,7 @@ class RunObservation(NamedTuple):
     has_threads: bool
     aborted: bool
     first_changes: tuple[tuple[str, int], ...] = ()
+    work: int = 0
 
 
 @dataclass(frozen=True, eq=False)
@@ -219,6 +225,14 @@ class Calibration:
         schedules = [self._schedules[RUNS // 2], self._draw_usual(self)]
         return sum(_measure_work(schedule, self.scenario) for schedule in schedules) // len(schedules)
 
+    @property
+    def most_work(self) -> float:
+        """The events and wake-ups after its first fault for which an ordinary schedule takes actions.  Cost: that of `points`."""
+        if is_expensive(self.scenario):  # its calibration runs are cut short
+            return choose_most_work(self.scenario)
+        works = [observation.work for observation in self.observe()]
+        return max(_WORK_FACTOR * sum(works) // len(works), _LEAST_WORK)
+
     @cached_property
     def _schedules(self) -> Sequence[Schedule]:
         return self._draw_runs(self)
@@ -246,8 +260,14 @@ class Calibration:
                 return
             remaining -= observation.events
 
-    def run(self, schedule: Schedule, number: int) -> Record:
-        """Run and check a campaign's schedule.  If it is also the calibration run of that number, observe it, to spare a second run."""
+    def run(self, schedule: Schedule, number: int, *, may_cut: bool = False) -> Record:
+        """Run and check a campaign's schedule.  If it is also the calibration run of that number, observe it, to spare a second run.
+
+        With `may_cut`, a schedule after the opening keeps to `most_work`, unless the scenario decides how long it runs.
+        """
+        owner = self.scenario.mutant(schedule.mutant)
+        if may_cut and number >= RUNS and owner._draws_calls() and owner._duration() is None:
+            return run_within(schedule, self.scenario, self.most_work)
         is_pending = 0 <= number < RUNS and number not in self._observations and schedule.mutant is None
         if not is_pending or schedule != self._schedules[number].replace(scenario=schedule.scenario):
             return run(schedule, self.scenario)
@@ -369,28 +389,30 @@ def event_budget(scenario: type[Scenario]) -> int:
 
 def observe_run(schedule: Schedule, scenario: type[Scenario]) -> RunObservation:
     """Run a schedule for at most `event_budget` events.  Properties are not checked, so a slow one cannot delay this."""
+    return _trace_run(schedule, scenario, judge=False)[1]
+
+
+def _trace_run(schedule: Schedule, scenario: type[Scenario], *, judge: bool) -> tuple[Record, RunObservation]:
+    """Run and observe a schedule.  Only a checked run continues when its trace is full."""
     probe = _ThreadProbe()
-    with observe_threads(probe), closing(Session.under(schedule, scenario, trace=True, judge=False)) as session:
+    budget = event_budget(scenario)
+    with observe_threads(probe), closing(Session.under(schedule, scenario, trace=True, judge=judge)) as session:
         world = session.world
-        trace = _BoundedTrace(event_budget(scenario), world.stop)
-        world.event_log.trace_to(trace)
+        world.event_log.trace_to(_BoundedTrace(budget) if judge else _BoundedTrace(budget, world.stop))
         with world.drive:
             for action in schedule.actions:
                 session.apply(action)
+            work = world.event_log.digest.length
             session.calm()
         record = session.finish()
-    return _summarize(record, scenario, probe)
+    return record, _summarize(record, scenario, probe)._replace(work=work)
 
 
 def _observe_checked_run(schedule: Schedule, scenario: type[Scenario]) -> tuple[Record, RunObservation | None]:
     """Run and check a whole schedule.  Return its record, and the result of `observe_run` if this run is known to be the same."""
-    probe = _ThreadProbe()
-    budget = event_budget(scenario)
-    with observe_threads(probe):
-        traced = run(schedule, scenario, trace_to=_BoundedTrace(budget), trace=True)
+    traced, observation = _trace_run(schedule, scenario, judge=True)
     record = msgspec.structs.replace(traced, trace=None, asked={})
-    observation = _summarize(traced, scenario, probe)
-    if record.failure is not None or observation.events >= budget:
+    if record.failure is not None or observation.events >= event_budget(scenario):
         return record, None
     return record, observation
 

@@ -13,7 +13,7 @@ import pytest
 
 from killpoint.explore import generate
 from killpoint.explore.campaign.loop import search
-from killpoint.explore.nemeses.director import live_run
+from killpoint.explore.inspection import work_limit
 from killpoint.sim.processes import read_cache
 from killpoint.sim.schedule import Inject
 from killpoint.sim.session import run
@@ -185,7 +185,7 @@ def test_a_run_that_the_watchdog_has_ended_is_not_stored(project, measure, monke
 def test_a_limit_on_work_ends_the_faults_and_not_the_checks(monkeypatch, nemesis):
     scenario = importlib.import_module("costly").declare(True)
     whole = generate.generate_named(scenario, 1, 0, nemesis=nemesis).record
-    monkeypatch.setattr(live_run, "_PROCESS_WORK", 20)
+    monkeypatch.setattr(work_limit, "_PROCESS_WORK", 20)
     cut = generate.generate_named(scenario, 1, 0, nemesis=nemesis).record
     assert any(isinstance(action, Inject) for action in cut.schedule.actions)
     assert len(cut.schedule.actions) < len(whole.schedule.actions)

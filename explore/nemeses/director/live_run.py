@@ -11,13 +11,10 @@ from msgspec.structs import replace
 from ....sim.fault import Fault
 from ....sim.faults import CompromiseKey, Hold, Kill, Partition, Pause, PowerLoss
 from ....sim.faults.contract import Contract
-from ....sim.processes import find_process_hosts
-from ....sim.scenario import Scenario
 from ....sim.schedule import Action, Boundary, Inject
 from ....sim.session import Session
-from ...inspection.cost import is_expensive
 
-__all__ = ["LiveRun", "choose_most_work"]
+__all__ = ["LiveRun"]
 
 _DIGITS = 5
 """Times are rounded to keep schedules readable.  A tick is still far shorter than the latency of a message."""
@@ -30,19 +27,6 @@ _OPEN_ENDED = (CompromiseKey, Hold, Kill, Partition, Pause, PowerLoss)
 """The kinds that use their duration only to schedule their end, so that it can be decided later."""
 _UNDECIDED = 1e8
 """The duration of a fault whose end is not decided yet."""
-
-_PROCESS_WORK, _APP_WORK = 25_000, 250_000
-"""The events and wake-ups for which a nemesis draws faults, with process hosts or servers and with in-process apps.
-
-Either takes several CPU seconds.  A system whose hosts poll through a failover of half a minute still gets about four of them.
-"""
-
-
-def choose_most_work(scenario: type[Scenario]) -> float:
-    """Return the `most_work` of a run whose phases or rounds are counted.  With long timeouts, a few phases can cost minutes."""
-    if find_process_hosts(scenario):
-        return _PROCESS_WORK
-    return _APP_WORK if is_expensive(scenario) else inf
 
 
 class LiveRun:

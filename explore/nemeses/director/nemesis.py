@@ -10,12 +10,13 @@ from ....sim.schedule import Action, Inject, Noise
 from ....sim.session import Session, run_with
 from ...calibration import log_uniform
 from ...inspection.cost import is_expensive
+from ...inspection.work_limit import choose_most_work
 from ..base import built_in
 from ..context import MAX_ACTIONS, Context
 from ..swarm import SLOW_NETWORK
 from . import tuning
 from .allowed_faults import list_examples
-from .live_run import LiveRun, choose_most_work
+from .live_run import LiveRun
 from .phases import Director
 from .style import Style, draw_style
 

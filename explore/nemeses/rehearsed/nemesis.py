@@ -11,9 +11,10 @@ from ....sim.scenario import OperationSpec
 from ....sim.schedule import Action, Inject
 from ....sim.session import Session, run_with
 from ...inspection.cost import is_expensive
+from ...inspection.work_limit import choose_most_work
 from ..base import built_in
 from ..context import MAX_ACTIONS, Context
-from ..director.live_run import LiveRun, choose_most_work
+from ..director.live_run import LiveRun
 from .late_write import can_hold_back, play_late_writes
 from .recovery import can_crash, play_recoveries
 from .rehearsal import Rehearsal, sample_faults
@@ -48,7 +49,7 @@ def late_writes(ctx: Context) -> Sequence[Action] | None:
 
 @built_in("operations, a fault tagged crash, and hosts that use their disks")
 def unsynced_writes(ctx: Context) -> Sequence[Action] | None:
-    """Keep writing, and cut the power within a record that spans two sectors, after a rename, or between two overlapping writes."""
+    """Keep writing, and cut the power when only a part of the unsynced changes may survive, or between two overlapping writes."""
     return _run_schedule(ctx, REHEARSED["unsynced-writes"])
 
 
@@ -77,7 +78,7 @@ def _run_schedule(ctx: Context, player: _Player) -> Sequence[Action] | None:
     ctx.set_noise(latency=0.0, loss=0.0, duplicate=0.0, reorder=0.0, tcp=0.0, threads=0.0)
     has_leader = ctx.election_seconds is not None  # the measurement is a run of its own, so it must come first
     rounds = _EXPENSIVE_ROUNDS if has_leader or is_expensive(scenario) else _ROUNDS
-    most_work = choose_most_work(scenario)
+    most_work = ctx.calibration.most_work
     background = ctx.draw_backgrounds()
     ctx.calls.collect_examples()
 
