@@ -8,6 +8,7 @@ whose speed drifts.  All figures are medians.
 
 - echo: one server and four clients, each with 3,000 round trips of 8 bytes over TCP, at a latency of 1 to 10 ms
 - asyncio echo, blocking echo: the same with Killpoint running asyncio, or threads with blocking sockets
+- connections: four asyncio clients, each with 300 calls on a new connection and with a timeout; the server restarts every second
 - messages: the same with Killpoint's host messages, while simloom and simloop use TCP
 - heartbeats: three nodes that send each other a heartbeat every 50 ms for 300 virtual seconds
 
@@ -23,6 +24,7 @@ import statistics
 import threading
 import time
 from collections.abc import Callable
+from contextlib import closing, suppress
 from types import SimpleNamespace
 
 import trio
@@ -38,6 +40,7 @@ PEERS = ("simloop", "simloom", "seedloop")
 ROUNDS = 5
 CLIENTS, TRIPS, SIZE = 4, 3_000, 8
 NODES, INTERVAL, SECONDS = ("n0", "n1", "n2"), 0.05, 300.0
+CALLS, TIMEOUT, RESTARTS, UPTIME = 300, 0.2, 6, 1.0
 LATENCY = (0.001, 0.010)
 NOISE = Noise(latency=4.5)  # 1 ms, and on average 4.5 ms more
 
@@ -112,6 +115,25 @@ def killpoint_blocking_echo() -> None:
     _run_echo(server, client)
 
 
+def killpoint_connections() -> None:
+    """Make each call on its own connection, while the server restarts."""
+
+    def client(host: Host) -> None:
+        asyncio.run(_call_client())
+        host.observe(done=True)
+
+    clients = [f"c{number}" for number in range(CLIENTS)]
+    world = _world({"server": lambda _host: asyncio.run(_call_server()), **dict.fromkeys(clients, client)})
+    with world.drive:
+        for _ in range(RESTARTS):
+            world.advance(UPTIME)
+            world.kill(world.machines["server"])
+            world.restart(world.machines["server"])
+        world.advance(CALLS * TIMEOUT)
+    assert all(world.machines[name].observed.get("done") for name in clients)
+    world.tear_down()
+
+
 def killpoint_messages() -> None:
     """Echo with host messages."""
 
@@ -172,6 +194,34 @@ async def _echo_client() -> None:
     writer.close()
 
 
+async def _call_server() -> None:
+    async def handle(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with closing(writer), suppress(OSError, EOFError):
+            writer.write(await reader.readexactly(SIZE))
+            await writer.drain()
+
+    server = await asyncio.start_server(handle, "server", 8000)
+    await server.serve_forever()
+
+
+async def _call_client() -> None:
+    async def call() -> None:
+        reader, writer = await asyncio.open_connection("server", 8000)
+        try:
+            writer.write(b"x" * SIZE)
+            await reader.readexactly(SIZE)
+        finally:
+            writer.close()
+            await writer.wait_closed()
+
+    answered = 0
+    for _ in range(CALLS):
+        with suppress(OSError, EOFError):
+            await asyncio.wait_for(call(), TIMEOUT)
+            answered += 1
+    assert answered > 0.9 * CALLS
+
+
 async def _node(name: str) -> None:
     async def handle(reader: asyncio.StreamReader, _writer: asyncio.StreamWriter) -> None:
         while await reader.read(64):
@@ -196,6 +246,27 @@ def simloop_echo() -> None:
         net.set_defaults(latency=LATENCY)
         net.host("server").create_task(_echo_server())
         await asyncio.gather(*[net.host(f"c{number}").create_task(_echo_client()) for number in range(CLIENTS)])
+
+    run()
+
+
+def simloop_connections() -> None:
+    """Make each call on its own connection, while the server restarts."""
+    import simloop  # noqa: PLC0415  # so that --help works without it
+
+    @simloop.sim_test(seeds=1)
+    async def run() -> None:
+        net = asyncio.get_running_loop().net  # type: ignore[attr-defined]
+        net.set_defaults(latency=LATENCY)
+        net.host("server").create_task(_call_server())
+        clients = [net.host(f"c{number}").create_task(_call_client()) for number in range(CLIENTS)]
+        for _ in range(RESTARTS):
+            await asyncio.sleep(UPTIME)
+            net.crash("server")
+            await asyncio.sleep(0.001)  # its tasks are cancelled, and must end first
+            net.restart("server")
+            net.host("server").create_task(_call_server())
+        await asyncio.gather(*clients)
 
     run()
 
@@ -302,6 +373,7 @@ RUNS: dict[str, dict[str, Callable[[], None]]] = {
     "echo": {"killpoint": killpoint_echo, "simloop": simloop_echo, "simloom": simloom_echo},
     "asyncio echo": {"killpoint": killpoint_asyncio_echo, "simloop": simloop_echo},
     "blocking echo": {"killpoint": killpoint_blocking_echo, "simloop": simloop_echo},
+    "connections": {"killpoint": killpoint_connections, "simloop": simloop_connections},
     "messages": {"killpoint": killpoint_messages, "simloop": simloop_echo, "simloom": simloom_echo, "seedloop": seedloop_messages},
     "heartbeats": {
         "killpoint": killpoint_heartbeats,
@@ -327,7 +399,7 @@ def main() -> None:
             for name, run in runs.items():
                 gc.collect()
                 times[name].append(measure_cpu(run)[0])
-        count = BEATS if workload == "heartbeats" else ECHOED
+        count = {"heartbeats": BEATS, "connections": CLIENTS * CALLS * 2}.get(workload, ECHOED)
         for name, seconds in times.items():
             ratio = statistics.median(other / own for other, own in zip(seconds, times["killpoint"], strict=True))
             said = "" if name == "killpoint" else f"{ratio:.2f}"

@@ -7,7 +7,7 @@ The search is trial deletion (Bacon and Rajan, 2001) on the objects near a task.
 for is held from outside.  A task is lost if no such object leads to it.  Every object beyond the search counts as a holder, so a task that
 can be reached is never destroyed.
 
-Cost: up to 0.3 ms per search for each task that the program has not stored.
+Cost: up to 0.3 ms per search for each task that the program has not stored, unless it is ready or waits for a timer.
 """
 
 from __future__ import annotations
@@ -50,9 +50,27 @@ class TaskCollector:
         state = state_of(engine.machine)
         if not state.collects_garbage or not state.thresholds[0]:
             return
+        timed = _find_timer_arguments()
         for reference in engine.asyncio_tasks.valuerefs():
-            if sys.getrefcount(reference()) - 1 <= _FUTURE_REFERENCES and _is_lost([reference()]):
+            if sys.getrefcount(reference()) - 1 > _FUTURE_REFERENCES or not _may_be_lost(reference(), timed):
+                continue
+            if _is_lost([reference()]):
                 _release(reference())
+                timed = _find_timer_arguments()  # the task's cleanup may have cancelled timers
+
+
+def _find_timer_arguments() -> set[int]:
+    """Return the addresses of the objects that the running loop holds for its timers, such as the future of a `sleep`."""
+    timers = getattr(asyncio._get_running_loop(), "_scheduled", ())
+    return {id(argument) for timer in timers for argument in timer._args or ()}
+
+
+def _may_be_lost(task: Any, timed: set[int]) -> bool:
+    """Return True if a task waits for a future that no timer holds.  That spares most tasks the search."""
+    future = getattr(task, "_fut_waiter", None)
+    if future is None or id(future) in timed:
+        return False
+    return bool(getattr(future, "_callbacks", None))  # a finished future has passed them to the loop
 
 
 def _release(task: Any) -> None:

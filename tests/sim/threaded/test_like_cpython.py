@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 
 from killpoint import Cluster, Noise, Scenario, operation
+from killpoint.sim.threaded import lost_tasks
 
 
 def error_of(call, timeout):
@@ -101,6 +102,18 @@ def test_a_waiting_task_is_destroyed_only_if_nothing_leads_to_it(simulate, holde
     destroyed, seen = [], []
     simulate(main, loop="asyncio")
     assert seen == [holder == "nothing"]
+
+
+def test_a_sleeping_task_needs_no_search(simulate, monkeypatch):
+    async def main(host):
+        asyncio.create_task(asyncio.sleep(100), name="sleeping")  # noqa: RUF006
+        asyncio.create_task(asyncio.Event().wait(), name="waiting")  # noqa: RUF006
+        await asyncio.sleep(1)
+
+    searched = set()
+    monkeypatch.setattr(lost_tasks, "_is_lost", lambda tasks: searched.add(tasks[0].get_name()))
+    simulate(main, loop="asyncio")
+    assert searched == {"waiting"}
 
 
 @pytest.mark.parametrize("move", [Path.unlink, lambda path: path.rename("old.db"), lambda path: Path("new.db").replace(path)])
