@@ -4,7 +4,7 @@ The parts form one pipeline.  Each imports only from those that are listed befor
 
 1. Shared by all parts: `support`, `objects`, `storage`.
 2. Measure the scenario: `inspection`, `calibration`.
-3. Draw a schedule: `switches`, `nemeses`, `generate`.
+3. Draw a schedule: `crash_points`, `switches`, `nemeses`, `generate`.
 4. Other things to search, and their lookup by name: `states`, `marked`, `crashes`, `catalog`.
 5. Run schedules: `campaign`, `drills`, `determinism`.
 6. Shrink a failure: `shrink`.

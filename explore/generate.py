@@ -18,12 +18,13 @@ run that is quick to shrink.
 
 A **live** nemesis draws a schedule by running it, and so can react to the system.  The director (`nemeses/director/`), long runs
 (`nemeses/long_runs/`) and the nemeses of `nemeses/rehearsed/` are live.  They record ordinary actions, so replaying and shrinking need no
-nemesis.  The director also takes its share of the opening's numbers.
+nemesis.  A search begins with single faults (`nemeses/single_faults/`), which are live too.  They and the director take most of the
+opening's numbers.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from itertools import islice
 from random import Random
 from typing import NamedTuple
@@ -34,22 +35,21 @@ import msgspec
 from ..sim.fault import vary_fault
 from ..sim.faults import Flap, Partition, Swizzle
 from ..sim.noise import keyed_integer
-from ..sim.record import Record
+from ..sim.record import Record, SingleFault
 from ..sim.scenario import Scenario
 from ..sim.scenario.unique_values import number_in_order
 from ..sim.schedule import UNLIMITED, Action, Inject, Schedule
-from ..sim.session import LINGER
 from .calibration import RUNS, Calibration, InjectionPoint, Target
 from .inspection.arguments import argument_drawer, draw_argument
 from .nemeses.base import MAIN, Nemesis, NemesisLike
 from .nemeses.calls import Arguments, drop_placeholders
 from .nemeses.context import MAX_ACTIONS, Context, fault_mix, find_contract
-from .nemeses.default import DEFAULT, DIRECTED, LONG, SHARES, is_directed
+from .nemeses.default import DEFAULT, DIRECTED, SHARES, is_directed, is_single
 from .nemeses.long_runs.nemesis import can_run_long, long_runs
 from .nemeses.selection import is_built_in, requested, select
 from .nemeses.shares import Share
 from .nemeses.starts import limit_starts
-from .nemeses.window import fit_to_duration, fit_to_programs
+from .nemeses.window import await_return, fit_to_duration, fit_to_programs
 from .support.errors import NemesisRefusedError
 from .switches.preemptions import SURVEY_RUNS, find_targets, plan_preemptions
 
@@ -77,22 +77,21 @@ One is too few, because a nemesis may decline a schedule whose swarm configurati
 that accepts one schedule in five is wrongly refused for about one scenario in 70,000.  Only a refusal costs all the trials.
 """
 
-_SLOWDOWN = 2
-"""How long faults and noise may last, as a multiple of the time that the programs usually take to return.
-
-Faults slow the programs down, so with 1 the end of their work would often be undisturbed.  The value is a judgement, not a measurement.
-"""
-
 # The keys are weak, and so is each calibration's reference to its scenario, so that classes which tests create can be freed.
 _calibrations: WeakKeyDictionary[type[Scenario], Calibration] = WeakKeyDictionary()
 
 
 class Generated(NamedTuple):
-    """A schedule and the names of the nemeses that drew it, the main one first.  `record` is its run, if a live nemesis has made one."""
+    """A schedule and the names of the nemeses that drew it, the main one first.  `record` is its run, if a live nemesis has made one.
+
+    `Context` describes `is_long` and `account`.
+    """
 
     schedule: Schedule
     nemeses: tuple[str, ...]
     record: Record | None = None
+    is_long: bool = False
+    account: Callable[[], SingleFault] | None = None
 
     def find_run(self, schedule: Schedule) -> Record | None:
         """Return the live nemesis's run if it is a run of `schedule`, which spares a second one."""
@@ -164,8 +163,8 @@ def generate_named(
     calibration = calibrate(scenario)
     has_default_nemeses = nemesis is None and scenario.mutant(mutant).nemesis is None
     has_default_inputs = where is None and arguments is None
-    directed = may_direct and is_directed(scenario, number)
-    is_opening = 0 <= number < RUNS and not directed
+    is_live = may_direct and (is_directed(scenario, number) or is_single(scenario, number))
+    is_opening = 0 <= number < RUNS and not is_live
     if is_opening and has_default_nemeses and has_default_inputs:
         own = scenario._private_hooks().own_schedule(seed, number, budget)
         if own is not None:
@@ -203,11 +202,12 @@ def draw_schedule(
     schedule = apply_nemesis(ctx, selected)
     if not ctx.calibrating and schedule.noise.threads:
         schedule = plan_preemptions(schedule, calibration.find_targets(mutant), ctx.stream("planned preemptions"))
-    if LONG in ctx.used and ctx.record is not None and ctx.record.failure is None:
+    if ctx.is_long and ctx.record is not None and ctx.record.failure is None:
         # Only the drawn run is known to need no time to catch up.  Rewrites change it, and so may Hypothesis.  Waiting could hide a failure.
         may_differ = arguments is not None or schedule != ctx.record.schedule
         schedule = schedule.replace(catch_up=schedule.catch_up or may_differ)
-    return Generated(schedule, tuple(ctx.used), ctx.record)
+    is_alone = len(ctx.used) == 1
+    return Generated(schedule, tuple(ctx.used), ctx.record, ctx.is_long, ctx.account if is_alone else None)
 
 
 def _count_earlier_turns(scenario: type[Scenario], mutant: str | None, number: int) -> int:
@@ -318,11 +318,7 @@ def _fit_to_run(ctx: Context, drawn: tuple[Action, ...]) -> tuple[Action, ...]:
 
 def add_return_wait(header: Schedule, scenario: type[Scenario]) -> Schedule:
     """Return the header of a run that lasts until its programs return."""
-    programs = calibrate(scenario).programs
-    calm_at = round(_SLOWDOWN * programs.seconds, 4)
-    if calm_at <= LINGER:  # faults last that long in any run
-        calm_at = 0.0
-    return header.replace(until_return=True, servers=programs.servers, calm_at=calm_at)
+    return await_return(header, calibrate(scenario).programs)
 
 
 # -- the opening ------------------------------------------------------------------------------------
@@ -333,7 +329,7 @@ def _draw_opening(calibration: Calibration, seed: int, mutant: str | None = None
     opening = []
     for number in range(RUNS):
         # `where=None` would start the calibration, which needs an opening itself.
-        schedule, nemeses, _ = draw_schedule(calibration, seed, number, mutant=mutant, budget=budget, where=())
+        schedule, nemeses, *_ = draw_schedule(calibration, seed, number, mutant=mutant, budget=budget, where=())
         opening.append(Generated(_adapt_to_calibration(schedule, calibration.scenario), nemeses))
     opening.sort(key=_rank_in_opening)
     if budget is None and not calibration.scenario.mutant(mutant).survives():

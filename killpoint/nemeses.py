@@ -31,7 +31,9 @@ from .explore.nemeses.pause_race import pause_race
 from .explore.nemeses.poisson import poisson, targeted
 from .explore.nemeses.quorum_contention import partial_broadcasts, quorum_contention
 from .explore.nemeses.rehearsed.nemesis import late_writes, recovery_faults, unsynced_writes
+from .explore.nemeses.single_faults.nemesis import single_faults
 from .explore.nemeses.slow_disk import slow_disk
+from .explore.nemeses.spared_host import spared_host
 
 __all__ = [
     "DEFAULT",
@@ -64,7 +66,9 @@ __all__ = [
     "read_again",
     "recovery_faults",
     "single_failover",
+    "single_faults",
     "slow_disk",
+    "spared_host",
     "stale_leader",
     "stop_writing",
     "targeted",

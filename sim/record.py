@@ -33,6 +33,7 @@ __all__ = [
     "Obstacle",
     "Record",
     "Severity",
+    "SingleFault",
     "Statistics",
     "Strike",
     "Unreached",
@@ -112,6 +113,21 @@ class Statistics(msgspec.Struct, frozen=True):
     """The ports that hosts could reach.  A search discounts the failed attempts at these."""
 
 
+class SingleFault(msgspec.Struct, frozen=True):
+    """The place of a run in a search's list of single faults.
+
+    Attributes:
+        total: The length of the list.
+        shortfall: The fault and the reason why it was not injected in full, or an empty string.
+        names: The whole list, in the run of its first entry.
+    """
+
+    place: int
+    total: int
+    shortfall: str = ""
+    names: tuple[str, ...] = ()
+
+
 class Record(msgspec.Struct, frozen=True):
     """A finished run.  `ended` is in virtual seconds; `digest` is hexadecimal and covers every event in order."""
 
@@ -156,6 +172,8 @@ class Record(msgspec.Struct, frozen=True):
     """Whether the run has violations, and all are about the final state.  The system may only have needed more time."""
     hits_before: Mapping[int, Mapping[str, int]] = {}
     """For each injected fault of a simulated run, by its position, how many injection points each of its hosts had hit before it."""
+    single_fault: SingleFault | None = None
+    """The run's place among the single faults of a campaign, if it is one of them and has not failed."""
 
     @property
     def failure(self) -> Verdict | None:

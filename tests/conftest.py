@@ -117,7 +117,7 @@ def without_director(monkeypatch: pytest.MonkeyPatch) -> None:
     """Leave all schedules of the default mix to the nemeses that place faults by time.  Drawing a schedule then costs no run."""
     from killpoint.explore.nemeses.default import DIRECTED, LONG, find_share
 
-    for name in (DIRECTED, LONG, "recovery-faults", "late-writes", "unsynced-writes"):
+    for name in (DIRECTED, LONG, "recovery-faults", "late-writes", "unsynced-writes", "single-faults"):
         monkeypatch.setattr(find_share(name), "one_in", 0)
 
 

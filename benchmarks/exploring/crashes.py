@@ -14,7 +14,7 @@ from multiprocessing import get_context
 from benchmarks.support.command import Parser
 from benchmarks.support.processes import read_total_cpu
 from killpoint.explore.catalog import find_scenario
-from killpoint.explore.crashes.points import CrashOutcome
+from killpoint.explore.crash_points.points import CrashOutcome
 from killpoint.explore.crashes.sweep import CrashSweep
 from killpoint.explore.crashes.workload import workload
 from killpoint.properties.history import Value

@@ -87,7 +87,7 @@ def search_bug(bug: Bug, options: argparse.Namespace) -> Searches:
         if running == [DIRECTED] and is_directed(scenario, number):  # drawing it would cost a run
             continue
         began = time.process_time()
-        schedule, used, record = generate_named(scenario, seed, number, mutant=mutant)
+        schedule, used, record, *_ = generate_named(scenario, seed, number, mutant=mutant)
         served = [searches[name] for name in running if set(name.split("+")).isdisjoint(used)]
         if not served:
             continue

@@ -31,7 +31,6 @@ from ...sim.schedule import Schedule
 from ...sim.session import run
 from ..generate import calibrate, generate_named
 from ..nemeses.base import NemesisLike
-from ..nemeses.default import LONG
 from ..nemeses.selection import is_built_in
 from ..support.catch_up import has_silent_break, repeat_with_catch_up
 from .fault_free import find_fault_free_failure
@@ -76,13 +75,15 @@ def search(
             nemeses = generated.nemeses
             # Every subset of the actions is a valid schedule, so the nemeses need not know `max_actions`.
             schedule = schedule.replace(scenario=reference or schedule.scenario, actions=schedule.actions[:max_actions])
-            if LONG in nemeses and schedule.actions != generated.schedule.actions:  # it may now end in the middle of an outage
+            if generated.is_long and schedule.actions != generated.schedule.actions:  # it may now end in the middle of an outage
                 schedule = schedule.replace(catch_up=True)
             if execute is not None:
                 record = execute(schedule)
             elif nemeses:
+                has_own_length = generated.is_long or generated.account is not None or schedule.keeps_fault
+                may_cut = not has_own_length and all(map(is_built_in, nemeses))
                 # A live nemesis has run the schedule already, and the calibration may need this very run.
-                record = generated.find_run(schedule) or calibrate(scenario).run(schedule, number)
+                record = generated.find_run(schedule) or calibrate(scenario).run(schedule, number, may_cut=may_cut)
             else:  # a script or a marked test draws its own schedules, and needs no calibration
                 record = run(schedule, scenario)
             # The first run chooses its own order of calls, which could fail an app whose nemesis has to order them.
@@ -96,6 +97,8 @@ def search(
             record = pin_failure(record, scenario)
             # A session knows neither field.  They are set last, because each step above can replace the record with another run's.
             record = msgspec.structs.replace(record, nemeses=nemeses, failover=calibrate(scenario).report_failover())
+            if generated.account is not None and record.failure is None and schedule.actions == generated.schedule.actions:
+                record = msgspec.structs.replace(record, single_fault=generated.account())
             each(number, record)
             if record.failure is not None:
                 return record

@@ -14,7 +14,7 @@ from ...sim.engines.watchdog import watchdog
 from ...sim.schedule import Schedule
 from ...sim.session import run
 from ..catalog import find_scenario
-from ..crashes.points import KINDS, Crash, CrashOutcome
+from ..crash_points.points import KINDS, Crash, CrashOutcome
 from ..crashes.sweep import BoundaryCount, CrashSweep, make_crash_outcome, sample_crashes, schedule_with
 from ..crashes.workload import workload
 from ..storage.schedule_files import encode_run

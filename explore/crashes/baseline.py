@@ -20,7 +20,7 @@ from ...sim.scenario import Scenario
 from ...sim.schedule import UNSYNCED, Action, Schedule
 from ...sim.session import LINGER, Session
 from ...sim.threaded import as_real_thread
-from .points import Crash, Point, crash_action
+from ..crash_points.points import Crash, Point, crash_action
 
 if TYPE_CHECKING:
     from ...sim.machine import Machine

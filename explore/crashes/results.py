@@ -14,9 +14,9 @@ import msgspec
 from ...properties._support.atomic_write import write_atomically
 from ...report.campaigns.crashes import Row
 from ...sim.base.doubts import Doubt
+from ..crash_points.points import KILL, KINDS, Crash, CrashOutcome
 from ..support.reasons import reason_pattern
 from ..support.sources import LocalSources, ModuleSource
-from .points import KILL, KINDS, Crash, CrashOutcome
 from .sweep import BoundaryCount
 
 __all__ = ["DETAILED", "FORMAT", "SweepState", "SweepStateError", "SweepTally", "SweepViolation", "load_sweep_state", "save_sweep_state"]

@@ -17,8 +17,8 @@ from ...sim.faults import Kill, PowerLoss
 from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario
 from ...sim.schedule import QUORUM_SAFE, UPTIME, Boundary, Inject, Schedule
+from ..crash_points.points import Point
 from .baseline import BaselineRun
-from .points import Point
 from .script_engine import MAX_EVENTS
 
 if TYPE_CHECKING:

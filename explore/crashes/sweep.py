@@ -31,13 +31,14 @@ from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Schedule
 from ...sim.session import Session
 from ...sim.trials.learning import prepare_hosts
+from ..crash_points.chooser import CrashChooser
+from ..crash_points.points import KINDS, Crash, CrashOutcome, Point, crash_action
 from ..support.reasons import place_of
 from ..support.sources import LoadedSources
 from ..support.workers import ForkError, Job, Worker, WorkerDiedError, WorkerError, messages
 from .baseline import BaselineRun
 from .fork import ForkPool, fork_is_safe
-from .plan import BoundaryCount, CrashChooser, ReachedBoundary, SweepPlan
-from .points import KINDS, Crash, CrashOutcome, Point, crash_action
+from .plan import BoundaryCount, ReachedBoundary, SweepPlan
 
 if TYPE_CHECKING:
     from ...sim.machine import Machine

@@ -19,12 +19,12 @@ from ...sim.scenario import CLIENTS, OperationSpec, Scenario, any_key
 from ...sim.scenario.keys import list_chosen_keys
 from ...sim.schedule import QUORUM_SAFE, UNLIMITED, UPTIME, Call, Noise, Schedule
 from ...sim.session import Session
+from ..crash_points.points import Point
 from ..generate import add_return_wait, draw_argument
 from ..inspection.arguments import draw_value
 from ..inspection.reloading import find_reloaded
 from .baseline import BaselineRun
 from .fork import within_sqlite
-from .points import Point
 
 if TYPE_CHECKING:
     from ...sim.machine import Machine

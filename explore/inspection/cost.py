@@ -11,7 +11,7 @@ from ...sim.processes import ProcessProgram, find_process_hosts
 from ...sim.scenario import Scenario
 from ...sim.session import Session
 
-__all__ = ["is_expensive", "is_protocol", "list_apps"]
+__all__ = ["is_expensive", "is_protocol", "is_replicated", "list_apps"]
 
 
 def is_expensive(scenario: type[Scenario]) -> bool:
@@ -27,6 +27,11 @@ def is_protocol(scenario: type[Scenario]) -> bool:
         return False
     programs = (*scenario.hosts.values(), *scenario.outsiders.values())
     return bool(scenario.roles) or not any(isinstance(program, ProcessProgram) and not program.is_app for program in programs)
+
+
+def is_replicated(scenario: type[Scenario]) -> bool:
+    """Return True for a protocol with roles or with a majority.  Two hosts without roles are usually a service and its store."""
+    return is_protocol(scenario) and (bool(scenario.roles) or len(scenario.hosts) > 2)
 
 
 def list_apps(scenario: type[Scenario]) -> list[str]:

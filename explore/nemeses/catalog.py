@@ -6,6 +6,7 @@ from .default import DEFAULT
 from .director.nemesis import chains, stale_leader
 from .double_crash import crash_pairs
 from .evidence import read_again, stop_writing
+from .first_start import first_start
 from .held_messages import held_messages
 from .key_theft import key_theft
 from .lasting_fault import lasting_fault
@@ -18,4 +19,4 @@ __all__ = ["BUILT_IN"]
 _ON_REQUEST = (chains, quorum_contention, stale_leader, leader_pause, single_failover, crash_pairs, held_messages, stop_writing, read_again)
 """These run only when they are named.  No search of `benchmarks/search/ablation.py` was slower without them."""
 
-BUILT_IN = DEFAULT.named() | {nemesis.name: nemesis for nemesis in (key_theft, lasting_fault, *_ON_REQUEST)}
+BUILT_IN = DEFAULT.named() | {nemesis.name: nemesis for nemesis in (key_theft, lasting_fault, first_start, *_ON_REQUEST)}

@@ -14,7 +14,7 @@ from ...sim.fault import Fault, FaultMix, draw_from_mix
 from ...sim.faults.contract import Contract
 from ...sim.faults.message_noise import allows_fault, restrict_noise
 from ...sim.noise import keyed_integer
-from ...sim.record import Record
+from ...sim.record import Record, SingleFault
 from ...sim.scenario import Scenario, ScenarioError
 from ...sim.scenario.validation import first_scenario_problem
 from ...sim.schedule import QUORUM_SAFE, UNLIMITED, UPTIME, Action, Boundary, Call, Inject, Schedule
@@ -143,6 +143,10 @@ class Context:
         """The number of schedules that this one's main nemesis has had before, if its row is counted."""
         self.record: Record | None = None
         """The run that the director has made to draw this schedule."""
+        self.is_long = False
+        """Whether the system may need time to catch up after this schedule."""
+        self.account: Callable[[], SingleFault] | None = None
+        """Returns the place of that run among the single faults.  Counting them can cost a run, which a failing search is spared."""
         self.used: list[str] = []
         """The names of the nemeses that have contributed to this schedule."""
         self.refusals: dict[str, str] = {}

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
+from ...sim.recovery import list_promises
 from ...sim.scenario import Scenario
+from ...sim.scenario.validation import first_scenario_problem
 from ..calibration import RUNS
-from ..inspection.cost import is_protocol
+from ..inspection.cost import is_expensive, is_protocol, is_replicated
 from .base import first_of
 from .bridge_restart import bridge_restart
 from .bursts import bursts
 from .director.nemesis import hand_overs
 from .double_crash import double_crash
 from .fault_pairs import fault_pairs
-from .first_start import first_start
 from .key_theft import key_theft
 from .lasting_fault import lasting_fault
 from .late_messages import late_messages
@@ -23,9 +24,15 @@ from .poisson import poisson, targeted
 from .quorum_contention import partial_broadcasts
 from .rehearsed.nemesis import late_writes, recovery_faults, unsynced_writes
 from .shares import Share, combine, combine_mains
+from .single_faults.cases import list_timed_cases
+from .single_faults.nemesis import has_case, single_faults
 from .slow_disk import slow_disk
+from .spared_host import spared_host
 
-__all__ = ["DEFAULT", "DEFAULT_MAIN", "DIRECTED", "LONG", "SHARES", "find_share", "is_directed"]
+__all__ = ["DEFAULT", "DEFAULT_MAIN", "DIRECTED", "LONG", "SHARES", "find_share", "is_directed", "is_single"]
+
+_DENSE_END, _SINGLE_END = 24, 20_000
+"""The numbers up to which single faults can take other rows' schedules, and up to which they get any."""
 
 
 def _rate_director(scenario: type[Scenario]) -> int:
@@ -35,8 +42,27 @@ def _rate_director(scenario: type[Scenario]) -> int:
     return 1 if is_protocol(scenario) else 4
 
 
+def _count_single_faults(scenario: type[Scenario], number: int) -> int | None:
+    """Return how many single faults come before schedule `number`, or None if that schedule is not for one.
+
+    An app gets few schedules, so it begins with the kinds and the outages.  A protocol alternates them with the director.  The rest of
+    the list gets about half of the numbers that the director leaves, and none of another counted row.
+    """
+    if not 0 <= number < _SINGLE_END or not scenario.faults or first_scenario_problem(scenario) is not None:
+        return None
+    step = 2 if is_replicated(scenario) and not is_expensive(scenario) else 1
+    end = min(step * len(list_timed_cases(scenario, None, 0)), _DENSE_END)
+    remainders = (2,) if _rate_director(scenario) == 1 else (1, 2)
+    numbers = [*range(0, end, step), *(each for each in range(end, number + 1) if each % 4 in remainders)]
+    if list_promises(scenario):
+        lasting = find_share(lasting_fault.name)
+        numbers = [each for each in numbers if lasting.count_earlier(scenario, each) is None]
+    return numbers.index(number) if number in numbers else None
+
+
 SHARES = (
     # Main nemeses.  Each takes its share of the schedules that the rows above it have left.
+    Share(single_faults, first=(), one_in=1, count=_count_single_faults, only_if=has_case, live=True, alone=True),
     Share(lasting_fault, first=(RUNS, RUNS + 4, RUNS + 8), one_in=8, always=True),
     # Shallow bugs show before the first long run, in runs that shrink faster.  Once each plan has had its turn, long runs gain little.
     Share(long_runs, first=tuple(32 + 40 * turn for turn in range(len(FIRST_PLANS))), one_in=200, live=True),
@@ -56,14 +82,14 @@ SHARES = (
     Share(slow_disk, one_in=2, only_if=lambda ctx: ctx.adds_faults),
     Share(late_messages, one_in=6, only_if=lambda ctx: ctx.adds_faults, live=True),
     Share(partial_broadcasts, one_in=6, only_if=lambda ctx: ctx.adds_faults, live=True),
-    Share(first_start, one_in=4),
     # Rewrites, in order.  `step_time` interleaves the file operations of process hosts, which matters only if their calls overlap.
     Share(bursts, one_in=8, also_if=lambda ctx: ctx.header.noise.step_time and ctx.swarm.uses_disk),
+    Share(spared_host, one_in=5),
     Share(key_theft, first=(), one_in=3, only_if=lambda ctx: ctx.record is None, always=True),
 )
 
 DEFAULT = combine([share for share in SHARES if not share.always])
-DEFAULT_MAIN = combine_mains([share for share in SHARES if not share.always])
+DEFAULT_MAIN = combine_mains([share for share in SHARES if not share.always and not share.alone])
 
 DIRECTED, LONG = hand_overs.name, long_runs.name
 
@@ -73,6 +99,11 @@ def find_share(name: str) -> Share:
     return next(share for share in SHARES if name in share.nemesis.named())
 
 
+def is_single(scenario: type[Scenario], number: int) -> bool:
+    """Return True if schedule `number` is a single fault, as long as their list lasts."""
+    return find_share(single_faults.name).count_earlier(scenario, number) is not None
+
+
 def is_directed(scenario: type[Scenario], number: int) -> bool:
-    """Return True if schedule `number` is one of the director's."""
+    """Return True if schedule `number` is one of the director's, unless a single fault takes it."""
     return find_share(DIRECTED).count_earlier(scenario, number) is not None

@@ -31,6 +31,8 @@ class Share:
         one_in: Selects one schedule in N by a hash of its number, or none with 0.  Changing it leaves the other schedules alone.
         first: If given, the schedules are counted instead of hashed, so that a short search has its share.  The row gets these numbers,
             and then every Nth.
+        count: If given, it takes the place of `count_earlier`, for a row whose numbers depend on the scenario.
+        alone: Whether a live main nemesis gets no backgrounds.
         rarity: Returns a scenario's factor for N in such a row.
         always: Whether the row applies beside a scenario's own nemesis too, because no other nemesis does its work.
         only_if: A further condition.
@@ -49,6 +51,8 @@ class Share:
     probability: float | None = None
     also_if: Callable[[Context], object] | None = None
     live: bool = False
+    count: Callable[[type[Scenario], int], int | None] | None = None
+    alone: bool = False
 
     @property
     def key(self) -> str:
@@ -60,6 +64,8 @@ class Share:
         period = (self.one_in or 0) * self.rarity(scenario)
         if self.first is None or not period:
             return None
+        if self.count is not None:
+            return self.count(scenario, number)
         if number in self.first:
             return self.first.index(number)
         later, rest = divmod(number - max(self.first, default=-1), period)
@@ -82,8 +88,9 @@ class Share:
 
 def combine(shares: Sequence[Share]) -> Nemesis:
     """Return the nemesis of a whole table."""
-    live = [share for share in shares if share.live]
+    live = [share for share in shares if share.live and not share.alone]
     return first_of(
+        combine_mains([share for share in shares if share.alone]),
         with_background(combine_mains(live), *_list_part(live, BACKGROUND)),
         with_rewrites(combine_timed(shares), *_list_part(shares, REWRITE)),
     )

@@ -11,12 +11,28 @@ from random import Random
 
 import msgspec
 
-from ...sim.schedule import Action
+from ...sim.schedule import Action, Schedule
+from ...sim.session import LINGER
+from ..calibration import ProgramMeasurement
 
-__all__ = ["fit_to_duration", "fit_to_programs"]
+__all__ = ["await_return", "fit_to_duration", "fit_to_programs"]
 
 _USUAL_SECONDS = 1.0
 """The shortest time in which the actions at the start of a schedule are worth running without the others."""
+
+_SLOWDOWN = 2
+"""How long faults and noise may last, as a multiple of the time that the programs usually take to return.
+
+Faults slow the programs down, so with 1 the end of their work would often be undisturbed.  The value is a judgement, not a measurement.
+"""
+
+
+def await_return(header: Schedule, programs: ProgramMeasurement) -> Schedule:
+    """Return the header of a run that lasts until its programs return."""
+    calm_at = round(_SLOWDOWN * programs.seconds, 4)
+    if calm_at <= LINGER:  # faults last that long in any run
+        calm_at = 0.0
+    return header.replace(until_return=True, servers=programs.servers, calm_at=calm_at)
 
 
 def fit_to_duration(actions: Sequence[Action], seconds: float, random: Random) -> list[Action]:

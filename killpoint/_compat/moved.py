@@ -76,9 +76,9 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     "explore.child": ("_compat.adapters", {"main": "answer_batches"}),
     "explore.confirm": ("explore.determinism.confirm", {}),
     "explore.crashes.branches": ("explore.crashes.fork", {"Branches": "ForkPool", "possible": "fork_is_safe"}),
-    "explore.crashes.crash": ("explore.crashes.points", {"Outcome": "CrashOutcome", "injected": "crash_action"}),
+    "explore.crashes.crash": ("explore.crash_points.points", {"Outcome": "CrashOutcome", "injected": "crash_action"}),
     "explore.crashes.left": (
-        "explore.crashes.dedupe",
+        "explore.crash_points.dedupe",
         {
             "Promises": "AcknowledgementCounter",
             "Remains": "CoveredStates",

@@ -18,7 +18,7 @@ from ..explore.campaign.coverage import make_empty_tally
 from ..explore.campaign.failed_call import save_failed_call
 from ..explore.campaign.sweep_doubts import find_sweep_doubts, find_workload_doubts
 from ..explore.campaign.sweep_jobs import CrashFinished, SweepRequest, SweepStarted, rerun, run_sweep
-from ..explore.crashes.points import KILL, KINDS, POWER_LOSS, Crash, CrashOutcome
+from ..explore.crash_points.points import KILL, KINDS, POWER_LOSS, Crash, CrashOutcome
 from ..explore.crashes.results import DETAILED, SweepTally, SweepViolation, load_sweep_state, save_sweep_state
 from ..explore.crashes.sweep import schedule_with, state_limit
 from ..explore.crashes.workload import workload

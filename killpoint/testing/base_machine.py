@@ -26,6 +26,7 @@ from ..sim.session import run as run_schedule
 from .case import MachineTestCase
 from .cluster import Cluster
 from .errors import PropertyFailedError, is_failure
+from .following import Follower
 from .hypothesis_adapter import postpone_initializers, wrap_rules
 from .misplaced import refuse_misplaced_checks
 from .progress import events_of
@@ -103,6 +104,7 @@ class BaseMachine(RuleBasedStateMachine):
     def __init__(self) -> None:
         super().__init__()
         self._cluster: Cluster | None = None
+        self._follower: Follower | None = None
         self._finished = False
         self._nemeses: tuple[str, ...] = ()
         self._outer_error = sys.exception()
@@ -195,6 +197,8 @@ class BaseMachine(RuleBasedStateMachine):
         state = self._machine_run
         if isinstance(run, Record):
             run = msgspec.structs.replace(run, nemeses=self._nemeses, failover=calibrate(self.scenario).report_failover())
+            if error is None and self._follower is not None:
+                run = msgspec.structs.replace(run, single_fault=self._follower.account())
             if currently_in_test_context():
                 for name in events_of(run):
                     event(name)

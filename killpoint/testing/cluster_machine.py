@@ -155,7 +155,6 @@ class ClusterMachine(BaseMachine):
         self._background_end = 0.0
         self._phases = 0
         self._number = 0
-        self._follower: Follower | None = None
         names = [each.function.__name__ for each in self.rules]
         own = [name for name in names if not _is_generated(getattr(self, name, None))]
         long, directed, following = ([] if name in own else [name] for name in ("run_long", "hand_over", "follow_schedule"))

@@ -50,6 +50,7 @@ class ScenarioMachine(BaseMachine):
 
     nemesis: ClassVar[str | NemesisLike | None] = None
     shrinks_schedules = True
+    _follower: Follower
     _opening_rule = "begin"
 
     @classmethod
@@ -77,7 +78,7 @@ class ScenarioMachine(BaseMachine):
     @initialize(schedule=st.runner().flatmap(_draw_schedule))  # type: ignore[untyped-decorator, unused-ignore]
     def begin(self, schedule: _Drawn) -> None:
         """Start the cluster under a generated schedule."""
-        drawn, self._nemeses, _ = schedule.generated
+        drawn, self._nemeses, *_ = schedule.generated
         self._open(Cluster.from_schedule(self.scenario, drawn.replace(actions=())), simplest=schedule.simplest)
         self._follower = Follower(self.cluster, schedule.generated)
 

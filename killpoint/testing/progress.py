@@ -95,6 +95,8 @@ class Progress:
         if not failed:
             notes["checked"] = describe_judged(tally.judged)
             notes["longest"] = tally.describe_longest()
+            notes["single"] = tally.single_faults.describe()
+            notes["untried"] = tally.single_faults.describe_rest()
             notes["slow"] = "  ".join(describe_slow_starts(tally.threaded_code))
             notes["costly"] = "; ".join(self._timer.describe_slow(self.seconds)) if self._timer is not None else ""
             notes["novelty"] = self._novelty_line()

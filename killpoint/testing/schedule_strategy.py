@@ -48,7 +48,7 @@ class GeneratedSchedules(WeightedStrategy[_T]):
             return draw(description) if isinstance(description, st.SearchStrategy) else draw_argument(random, description)
 
         number = draw(uniform_integers())
-        schedule, nemeses, _ = generate_named(
+        schedule, nemeses, *_ = generate_named(
             self._scenario, 0, number, mutant=self._mutant, budget=self._budget, nemesis=self._nemesis, arguments=argument
         )
         noise = schedule.noise if draw_boolean(KEEP) else Noise()

@@ -22,6 +22,7 @@ from ...sim.recovery import measure_longest_outage
 from ...sim.schedule import CHILD_POINT, READ_BACK, UNLIMITED, Action, Inject, Trigger
 from ..formatting import clean, format_count
 from ..handled import describe_call_errors, label_call_error, label_error
+from .single_faults import SingleFaultCounts
 
 __all__ = ["NO_PHASE", "Counts"]
 
@@ -127,6 +128,7 @@ class Counts(msgspec.Struct):
     """The most virtual seconds for which one fault kept a host down, paused or cut off."""
     longest_history: int = 0
     """The most calls in one run."""
+    single_faults: SingleFaultCounts = msgspec.field(default_factory=SingleFaultCounts)
 
     def expect(
         self, *, faults: Iterable[str] = (), functions: Iterable[str] = (), hosts: Iterable[str] = (), aims: Iterable[str] = ()
@@ -163,6 +165,8 @@ class Counts(msgspec.Struct):
         self.busy += record.statistics.busy
         self.longest_outage = max(self.longest_outage, round(measure_longest_outage(record.strikes, record.ended), 3))
         self.longest_history = max(self.longest_history, sum(isinstance(event, Invoke) for event in record.history))
+        if record.single_fault is not None:
+            self.single_faults.add(record.single_fault)
         key_use = record.statistics.key_use
         if record.loads:  # a load overwrites on purpose, and would outweigh all other runs
             key_use = msgspec.structs.replace(key_use, writes=0, overwritten=0)
@@ -293,6 +297,7 @@ class Counts(msgspec.Struct):
         self._trim_call_errors()
         self.longest_outage = max(self.longest_outage, other.longest_outage)
         self.longest_history = max(self.longest_history, other.longest_history)
+        self.single_faults.merge(other.single_faults)
         self.reasons = {**other.reasons, **self.reasons}
         self.last_output = {**other.last_output, **self.last_output}
         self._add_judged(other.judged)

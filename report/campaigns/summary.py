@@ -69,7 +69,8 @@ def _describe_activity(tally: Tally) -> Text:
         parts.append(tally.describe_longest())
     if tally.background_kinds and not tally.has_failed:
         parts.append(f"extra faults: {', '.join(clean(kind, 40) for kind in tally.background_kinds)}")
-    return Text(", ".join(filter(None, parts)))
+    lines = [", ".join(filter(None, parts)), "" if tally.has_failed else tally.single_faults.describe()]
+    return Text("\n".join(filter(None, lines)))
 
 
 def summary_table(tally: Tally) -> RenderableType:
@@ -174,7 +175,7 @@ def _verdict(tally: Tally) -> list[RenderableType]:
     """Return the notes, the doubts, the reasons of failed properties, and the verdict line."""
     background = tally.describe_background()
     notes = (
-        "" if tally.has_failed else tally.describe_longest(),
+        *([] if tally.has_failed else [tally.describe_longest(), tally.single_faults.describe(), tally.single_faults.describe_rest()]),
         describe_failover(tally.failover, has_kills=tally.has_kills),
         background,
         *describe_errors(tally.errors),

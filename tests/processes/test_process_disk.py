@@ -11,7 +11,7 @@ import pytest
 from process_runs import declare, play, printed
 
 from killpoint import Boundary, Inject, Session, app, faults
-from killpoint.explore.crashes.plan import POWER_LOSS, CrashChooser, Point
+from killpoint.explore.crash_points.chooser import POWER_LOSS, CrashChooser, Point
 from killpoint.explore.explain.crashes import explain_crashes
 
 pytestmark = pytest.mark.slow

@@ -25,7 +25,7 @@ from .plans import FIRST_PLANS, Exposure, draw_plans
 from .rounds import LongRun
 from .traffic import Traffic
 
-__all__ = ["can_run_long", "long_runs", "play_long_run"]
+__all__ = ["can_run_long", "confirm_long_run", "long_runs", "play_long_run"]
 
 _SIZES = (12, 16, 12, 12, 16, 12, 48)
 """The budgets, in ordinary runs.  With one long run in 40, what they spend is about a quarter of a search.
@@ -94,7 +94,8 @@ def long_runs(ctx: Context) -> Sequence[Action] | None:
     record = run_with(play, ctx.header, ctx.scenario, examples)
     if any(gave_up) or _is_too_hard(record, scenario):
         record = run_with(partial(play, is_light=True), ctx.header, ctx.scenario, examples)
-    ctx.record = _confirm(record, ctx.scenario)
+    ctx.is_long = True
+    ctx.record = confirm_long_run(record, ctx.scenario)
     ctx.header = ctx.record.schedule.replace(actions=())
     return ctx.record.schedule.actions
 
@@ -124,7 +125,7 @@ def _is_too_hard(record: Record, scenario: type[Scenario]) -> bool:
     return record.failure is None and any(each.status is Status.UNKNOWN and each.name in names for each in record.verdicts)
 
 
-def _confirm(record: Record, scenario: type[Scenario]) -> Record:
+def confirm_long_run(record: Record, scenario: type[Scenario]) -> Record:
     """Return the run with time to catch up where it needs that."""
     if record.failure is not None and not any(isinstance(event, Incident) and event.kind == "calm" for event in record.history):
         return replace(record, schedule=record.schedule.replace(catch_up=True))  # the same run will need the time once its bug is fixed

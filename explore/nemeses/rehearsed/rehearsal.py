@@ -23,7 +23,7 @@ from ..director.calls import Attempt, Callers
 from ..director.live_run import LiveRun
 from ..kinds import Kind
 
-__all__ = ["CLIENT", "Rehearsal", "Site", "sample_faults"]
+__all__ = ["CLIENT", "Rehearsal", "Site", "sample_entry", "sample_faults"]
 
 CLIENT = "a client"
 """The name of every client in a `Site`, because clients are interchangeable."""
@@ -50,11 +50,12 @@ class Site(NamedTuple):
 
 def sample_faults(ctx: Context) -> list[Fault]:
     """Return faults as the mix draws them, including those for outsiders."""
-    return [fault for kind in ctx.kinds for fault in _sample_entry(kind, ctx.cast)]
+    return [fault for kind in ctx.kinds for fault in sample_entry(kind, ctx.cast)]
 
 
 @lru_cache(maxsize=256)
-def _sample_entry(kind: Kind, cast: Cast) -> list[Fault]:
+def sample_entry(kind: Kind, cast: Cast) -> list[Fault]:
+    """Return faults as one entry of a mix draws them."""
     random = Random(0)
     return [draw_from_mix(kind, random, cast) for _ in range(_SAMPLES_PER_HOST * len(cast.hosts))]
 
@@ -87,7 +88,7 @@ class Rehearsal:
         self.operations = [spec for spec in operations.values() if spec.weight > 0]
         self.faults = sample_faults(ctx)
         self.servers = [name for name, program in find_process_hosts(ctx.scenario) if not program.is_app]
-        self.timeout = max(spec.timeout for spec in self.operations)
+        self.timeout = max((spec.timeout for spec in self.operations), default=0.0)
         self.duration = ctx.scenario.mutant(ctx.header.mutant)._duration() or inf
         self.sites: list[Site] = []
         self._callers = Callers(ctx, run, operations)
@@ -98,9 +99,9 @@ class Rehearsal:
     # -- sites ------------------------------------------------------------------------------------
 
     @contextmanager
-    def observe(self) -> Iterator[None]:
-        """Follow the sites and the calls while the block runs."""
-        with self.run.session.report_events(self._note_boundary, self._callers.note_end, clients=True):
+    def observe(self, *, sites: bool = True) -> Iterator[None]:
+        """Follow the calls, and optionally the sites, while the block runs."""
+        with self.run.session.report_events(self._note_boundary if sites else None, self._callers.note_end, clients=True):
             yield
 
     def record(self) -> list[Site]:
@@ -175,6 +176,11 @@ class Rehearsal:
         if client is None or not self._callers.has_reads:
             return None
         return self._callers.read(client, self.ctx.hosts, about)
+
+    def call(self, spec: OperationSpec, about: Attempt | None = None) -> Attempt | None:
+        """Start a call of one operation, with the same key as `about`.  Return None if no client is idle."""
+        client = self._choose_client(None)
+        return None if client is None else self._callers._start(client, [spec], self.ctx.hosts, about)
 
     def finish(self, attempt: Attempt | None) -> bool:
         """Wait for the end of a call.  Return True if it has succeeded."""

@@ -1,11 +1,7 @@
 """Crash hosts in the few moments at which their files are most fragile.
 
-A record is torn only if it spans two sectors, and small records seldom do.  A file is replaced only at a compaction.  Both need more
-writes than an ordinary schedule has, and then a power loss at one exact point.  So a run keeps writing, and cuts the power:
-
-- at the sync of a write that spans two sectors, keeping a part of it;
-- at the first step after a rename;
-- when a write that has led to a rename is acknowledged, and changes are still unsynced.
+Single faults try each disk state once.  These rounds continue after a torn state, because a recovery that mishandles one may lose data
+only at the next crash.  A run keeps writing, and cuts the power when a part of the unsynced changes can survive without the rest.
 
 Other rounds overlap two writes on a slow disk, and crash as soon as one is acknowledged.  That finds a missing lock around a sync.
 Half of them write one key twice.
@@ -16,14 +12,15 @@ disk error of the mix, and a run may begin with kills at the syncs of the first 
 
 from __future__ import annotations
 
-from itertools import pairwise
+from collections import Counter
 
 from ....sim.budget import affords
+from ....sim.disk.states import crash_states, digest_after, digest_now
 from ....sim.fault import AT_ONCE, Fault, vary_fault
 from ....sim.faults import DiskFull, FsyncError, Kill, PowerLoss, SlowDisk, WriteError
-from ....sim.machine import Machine
 from ....sim.schedule import Boundary
 from ...calibration import log_uniform
+from ...crash_points.chooser import DiskShape, measure_shape
 from ...inspection.cost import is_expensive
 from ..context import Context
 from ..director.calls import Attempt
@@ -36,12 +33,8 @@ _WRITES_PER_ROUND, _EXPENSIVE_WRITES_PER_ROUND = 22, 8
 """The most writes that wait for a fragile moment.  Six rounds fill two sectors with small records on each of three hosts."""
 _WORK_PER_ROUND = 2500
 """The most work of those writes, which bounds the cost of a busy system."""
-_TORN = "zeros:1", "zeros:1", "prefix:1", "subset:1", "subset:2"
-"""The parts of a write that survive.  A last sector of zeros passes a check of the length, so only a checksum notices it."""
-_AT_USUAL_SYNC = 0.25
-"""The probability of cutting at a sync if the host's previous one spanned two sectors too.  It lets large records reach a compaction."""
-_AT_RENAME = 0.3
-"""The probability of cutting at once after a rename.  Otherwise the write is acknowledged first."""
+_STATES = 16
+"""The most disk states that are listed to draw one."""
 _OVERLAPS = 0.3
 """The share of rounds that overlap two writes."""
 _AFTER_ERROR, _ERROR_SECONDS = 0.3, 0.05
@@ -81,9 +74,7 @@ class _Unsynced:
         self._hosts = [host for host in rehearsal.ctx.hosts if host not in rehearsal.servers]
         self._most_writes = _EXPENSIVE_WRITES_PER_ROUND if is_expensive(rehearsal.ctx.scenario) else _WRITES_PER_ROUND
         self._cuts_power = any(isinstance(fault, PowerLoss) for fault in rehearsal.faults)
-        self._spanning: set[str] = set()
-        self._renaming: set[str] = set()
-        self._has_renamed = False
+        self._hits: Counter[tuple[str, DiskShape]] = Counter()
         self._recent: list[Attempt | None] = []
         self._errors = [fault for fault in rehearsal.faults if isinstance(fault, DiskFull | FsyncError | WriteError)]
 
@@ -160,7 +151,6 @@ class _Unsynced:
     def _write_until_fragile(self) -> None:
         rehearsal, world = self._rehearsal, self._run.world
         last_work = world.event_log.work + _WORK_PER_ROUND
-        self._has_renamed = False
         rehearsal.aim(self._cut_if_fragile)
         for _ in range(self._most_writes):
             self._recent.append(rehearsal.write())
@@ -168,10 +158,6 @@ class _Unsynced:
             rehearsal.record()
             if rehearsal.has_hit():
                 self._read_recent()
-                return
-            if self._has_renamed and any(world.targeting.has_unsynced(self._machines[host]) for host in self._hosts):
-                rehearsal.aim(None)
-                self.crash(*self._hosts)
                 return
             if world.event_log.work >= last_work or self._run.is_over:
                 break
@@ -181,21 +167,15 @@ class _Unsynced:
         """Cut the power of a host that is reaching a site, and return True, if this is one of the fragile moments."""
         if site.host not in self._hosts:
             return False
-        chance, keep = 0.0, self._random.choice(_TORN)
-        if site.host in self._renaming:
-            self._renaming.remove(site.host)
-            chance, keep = _AT_RENAME, "zeros"
-        elif site.event == "disk:fsync" and _spans_sectors(self._machines[site.host]):
-            chance = _AT_USUAL_SYNC if site.host in self._spanning else 1.0
-            self._spanning.add(site.host)
-        elif site.event == "disk:fsync":
-            self._spanning.discard(site.host)
-        if site.event == "disk:rename":
-            self._renaming.add(site.host)
-            self._has_renamed = True
-        if self._random.random() >= chance:
+        disk = self._machines[site.host].disk
+        shape = measure_shape(disk)
+        self._hits[site.event, shape] += 1
+        # A shape that every write has would otherwise use up the rounds.
+        if shape.units < 2 or self._random.randrange(self._hits[site.event, shape]):
             return False
-        fault = self._choose_crash(site.host, keep)
+        whole = digest_now(disk), digest_after(disk, "none")
+        torn = [keep for digest, keep in crash_states(disk, _STATES).keeps.items() if digest not in whole]
+        fault = self._choose_crash(site.host, self._random.choice(torn or ["none"]))
         if isinstance(fault, PowerLoss):
             self._run.inject_here(fault, boundary)
         return isinstance(fault, PowerLoss)
@@ -220,9 +200,3 @@ class _Unsynced:
         if about is not None:  # either write may win, so only a read before the crash fixes the winner
             rehearsal.finish(rehearsal.read(about))
         self.crash(*hosts)
-
-
-def _spans_sectors(machine: Machine) -> bool:
-    """Return True if a power loss could keep one part of a file's unsynced data and lose the next."""
-    units = [unit for unit in machine.disk.unsynced().units if unit.data]
-    return any(first.node is second.node and first.sectors[0] != second.sectors[0] for first, second in pairwise(units))

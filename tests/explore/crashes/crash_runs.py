@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from killpoint.explore.crashes.points import CrashOutcome
+from killpoint.explore.crash_points.points import CrashOutcome
 from killpoint.explore.crashes.sweep import CrashSweep
 from killpoint.explore.crashes.workload import workload
 from killpoint.sim.scenario import Scenario

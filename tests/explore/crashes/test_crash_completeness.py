@@ -13,8 +13,8 @@ import pytest
 from crash_runs import Written, failed, surveyed
 
 from killpoint.cli import main
+from killpoint.explore.crash_points.points import KILL, Crash, Point
 from killpoint.explore.crashes import fork as branches
-from killpoint.explore.crashes.points import KILL, Crash, Point
 from killpoint.explore.crashes.results import SweepStateError, SweepTally, load_sweep_state, save_sweep_state
 from killpoint.explore.crashes.sweep import CrashSweep, make_crash_outcome, schedule_with
 from killpoint.explore.crashes.workload import workload

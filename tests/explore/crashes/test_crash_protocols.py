@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from crash_runs import Written
 
-from killpoint.explore.crashes.points import KILL, CrashOutcome
+from killpoint.explore.crash_points.points import KILL, CrashOutcome
 from killpoint.explore.crashes.sweep import CrashSweep
 from killpoint.explore.crashes.workload import workload
 

@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 from crash_runs import NAMELESS, READ_NOT_SYNCED, STORE, TWICE, WRONG, Written, failed, surveyed
 
+from killpoint.explore.crash_points.chooser import CrashChooser
+from killpoint.explore.crash_points.dedupe import CoveredStates
+from killpoint.explore.crash_points.points import KILL, Crash, CrashOutcome, Point
 from killpoint.explore.crashes import sweep as survey
-from killpoint.explore.crashes.dedupe import CoveredStates
-from killpoint.explore.crashes.plan import CrashChooser
-from killpoint.explore.crashes.points import KILL, Crash, CrashOutcome, Point
 from killpoint.explore.crashes.sweep import CrashSweep, sample_crashes, schedule_with
 from killpoint.explore.crashes.workload import workload
 from killpoint.model.civictrust.scenario import CivicTrust

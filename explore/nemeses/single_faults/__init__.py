@@ -1,0 +1,12 @@
+"""Try each single fault once, in a short run without noise.
+
+In a schedule with many faults, a later restart often repairs the damage of an earlier fault.  The cases with one fault are few enough to
+list, and a failure among them needs little shrinking.
+
+| module | job |
+| --- | --- |
+| `cases` | each kind of fault on each host, and the long outages |
+| `player` | the calls before, during and after a fault |
+| `survey` | the distinct injection points, with the crashes that a crash sweep would try there |
+| `nemesis` | the entry point, and the account of a run |
+"""

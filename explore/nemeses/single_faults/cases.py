@@ -1,0 +1,82 @@
+"""List the single faults that need no survey."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from itertools import zip_longest
+from random import Random
+from typing import NamedTuple, TypeVar
+
+from ....sim.fault import Cast, Fault, vary_fault
+from ....sim.faults import Kill, Partition, Pause, PowerLoss
+from ....sim.scenario import Scenario
+from ..context import fault_mix, find_contract
+from ..rehearsed.rehearsal import sample_entry
+
+__all__ = ["OUTAGE_SECONDS", "Case", "interleave", "list_timed_cases"]
+
+_T = TypeVar("_T")
+
+OUTAGE_SECONDS = 120.0
+"""The length of a long outage.  Most leases, sessions and heartbeat timeouts last a minute or less."""
+_OUTAGES = (Pause, Partition, Kill, PowerLoss)
+"""The kinds for a long outage, the best first.  A host that keeps its memory returns with an expired lease."""
+
+
+class Case(NamedTuple):
+    """One entry of the list.
+
+    Attributes:
+        name: Its text in a summary.
+        fault: The fault, or None for the survey's calls alone.
+        hit: The position of its injection point among all hits of the survey, or None for a fault between calls.
+        is_long: Whether it has a long outage or a load, after which a system may need time to catch up.
+    """
+
+    name: str
+    fault: Fault | None
+    hit: int | None = None
+    is_long: bool = False
+
+
+def list_timed_cases(scenario: type[Scenario], mutant: str | None, seed: int) -> list[Case]:
+    """Return each kind of the mix on each of its targets, and then a long outage of each host.  The seed does not change their number."""
+    cast, random = scenario.cast(), Random(seed)
+    samples: dict[str, dict[str, list[Fault]]] = {}
+    for entry in fault_mix(scenario, mutant):
+        for fault in sample_entry(entry, cast):
+            target = str(getattr(fault, "target", getattr(fault, "issuer", "")))
+            samples.setdefault(fault.kind(), {}).setdefault(target, []).append(fault)
+    rows = []
+    for kind, targets in samples.items():
+        ordered = sorted(targets, key=lambda target: (target not in cast.roles[:1], random.random()))
+        if targets.keys() >= set(cast.hosts):  # the hosts stand for the other roles, some of which exist only after a fault
+            ordered = [target for target in ordered if target in cast.hosts or target not in cast.roles[1:]]
+        rows.append([Case(f"{kind} {target}".strip(), _choose(targets[target], cast, random)) for target in ordered])
+    cases = interleave(rows)  # a short search then has every kind
+    contract = find_contract(scenario, mutant)
+    for host in (*cast.hosts, *cast.outsiders):
+        drawn = [samples.get(kind.kind(), {}).get(host) for kind in _OUTAGES]
+        outages = [vary_fault(_choose(faults, cast, Random(0)), duration=OUTAGE_SECONDS) for faults in drawn if faults]
+        outage = next(filter(contract.allows, outages), None)
+        if outage is not None:
+            cases.append(Case(f"{outage.kind()} {host} for {OUTAGE_SECONDS:g} s", outage, is_long=True))
+    return cases
+
+
+def _choose(faults: Sequence[Fault], cast: Cast, random: Random) -> Fault:
+    """Return the plainest sample: a power loss that keeps nothing, or a partition after which only clients reach the host."""
+
+    def rank(fault: Fault) -> tuple[bool, ...]:
+        if isinstance(fault, Partition):
+            cuts_peers = fault.system and len(cast.hosts) > 1
+            cuts_outsiders = fault.outsiders and bool(cast.outsiders)
+            return fault.shape == "isolate", cuts_peers, cuts_outsiders, fault.clients != (cuts_peers or cuts_outsiders)
+        return (isinstance(fault, PowerLoss) and fault.keep == "none",)
+
+    return max(random.sample(faults, len(faults)), key=rank)
+
+
+def interleave(rows: Iterable[Sequence[_T]]) -> list[_T]:
+    """Return the first item of each row, then the second of each, and so on."""
+    return [item for column in zip_longest(*rows) for item in column if item is not None]

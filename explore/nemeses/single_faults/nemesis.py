@@ -1,0 +1,140 @@
+"""The entry point of single faults: run the next case of the list."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import closing
+from itertools import count
+from random import Random
+from weakref import WeakKeyDictionary
+
+from ....sim.noise import LATENCY, keyed_integer
+from ....sim.record import Record, SingleFault
+from ....sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Boundary, Noise
+from ....sim.session import Session, run_with
+from ...calibration import Calibration
+from ...inspection.arguments import argument_drawer
+from ..base import built_in
+from ..context import Context
+from ..long_runs.nemesis import confirm_long_run
+from ..rehearsed.rehearsal import Site, sample_faults
+from ..window import await_return
+from .cases import Case, list_timed_cases
+from .player import Player, measure_unit
+from .survey import Survey
+
+__all__ = ["has_case", "single_faults"]
+
+_surveys: WeakKeyDictionary[Calibration, tuple[object, list[Case]]] = WeakKeyDictionary()
+"""The latest survey of each scenario, with the options of its search."""
+
+
+@built_in("faults")
+def single_faults(ctx: Context) -> Sequence[Action] | None:
+    """Try one fault at a time: each kind on each host, a long outage of each host, and then each injection point."""
+    if not ctx.kinds or ctx.calibrating:
+        return None
+    cases = _list_cases(ctx, ctx.earlier)
+    place = ctx.earlier % len(cases)
+    case = cases[place]
+    seed = _find_survey_seed(ctx) if case.hit is not None else ctx.header.seed
+    is_together = case.fault is not None and "all" in case.fault._list_targets()
+    needed = len(ctx.hosts) if is_together else 1
+    record, shortfall = _run_case(_make_context(ctx, seed, impaired=needed), case)
+    if ctx.budget_is_free and record.failure is None and any(strike.effect == "over-budget" for strike in record.strikes):
+        record, shortfall = _run_case(_make_context(ctx, seed, impaired=len(ctx.hosts)), case)
+    if case.is_long:
+        record = confirm_long_run(record, ctx.scenario)
+    if case.fault is not None and not any(strike.struck for strike in record.strikes):
+        shortfall = "it could not be injected"
+
+    def account() -> SingleFault:
+        names = tuple(each.name for each in _list_cases(ctx))
+        # Workers send an account for each run, so only the first has the whole list.
+        return SingleFault(place, len(names), f"{case.name}: {shortfall}" if shortfall else "", () if place else names)
+
+    ctx.record, ctx.header = record, record.schedule.replace(actions=())
+    ctx.is_long, ctx.account = case.is_long, account
+    return record.schedule.actions
+
+
+def has_case(ctx: Context) -> bool:
+    """Return True unless the earlier schedules have used up the list."""
+    return bool(ctx.kinds) and ctx.earlier < len(_list_cases(ctx, ctx.earlier))
+
+
+def _list_cases(ctx: Context, place: int | None = None) -> list[Case]:
+    """Return the list, or enough of it to include `place`.  Cost: one run for each search, if the injection points are needed."""
+    seed = _find_survey_seed(ctx)
+    timed = list_timed_cases(ctx.scenario, ctx.header.mutant, seed)
+    if place is not None and place < len(timed):
+        return timed
+    options = seed, ctx.header.mutant, ctx.budget_is_free or ctx.header.budget
+    if ctx.calibration not in _surveys or _surveys[ctx.calibration][0] != options:
+        _surveys[ctx.calibration] = options, _survey(_make_context(ctx, seed, impaired=1))
+    return timed + _surveys[ctx.calibration][1]
+
+
+def _find_survey_seed(ctx: Context) -> int:
+    """Return a seed that all schedules of the search share."""
+    return keyed_integer(ctx.turn - ctx.earlier, "single faults") >> 1
+
+
+def _make_context(outer: Context, seed: int, *, impaired: int) -> Context:
+    """Return a context without noise, for a fault that impairs this many hosts."""
+    scenario = outer.scenario.mutant(outer.header.mutant)
+    budget = outer.header.budget
+    if outer.budget_is_free:
+        budget = QUORUM_SAFE if impaired <= scenario.survives() else UNLIMITED
+    arguments = argument_drawer(outer.turn - outer.earlier, 0)
+    mutant, selects = outer.header.mutant, outer.selects
+    ctx = Context(
+        outer.calibration, Random(seed), seed=seed, mutant=mutant, budget=budget, where=None, selects=selects, arguments=arguments
+    )
+    ctx.budget_is_free = outer.budget_is_free
+    ctx.header = ctx.header.replace(noise=Noise(), overrides=())
+    if not ctx.has_calls and scenario._duration() is None:
+        ctx.header = await_return(ctx.header, ctx.calibration.programs)
+    ctx.calls.collect_examples()
+    return ctx
+
+
+def _survey(ctx: Context) -> list[Case]:
+    unit = measure_unit(ctx)
+    with closing(Session.under(ctx.header, ctx.scenario, judge=False)) as session:
+        player = Player(ctx, session, unit)
+        survey = Survey(player)
+        player.rehearsal.aim(survey.visit)
+        with player.rehearsal.observe():
+            player.play_surveyed(bool)
+        if session.stopped:  # a program has crashed, and only a checked run can report that
+            return [Case("no fault", None, -1, player.is_loading), *survey.list_cases()]
+        return survey.list_cases()
+
+
+def _run_case(ctx: Context, case: Case) -> tuple[Record, str]:
+    """Return the run of a case, and the reason why its outage ended early, if it did."""
+    unit, hits, shortfall = measure_unit(ctx), count(), ""
+
+    def play(session: Session) -> None:
+        nonlocal shortfall
+        player = Player(ctx, session, unit)
+
+        def inject_if_due(_site: Site, boundary: Boundary) -> bool:
+            if next(hits) != case.hit or case.fault is None:
+                return False
+            player.run.inject_here(case.fault, boundary)
+            return True
+
+        with player.rehearsal.observe(sites=case.hit is not None):
+            if case.hit is None and case.fault is not None:
+                player.play_timed(case.fault, is_long=case.is_long)
+            else:
+                player.rehearsal.aim(inject_if_due)
+                player.play_surveyed(player.rehearsal.has_hit)
+                player.call_afterwards()
+        session.end_faults_at(max(ctx.header.calm_at, round(session.now + LATENCY, 4)))
+        shortfall = player.shortfall
+
+    record = run_with(play, ctx.header, ctx.scenario, sample_faults(ctx))
+    return record, shortfall

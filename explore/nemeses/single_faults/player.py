@@ -1,0 +1,169 @@
+"""Make the calls before, during and after a single fault."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from math import inf
+
+from ....sim.fault import AT_ONCE, Fault, vary_fault
+from ....sim.noise import LATENCY
+from ....sim.processes import find_process_hosts
+from ....sim.schedule import Load
+from ....sim.session import Session
+from ...inspection.cost import is_replicated
+from ..context import MAX_ACTIONS, Context
+from ..director.calls import Attempt, divide_operations
+from ..director.live_run import LiveRun
+from ..rehearsed.rehearsal import Rehearsal
+from .cases import OUTAGE_SECONDS
+
+__all__ = ["Player", "measure_unit"]
+
+_MOST_OPERATIONS = 6
+"""The most operations that are called in turn."""
+_AGES = (0.7, 0.25, 0.05)
+"""The units between the last writes before a fault.  Work that they began in the background is then at different stages."""
+_FAULT_UNITS = 3
+"""The units for which a host is down, paused or cut off.  That is long enough for a failover, and for a call to time out."""
+_LOAD_WRITES = 260
+"""The most writes of a load.  They fill several sectors with small records, and reach a compaction at 100 entries twice."""
+_WORK, _PROCESS_WORK = 60_000, 15_000
+"""The most work of a load or of a long outage.  Either takes a few CPU seconds."""
+
+
+def measure_unit(ctx: Context) -> float:
+    """Return the virtual seconds by which waits are scaled.  This may run the scenario, so call it before a run begins."""
+    duration = ctx.scenario.mutant(ctx.header.mutant)._duration()
+    if not ctx.has_calls:
+        return max(duration or ctx.calibration.programs.seconds, LATENCY)
+    failover = ctx.election_seconds if is_replicated(ctx.scenario) else None
+    return min(max(failover or 1.0, 0.1), (duration or inf) / (2 * _FAULT_UNITS))
+
+
+class Player:
+    """Plays one run.  Without operations, `unit` is the time for which the programs work.
+
+    Attributes:
+        has_served: Whether the first call is over, and with it the first start.
+        is_loading: Whether the load has begun.
+        shortfall: The reason why a long outage ended early, or an empty string.
+    """
+
+    def __init__(self, ctx: Context, session: Session, unit: float) -> None:
+        self.run = LiveRun(session, ctx.contract, MAX_ACTIONS, session.scenario._duration() or inf)
+        self.rehearsal = Rehearsal(ctx, self.run, session.operations)
+        self.has_served = self.is_loading = False
+        self.shortfall = ""
+        self._ctx = ctx
+        self._unit = unit
+        self._writers, self._readers = divide_operations(session.operations)
+        self._latest: Attempt | None = None
+
+    def play_timed(self, fault: Fault, *, is_long: bool) -> None:
+        """Inject a fault while a write is under way."""
+        run, random = self.run, self._ctx.random
+        if self._ctx.has_calls:
+            self.rehearsal.await_service()
+            self._call_each()
+            for age in _AGES:
+                self._write()
+                run.wait(age * self._unit)
+            self._write()
+            run.wait(random.uniform(0.0, 4 * LATENCY))
+        else:
+            run.wait(random.uniform(0.1, 0.7) * self._unit)
+        if is_long:
+            self._play_outage(fault)
+        else:
+            if self._ctx.has_calls and not fault.tagged().isdisjoint(("crash", "halt")):
+                fault = vary_fault(fault, duration=round(_FAULT_UNITS * self._unit, 4))
+            run.inject(fault)
+            self._call_for(min(fault.duration, _FAULT_UNITS * self._unit))
+        self.call_afterwards()
+
+    def _play_outage(self, fault: Fault) -> None:
+        run = self.run
+        number = run.begin(fault, OUTAGE_SECONDS)
+        began = run.world.now
+        calling = min(_FAULT_UNITS * self._unit, OUTAGE_SECONDS / 4)
+        self._call_for(calling)
+        self._wait_within_limit(OUTAGE_SECONDS - 2 * calling, bool)
+        self._call_for(calling)
+        lasted = run.world.now - began
+        if round(lasted) < OUTAGE_SECONDS:
+            self.shortfall = f"{'`run_for`' if run.is_over else 'the work limit'} ended it after {lasted:.0f} s"
+        run.end([number])
+
+    def play_surveyed(self, is_done: Callable[[], bool]) -> None:
+        """Make the calls of the survey, until `is_done`.  With equal contexts, two runs are the same up to that moment."""
+        run, rehearsal = self.run, self.rehearsal
+        if not self._ctx.has_calls:
+            self._wait_within_limit(self._unit + LATENCY, is_done)
+            return
+        rehearsal.await_service()
+        self.has_served = True
+        before = self._count_disk_operations()
+        for _ in range(2):  # the second turn has data to overwrite
+            self._call_each(is_done)
+        began = run.world.now
+        if not is_done():
+            rehearsal.finish(self._write())
+        gap = round(1.2 * max(run.world.now - began, LATENCY), 5)
+        run.wait(self._unit, is_done)
+        if is_done() or self._count_disk_operations() == before or not self._ctx.with_tag("crash"):
+            return
+        self.is_loading = True
+        pattern = [self._ctx.calls.call(0.0, spec, self._ctx.random) for spec in self._writers]
+        number = run.apply(Load.repeat(0.0, pattern, _LOAD_WRITES, gap))
+        self._wait_within_limit(_LOAD_WRITES * gap + self._unit, is_done)
+        if number is not None:
+            run.session.end_load(number)
+        self._latest = Attempt(pattern[0])
+
+    def call_afterwards(self) -> None:
+        """Read before a write can hide a loss, and then call each operation."""
+        if not self._ctx.has_calls:
+            return
+        self.run.wait(2 * AT_ONCE)
+        self._await_client()
+        if not self.rehearsal.finish(self.rehearsal.read(self._latest)):
+            self.run.wait(self._unit)
+            self.rehearsal.finish(self.rehearsal.read(self._latest))
+        self._call_each()
+
+    def _call_for(self, seconds: float) -> None:
+        """Write and read twice within this time."""
+        for _ in range(2):
+            self.run.wait(0.1 * seconds)
+            self._write()
+            self.run.wait(0.3 * seconds)
+            self.rehearsal.read(self._latest)
+            self.run.wait(0.1 * seconds)
+
+    def _call_each(self, is_done: Callable[[], bool] = bool) -> None:
+        specs = [*self._writers, *self._readers]
+        for place in sorted(self._ctx.random.sample(range(len(specs)), min(len(specs), _MOST_OPERATIONS))):
+            if is_done():
+                return
+            self._await_client()
+            if specs[place] in self._writers:
+                attempt = self._latest = self.rehearsal.call(specs[place])
+            else:
+                attempt = self.rehearsal.call(specs[place], self._latest)
+            self.rehearsal.finish(attempt)
+
+    def _write(self) -> Attempt | None:
+        attempt = self.rehearsal.write() if self._writers else None
+        self._latest = attempt or self._latest
+        return attempt
+
+    def _await_client(self) -> None:
+        self.run.wait(self.rehearsal.timeout, lambda: any(map(self.run.session.is_idle, self._ctx.clients)))
+
+    def _wait_within_limit(self, seconds: float, is_done: Callable[[], bool]) -> None:
+        log = self.run.world.event_log
+        last_work = log.work + (_PROCESS_WORK if find_process_hosts(self._ctx.scenario) else _WORK)
+        self.run.wait(seconds, lambda: is_done() or log.work >= last_work)
+
+    def _count_disk_operations(self) -> int:
+        return sum(machine.disk_operations for name, machine in self.run.world.machines.items() if name not in self.rehearsal.servers)

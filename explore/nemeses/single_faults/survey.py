@@ -1,0 +1,147 @@
+"""Find the distinct injection points of a run without faults, and the faults to try at each.
+
+Two hits are the same point if they agree in the host's role and phase, the event, the kind of message, and the shape of the unsynced
+changes.  So the record that spans two sectors and the hundredth write that compacts a log are points of their own, although no rule names
+them.  At each point, the crash sweep's `CrashChooser` lists the kill and the disk states.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Hashable
+from dataclasses import dataclass
+
+from ....sim.fault import AT_ONCE, Fault, vary_fault
+from ....sim.faults import Kill, PowerLoss
+from ....sim.machine import Machine
+from ....sim.schedule import UNLIMITED, Boundary
+from ...crash_points.chooser import CrashChooser, DiskShape, measure_shape
+from ...crash_points.points import Point
+from ..rehearsed.rehearsal import CLIENT, Site
+from .cases import Case, interleave
+from .player import Player
+
+__all__ = ["Survey"]
+
+_STATES = 8
+"""A point with more disk states than this gets the sweep's sample of them."""
+_MOST_MESSAGES = 40
+"""The kinds of message that are distinguished for one host.  Encrypted messages would otherwise all be points."""
+_SHARED_STATES = ("none", "zeros")
+"""The values of `keep` that mean the same on every disk, for a power loss of all hosts."""
+
+
+@dataclass
+class _Distinct:
+    cases: list[Case]
+    group: str
+    hits: int = 0
+
+
+class Survey:
+    """Collects cases while a `Player` makes its calls.  Pass `visit` to `Rehearsal.aim`."""
+
+    def __init__(self, player: Player) -> None:
+        self._player = player
+        self._ctx = player.rehearsal.ctx
+        self._machines = player.run.world.machines
+        self._choosers: dict[tuple[str, ...], CrashChooser] = {}
+        self._points: dict[Hashable, _Distinct] = {}
+        self._hit = -1
+        self._ordinals: Counter[tuple[str, str]] = Counter()
+        self._previous: dict[str, str] = {}
+        """For each host, its latest disk operation or kill point, or `CLIENT` if it has answered a client since."""
+        self._messages: dict[str, set[Hashable]] = {}
+        self._shapes: dict[str, tuple[object, DiskShape]] = {}
+
+    def visit(self, site: Site, _boundary: Boundary) -> bool:
+        """Count a hit, and list its cases if it is a new point."""
+        self._hit += 1
+        if site.host == CLIENT:
+            return False
+        machine = self._machines[site.host]
+        self._ordinals[site.host, site.event] += 1
+        phase = str(machine.observed.get("phase", ""))
+        point = Point(site.host, site.event, self._ordinals[site.host, site.event], self._player.run.world.now, phase)
+        shape, previous = self._find_shape(machine), self._previous.get(site.host, "")
+        key = self._identify(site, machine), shape, self._player.has_served, previous if shape.units else ""
+        if key not in self._points:
+            self._add(key, point, self._list_faults(point, machine), "unsynced" if shape.units else "other")
+        self._points[key].hits += 1
+        if self._player.has_served and previous in (CLIENT, "disk:rename"):
+            self._visit_together(point, previous)
+        if site.event != "send":
+            self._previous[site.host] = site.event
+        elif site.peer == CLIENT:
+            self._previous[site.host] = CLIENT
+        return False
+
+    def list_cases(self) -> list[Case]:
+        """Return the cases.  The groups take turns, and each has one case of each point, the rarest first, before a second one."""
+        points = sorted(self._points.values(), key=lambda point: point.hits)
+        groups = ("unsynced", "other", "together", "start")
+        return interleave([interleave([point.cases for point in points if point.group == group]) for group in groups])
+
+    def _identify(self, site: Site, machine: Machine) -> Hashable:
+        role, phase = machine.observed.get("role"), machine.observed.get("phase")
+        actor = role if role in self._ctx.cast.roles else site.host
+        known = self._messages.setdefault(site.host, set())
+        content = site.content
+        if isinstance(content, tuple):  # a reply that lists more items is not another kind
+            content = tuple(dict.fromkeys(content))
+        if len(known) < _MOST_MESSAGES:
+            known.add(content)
+        if content not in known:
+            content = None
+        return actor, phase if phase in self._ctx.scenario.phases else "", site.event, site.peer == CLIENT, content
+
+    def _find_shape(self, machine: Machine) -> DiskShape:
+        if machine.name not in self._shapes or self._shapes[machine.name][0] != machine.disk.version:
+            self._shapes[machine.name] = machine.disk.version, measure_shape(machine.disk)
+        return self._shapes[machine.name][1]
+
+    def _list_faults(self, point: Point, machine: Machine) -> list[Fault]:
+        """Return the crashes that the mix allows at a point, or else one of its other faults."""
+        drawn = self._player.rehearsal.list_faults(point.host)
+        samples = {fault.kind(): fault for fault in drawn if type(fault) in (Kill, PowerLoss)}
+        if not samples:
+            return drawn[:1]
+        kinds = tuple(sorted(samples))
+        if kinds not in self._choosers:
+            self._choosers[kinds] = CrashChooser(_STATES, 0, together=False, exhaustive=True, script=False, kinds=kinds)
+        crashes = [crash.fault for crash in self._choosers[kinds].at(point, machine)[0]]
+        if not machine.disk_operations and machine.role != "system":  # a sweep spares it, but it has memory to lose
+            return [vary_fault(samples[kinds[0]], duration=AT_ONCE)]
+        crashes.sort(key=lambda fault: getattr(fault, "keep", "all") in ("all", "none"))  # random faults seldom leave the other states
+        # The mix may allow the host only by its role.
+        return [fault if self._ctx.contract.allows(fault) else _retarget(fault, samples[fault.kind()]) for fault in crashes]
+
+    def _visit_together(self, point: Point, previous: str) -> None:
+        """List a power loss of all hosts if their disks are in a new state.  One intact replica would repair the others."""
+        ctx = self._ctx
+        may_exceed = ctx.budget_is_free or ctx.header.budget == UNLIMITED
+        if len(ctx.hosts) < 2 or not (may_exceed or ctx.scenario.survives() >= len(ctx.hosts)):
+            return
+        shapes = [self._find_shape(self._machines[host]) for host in ctx.hosts]
+        key = previous, *sorted((shape.files, shape.names > 0) for shape in shapes)
+        if key not in self._points:
+            keeps = _SHARED_STATES if any(shape.units for shape in shapes) else _SHARED_STATES[:1]
+            is_declared = any(type(fault) is PowerLoss for fault in self._player.rehearsal.faults)
+            losses: list[Fault] = [PowerLoss(target="all", keep=keep, duration=AT_ONCE) for keep in keeps if is_declared]
+            self._add(key, point, losses, "together")
+        self._points[key].hits += 1
+
+    def _add(self, key: Hashable, point: Point, faults: list[Fault], group: str) -> None:
+        place = f"at {point.event} {point.ordinal} of {point.host}"
+        allowed = filter(self._ctx.contract.allows, faults)
+        cases = [Case(f"{_name(fault)} {place}", fault, self._hit, self._player.is_loading) for fault in allowed]
+        self._points[key] = _Distinct(cases, group if self._player.has_served else "start")
+
+
+def _retarget(fault: Fault, sample: Fault) -> Fault:
+    return vary_fault(fault, target=sample._list_targets()[0])
+
+
+def _name(fault: Fault) -> str:
+    name = " ".join([fault.kind(), *fault._list_targets()])
+    return f"{name} keeping {fault.keep:.24}" if isinstance(fault, PowerLoss) else name
