@@ -24,7 +24,7 @@ opening's numbers.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from itertools import islice
 from random import Random
 from typing import NamedTuple
@@ -48,6 +48,7 @@ from .nemeses.default import DEFAULT, DIRECTED, SHARES, is_directed, is_single
 from .nemeses.long_runs.nemesis import can_run_long, long_runs
 from .nemeses.selection import is_built_in, requested, select
 from .nemeses.shares import Share
+from .nemeses.single_faults.nemesis import list_cases
 from .nemeses.starts import limit_starts
 from .nemeses.window import await_return, fit_to_duration, fit_to_programs
 from .support.errors import NemesisRefusedError
@@ -65,6 +66,7 @@ __all__ = [
     "fault_mix",
     "generate",
     "generate_named",
+    "list_single_faults",
 ]
 
 _CALIBRATION_SEED = 0
@@ -84,14 +86,14 @@ _calibrations: WeakKeyDictionary[type[Scenario], Calibration] = WeakKeyDictionar
 class Generated(NamedTuple):
     """A schedule and the names of the nemeses that drew it, the main one first.  `record` is its run, if a live nemesis has made one.
 
-    `Context` describes `is_long` and `account`.
+    `Context` describes `is_long` and `single_fault`.
     """
 
     schedule: Schedule
     nemeses: tuple[str, ...]
     record: Record | None = None
     is_long: bool = False
-    account: Callable[[], SingleFault] | None = None
+    single_fault: SingleFault | None = None
 
     def find_run(self, schedule: Schedule) -> Record | None:
         """Return the live nemesis's run if it is a run of `schedule`, which spares a second one."""
@@ -207,7 +209,14 @@ def draw_schedule(
         may_differ = arguments is not None or schedule != ctx.record.schedule
         schedule = schedule.replace(catch_up=schedule.catch_up or may_differ)
     is_alone = len(ctx.used) == 1
-    return Generated(schedule, tuple(ctx.used), ctx.record, ctx.is_long, ctx.account if is_alone else None)
+    return Generated(schedule, tuple(ctx.used), ctx.record, ctx.is_long, ctx.single_fault if is_alone else None)
+
+
+def list_single_faults(scenario: type[Scenario], seed: int, *, mutant: str | None = None, budget: str | None = None) -> list[str]:
+    """Return the names of a search's single faults, in order.  Cost: one run, unless this process has drawn one at an injection point."""
+    ctx = _make_context(calibrate(scenario), seed, 0, mutant, budget, None)
+    ctx.turn, ctx.earlier = seed, 0
+    return [case.name for case in list_cases(ctx)]
 
 
 def _count_earlier_turns(scenario: type[Scenario], mutant: str | None, number: int) -> int:

@@ -114,18 +114,10 @@ class Statistics(msgspec.Struct, frozen=True):
 
 
 class SingleFault(msgspec.Struct, frozen=True):
-    """The place of a run in a search's list of single faults.
+    """An entry in a search's list of single faults.  `shortfall` is the reason why its run did not inject it in full, if there is one."""
 
-    Attributes:
-        total: The length of the list.
-        shortfall: The fault and the reason why it was not injected in full, or an empty string.
-        names: The whole list, in the run of its first entry.
-    """
-
-    place: int
-    total: int
+    name: str
     shortfall: str = ""
-    names: tuple[str, ...] = ()
 
 
 class Record(msgspec.Struct, frozen=True):
@@ -173,7 +165,7 @@ class Record(msgspec.Struct, frozen=True):
     hits_before: Mapping[int, Mapping[str, int]] = {}
     """For each injected fault of a simulated run, by its position, how many injection points each of its hosts had hit before it."""
     single_fault: SingleFault | None = None
-    """The run's place among the single faults of a campaign, if it is one of them and has not failed."""
+    """The single fault that the run has tried, if it was part of a campaign."""
 
     @property
     def failure(self) -> Verdict | None:

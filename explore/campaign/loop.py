@@ -80,7 +80,7 @@ def search(
             if execute is not None:
                 record = execute(schedule)
             elif nemeses:
-                has_own_length = generated.is_long or generated.account is not None or schedule.keeps_fault
+                has_own_length = generated.is_long or generated.single_fault is not None or schedule.keeps_fault
                 may_cut = not has_own_length and all(map(is_built_in, nemeses))
                 # A live nemesis has run the schedule already, and the calibration may need this very run.
                 record = generated.find_run(schedule) or calibrate(scenario).run(schedule, number, may_cut=may_cut)
@@ -97,8 +97,8 @@ def search(
             record = pin_failure(record, scenario)
             # A session knows neither field.  They are set last, because each step above can replace the record with another run's.
             record = msgspec.structs.replace(record, nemeses=nemeses, failover=calibrate(scenario).report_failover())
-            if generated.account is not None and record.failure is None and schedule.actions == generated.schedule.actions:
-                record = msgspec.structs.replace(record, single_fault=generated.account())
+            if schedule.actions == generated.schedule.actions:
+                record = msgspec.structs.replace(record, single_fault=generated.single_fault)
             each(number, record)
             if record.failure is not None:
                 return record

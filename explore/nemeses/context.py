@@ -145,8 +145,8 @@ class Context:
         """The run that the director has made to draw this schedule."""
         self.is_long = False
         """Whether the system may need time to catch up after this schedule."""
-        self.account: Callable[[], SingleFault] | None = None
-        """Returns the place of that run among the single faults.  Counting them can cost a run, which a failing search is spared."""
+        self.single_fault: SingleFault | None = None
+        """The single fault that `record` has tried, if any."""
         self.used: list[str] = []
         """The names of the nemeses that have contributed to this schedule."""
         self.refusals: dict[str, str] = {}

@@ -65,7 +65,7 @@ from .arguments import FAILED, INTERRUPTED, UsageError
 from .batches import tallies_of
 from .console import ProgressLog, exit_code_for, print_json, progress_bar, result_console, show, tell, verdict_to_dict
 from .cores import count_usable_cores, is_worth_workers
-from .explore_results import campaign_of, describe_failed_call, pool_for, run_into_results
+from .explore_results import campaign_of, complete_single_faults, describe_failed_call, pool_for, run_into_results
 from .interrupt import Interruptible, is_interrupted
 from .scenarios import load_valid_scenario
 from .shrink import check_shrink_limit, shrinker_with_progress
@@ -380,6 +380,9 @@ def run(options: Namespace) -> int:
         if saved is None:
             record = campaign.search(interrupt)
             finding = None if record is None else campaign.shrink(record, interrupt)
+            if not interrupt:
+                with suppress(RunAbandoned):
+                    complete_single_faults(options, scenario, campaign.tally)
         elif saved.shrunk:
             check_shrink_limit()  # explaining reads the limit too, but would report a mistyped one as a `ValueError`
             saved.explain(interrupt)

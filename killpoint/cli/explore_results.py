@@ -16,7 +16,7 @@ from ..explore.campaign.executors import Pool, cluster, processes
 from ..explore.campaign.failed_call import save_failed_call
 from ..explore.campaign.profiler import why_slow
 from ..explore.campaign.results import Results, ResultsError
-from ..explore.generate import generate
+from ..explore.generate import generate, list_single_faults
 from ..properties.verdict import Status
 from ..report.campaigns.stats import Tally
 from ..report.formatting import clean, format_count, format_speed
@@ -29,13 +29,19 @@ from .cores import count_usable_cores
 from .heartbeat import judging_limit
 from .interrupt import Interruptible
 
-__all__ = ["campaign_of", "describe_failed_call", "pool_for", "run_into_results"]
+__all__ = ["campaign_of", "complete_single_faults", "describe_failed_call", "pool_for", "run_into_results"]
 
 
 def campaign_of(options: Namespace) -> Campaign:
     """Return the options that worker processes need."""
     chosen = options.mutant, options.budget, options.faults, judging_limit(options), options.nemesis, options.persistence
     return Campaign(options.scenario, options.seed, *chosen)
+
+
+def complete_single_faults(options: Namespace, scenario: type[Scenario], tally: Tally) -> None:
+    """Give the tally of a search without a failure the whole list of its single faults.  Cost: up to one run."""
+    if tally.single_faults and not tally.has_failed:
+        tally.single_faults.names = list_single_faults(scenario, options.seed, mutant=options.mutant, budget=options.budget)
 
 
 def describe_failed_call(options: Namespace, scenario: type[Scenario], tally: Tally) -> list[str]:
@@ -98,6 +104,8 @@ def run_into_results(options: Namespace, scenario: type[Scenario], limit: float)
                 pulse.tell("exploring", before + schedules, total or before + schedules, told)
         report = results.report()
         report.tally.is_strict = options.strict
+        if not interrupt and len(report.seeds) == 1:  # each seed has its own list
+            complete_single_faults(options, scenario, report.tally)
         show_report(report, plain=options.json)
         if not interrupt and not options.json:
             show(describe_failed_call(options, scenario, report.tally))

@@ -138,6 +138,11 @@ class BaseMachine(RuleBasedStateMachine):
         """Return the plan of the run that comes after `earlier` runs."""
         return RunPlan(earlier)
 
+    @classmethod
+    def _find_drawn_scenario(cls) -> type[Scenario]:
+        """Return the scenario for which the nemeses draw this machine's schedules."""
+        return cls.scenario
+
     def _has_long_steps(self) -> bool:
         """Return True if single steps of this run do so much that Hypothesis would shrink it slowly."""
         return LONG in self._nemeses
@@ -197,8 +202,8 @@ class BaseMachine(RuleBasedStateMachine):
         state = self._machine_run
         if isinstance(run, Record):
             run = msgspec.structs.replace(run, nemeses=self._nemeses, failover=calibrate(self.scenario).report_failover())
-            if error is None and self._follower is not None:
-                run = msgspec.structs.replace(run, single_fault=self._follower.account())
+            if self._follower is not None and not self._follower.remaining:
+                run = msgspec.structs.replace(run, single_fault=self._follower.single_fault)
             if currently_in_test_context():
                 for name in events_of(run):
                     event(name)

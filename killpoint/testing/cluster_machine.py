@@ -189,6 +189,10 @@ class ClusterMachine(BaseMachine):
             return RunPlan(number, follows=True, steps=_NEMESIS_STEPS)
         return RunPlan(number, follows=True, steps=0 if _is_plain(cls) else 2)  # `start` and `follow_schedule`
 
+    @classmethod
+    def _find_drawn_scenario(cls) -> type[Scenario]:
+        return cls._followed_scenario
+
     def _has_long_steps(self) -> bool:
         return self._follower is not None or super()._has_long_steps()
 

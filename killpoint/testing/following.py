@@ -18,7 +18,6 @@ from ..explore.generate import Generated, generate_named
 from ..explore.nemeses.kinds import Kind
 from ..explore.nemeses.selection import is_built_in
 from ..sim.fault import FaultMix
-from ..sim.record import SingleFault
 from ..sim.scenario import Scenario
 from ..sim.scenario.unique_values import renumber_action
 from ..sim.schedule import Action, Load, pin_choices
@@ -36,7 +35,7 @@ class Follower:
     def __init__(self, cluster: Cluster, generated: Generated, *, interleaves: bool = False) -> None:
         actions = generated.schedule.actions
         self._cluster = cluster
-        self._account = generated.account
+        self.single_fault = generated.single_fault
         self._delay = 0.0
         self.remaining = deque(pin_choices(actions))  # rules and shrinking change the positions
         has_load = any(isinstance(action, Load) for action in actions)
@@ -52,10 +51,6 @@ class Follower:
         """Remove the next part from `remaining`, and return those of its actions for which `keeps` returns True."""
         part = [self.remaining.popleft() for _ in range(min(self._part, len(self.remaining)))]
         return [action for action in part if keeps()]
-
-    def account(self) -> SingleFault | None:
-        """Return the schedule's place among the single faults, if it is one and was followed to its end."""
-        return None if self._account is None or self.remaining else self._account()
 
     def apply(self, action: Action) -> None:
         """Advance to the time of an action, and apply it."""
@@ -76,10 +71,10 @@ class Follower:
 @lru_cache(maxsize=1)  # Hypothesis asks for the same schedule in each attempt to shrink, and drawing it can cost a run
 def draw_followed(scenario: Any, mutant: str | None, budget: str | None, seed: int, number: int) -> Generated:
     """Return schedule `number` of a seed, without its run."""
-    schedule, nemeses, _, is_long, account = generate_named(scenario, seed, number, mutant=mutant, budget=budget)
+    schedule, nemeses, _, is_long, single_fault = generate_named(scenario, seed, number, mutant=mutant, budget=budget)
     if is_long:  # only the drawn run is known to need no time to catch up
         schedule = schedule.replace(catch_up=True)
-    return Generated(schedule, nemeses, account=account)
+    return Generated(schedule, nemeses, single_fault=single_fault)
 
 
 def restrict_scenario(

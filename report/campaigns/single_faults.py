@@ -14,39 +14,45 @@ class SingleFaultCounts(msgspec.Struct, omit_defaults=True):
     """The single faults of a search.
 
     Attributes:
-        total: The length of the list.
-        tried: The positions of those that were injected in full, sorted.
-        shortfalls: A line for each one that ran, but was not injected in full.
-        names: The whole list, if the search included its first entry.
+        tried: The names of those that were injected in full, sorted.
+        shortfalls: The reason for each one that ran, but was not injected in full.
+        names: The whole list.  Making it costs a run, so only a search that has passed fills it in.
     """
 
-    total: int = 0
-    tried: list[int] = []
-    shortfalls: list[str] = []
+    tried: list[str] = []
+    shortfalls: dict[str, str] = {}
     names: list[str] = []
 
     def add(self, run: SingleFault) -> None:
         """Count one run."""
         if run.shortfall:
-            self.merge(SingleFaultCounts(run.total, [], [run.shortfall], list(run.names)))
+            self.merge(SingleFaultCounts(shortfalls={run.name: run.shortfall}))
         else:
-            self.merge(SingleFaultCounts(run.total, [run.place], [], list(run.names)))
+            self.merge(SingleFaultCounts([run.name]))
 
     def merge(self, other: SingleFaultCounts) -> None:
-        """Add the counts of other runs of the same search."""
-        self.total = max(self.total, other.total)
+        """Add the counts of other runs."""
         self.tried = sorted({*self.tried, *other.tried})
-        self.shortfalls = sorted({*self.shortfalls, *other.shortfalls})
-        self.names = self.names or other.names
+        self.shortfalls = dict(sorted([*self.shortfalls.items(), *other.shortfalls.items()]))
+
+    def __bool__(self) -> bool:
+        return bool(self.tried or self.shortfalls)
 
     def describe(self) -> str:
         """Return `single faults: 14 of 20 tried` with the shortfalls, or an empty string if none ran."""
-        if not self.total:
+        if not self:
             return ""
-        return "; ".join([f"single faults: {len(self.tried):,} of {self.total:,} tried", *(clean(line, 160) for line in self.shortfalls)])
+        count = f"{len(self.tried):,}"
+        if self.names:
+            count = f"{len(self.names) - len(self._list_rest()):,} of {len(self.names):,}"
+        reasons = [f"{clean(name, 120)}: {clean(reason, 80)}" for name, reason in self.shortfalls.items() if name not in self.tried]
+        return "; ".join([f"single faults: {count} tried", *reasons])
 
     def describe_rest(self) -> str:
         """Return the single faults that were not tried, or an empty string if none is known."""
-        tried = set(self.tried)
-        rest = [clean(name, 120) for place, name in enumerate(self.names) if place not in tried]
+        rest = [clean(name, 120) for name in self._list_rest()]
         return f"not tried: {'; '.join(rest)}" if rest else ""
+
+    def _list_rest(self) -> list[str]:
+        tried = set(self.tried)
+        return [name for name in self.names if name not in tried]

@@ -99,9 +99,9 @@ class Rehearsal:
     # -- sites ------------------------------------------------------------------------------------
 
     @contextmanager
-    def observe(self, *, sites: bool = True) -> Iterator[None]:
-        """Follow the calls, and optionally the sites, while the block runs."""
-        with self.run.session.report_events(self._note_boundary if sites else None, self._callers.note_end, clients=True):
+    def observe(self) -> Iterator[None]:
+        """Follow the sites and the calls while the block runs."""
+        with self.run.session.report_events(self._note_boundary, self._callers.note_end, clients=True):
             yield
 
     def record(self) -> list[Site]:

@@ -8,5 +8,5 @@ list, and a failure among them needs little shrinking.
 | `cases` | each kind of fault on each host, and the long outages |
 | `player` | the calls before, during and after a fault |
 | `survey` | the distinct injection points, with the crashes that a crash sweep would try there |
-| `nemesis` | the entry point, and the account of a run |
+| `nemesis` | the entry point |
 """

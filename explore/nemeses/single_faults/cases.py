@@ -4,16 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from itertools import zip_longest
+from math import inf
 from random import Random
 from typing import NamedTuple, TypeVar
 
 from ....sim.fault import Cast, Fault, vary_fault
-from ....sim.faults import Kill, Partition, Pause, PowerLoss
+from ....sim.faults import Cancellation, ConnectionDrop, ConnectionReset, Kill, Partition, Pause, PowerLoss
 from ....sim.scenario import Scenario
 from ..context import fault_mix, find_contract
 from ..rehearsed.rehearsal import sample_entry
 
-__all__ = ["OUTAGE_SECONDS", "Case", "interleave", "list_timed_cases"]
+__all__ = ["OUTAGE_SECONDS", "Case", "choose_plainest", "interleave", "list_timed_cases"]
 
 _T = TypeVar("_T")
 
@@ -52,26 +53,32 @@ def list_timed_cases(scenario: type[Scenario], mutant: str | None, seed: int) ->
         ordered = sorted(targets, key=lambda target: (target not in cast.roles[:1], random.random()))
         if targets.keys() >= set(cast.hosts):  # the hosts stand for the other roles, some of which exist only after a fault
             ordered = [target for target in ordered if target in cast.hosts or target not in cast.roles[1:]]
-        rows.append([Case(f"{kind} {target}".strip(), _choose(targets[target], cast, random)) for target in ordered])
+        rows.append([Case(f"{kind} {target}".strip(), choose_plainest(targets[target], cast, random)) for target in ordered])
     cases = interleave(rows)  # a short search then has every kind
+    if (scenario.mutant(mutant)._duration() or inf) <= OUTAGE_SECONDS:
+        return cases
     contract = find_contract(scenario, mutant)
     for host in (*cast.hosts, *cast.outsiders):
         drawn = [samples.get(kind.kind(), {}).get(host) for kind in _OUTAGES]
-        outages = [vary_fault(_choose(faults, cast, Random(0)), duration=OUTAGE_SECONDS) for faults in drawn if faults]
+        outages = [vary_fault(choose_plainest(faults, cast, Random(0)), duration=OUTAGE_SECONDS) for faults in drawn if faults]
         outage = next(filter(contract.allows, outages), None)
         if outage is not None:
             cases.append(Case(f"{outage.kind()} {host} for {OUTAGE_SECONDS:g} s", outage, is_long=True))
     return cases
 
 
-def _choose(faults: Sequence[Fault], cast: Cast, random: Random) -> Fault:
-    """Return the plainest sample: a power loss that keeps nothing, or a partition after which only clients reach the host."""
+def choose_plainest(faults: Sequence[Fault], cast: Cast, random: Random) -> Fault:
+    """Return the plainest sample of one kind, such as a power loss that keeps nothing, or a partition that isolates its target."""
 
     def rank(fault: Fault) -> tuple[bool, ...]:
         if isinstance(fault, Partition):
             cuts_peers = fault.system and len(cast.hosts) > 1
             cuts_outsiders = fault.outsiders and bool(cast.outsiders)
             return fault.shape == "isolate", cuts_peers, cuts_outsiders, fault.clients != (cuts_peers or cuts_outsiders)
+        if isinstance(fault, ConnectionDrop | ConnectionReset):
+            return not fault.segment, not fault.connection
+        if isinstance(fault, Cancellation):  # every operation has a first await
+            return (fault.awaits == 1,)
         return (isinstance(fault, PowerLoss) and fault.keep == "none",)
 
     return max(random.sample(faults, len(faults)), key=rank)

@@ -23,7 +23,7 @@ from .cases import Case, list_timed_cases
 from .player import Player, measure_unit
 from .survey import Survey
 
-__all__ = ["has_case", "single_faults"]
+__all__ = ["has_case", "list_cases", "single_faults"]
 
 _surveys: WeakKeyDictionary[Calibration, tuple[object, list[Case]]] = WeakKeyDictionary()
 """The latest survey of each scenario, with the options of its search."""
@@ -34,9 +34,8 @@ def single_faults(ctx: Context) -> Sequence[Action] | None:
     """Try one fault at a time: each kind on each host, a long outage of each host, and then each injection point."""
     if not ctx.kinds or ctx.calibrating:
         return None
-    cases = _list_cases(ctx, ctx.earlier)
-    place = ctx.earlier % len(cases)
-    case = cases[place]
+    cases = list_cases(ctx, ctx.earlier)
+    case = cases[ctx.earlier % len(cases)]
     seed = _find_survey_seed(ctx) if case.hit is not None else ctx.header.seed
     is_together = case.fault is not None and "all" in case.fault._list_targets()
     needed = len(ctx.hosts) if is_together else 1
@@ -47,23 +46,17 @@ def single_faults(ctx: Context) -> Sequence[Action] | None:
         record = confirm_long_run(record, ctx.scenario)
     if case.fault is not None and not any(strike.struck for strike in record.strikes):
         shortfall = "it could not be injected"
-
-    def account() -> SingleFault:
-        names = tuple(each.name for each in _list_cases(ctx))
-        # Workers send an account for each run, so only the first has the whole list.
-        return SingleFault(place, len(names), f"{case.name}: {shortfall}" if shortfall else "", () if place else names)
-
     ctx.record, ctx.header = record, record.schedule.replace(actions=())
-    ctx.is_long, ctx.account = case.is_long, account
+    ctx.is_long, ctx.single_fault = case.is_long, SingleFault(case.name, shortfall)
     return record.schedule.actions
 
 
 def has_case(ctx: Context) -> bool:
     """Return True unless the earlier schedules have used up the list."""
-    return bool(ctx.kinds) and ctx.earlier < len(_list_cases(ctx, ctx.earlier))
+    return bool(ctx.kinds) and ctx.earlier < len(list_cases(ctx, ctx.earlier))
 
 
-def _list_cases(ctx: Context, place: int | None = None) -> list[Case]:
+def list_cases(ctx: Context, place: int | None = None) -> list[Case]:
     """Return the list, or enough of it to include `place`.  Cost: one run for each search, if the injection points are needed."""
     seed = _find_survey_seed(ctx)
     timed = list_timed_cases(ctx.scenario, ctx.header.mutant, seed)
@@ -126,7 +119,7 @@ def _run_case(ctx: Context, case: Case) -> tuple[Record, str]:
             player.run.inject_here(case.fault, boundary)
             return True
 
-        with player.rehearsal.observe(sites=case.hit is not None):
+        with player.rehearsal.observe():
             if case.hit is None and case.fault is not None:
                 player.play_timed(case.fault, is_long=case.is_long)
             else:

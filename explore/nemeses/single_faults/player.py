@@ -8,13 +8,13 @@ from math import inf
 from ....sim.fault import AT_ONCE, Fault, vary_fault
 from ....sim.noise import LATENCY
 from ....sim.processes import find_process_hosts
-from ....sim.schedule import Load
+from ....sim.schedule import Boundary, Load
 from ....sim.session import Session
 from ...inspection.cost import is_replicated
 from ..context import MAX_ACTIONS, Context
 from ..director.calls import Attempt, divide_operations
 from ..director.live_run import LiveRun
-from ..rehearsed.rehearsal import Rehearsal
+from ..rehearsed.rehearsal import Rehearsal, Site
 from .cases import OUTAGE_SECONDS
 
 __all__ = ["Player", "measure_unit"]
@@ -23,6 +23,8 @@ _MOST_OPERATIONS = 6
 """The most operations that are called in turn."""
 _AGES = (0.7, 0.25, 0.05)
 """The units between the last writes before a fault.  Work that they began in the background is then at different stages."""
+_MOST_SENDS, _SEND_UNITS = 4, 0.25
+"""The sends of its target among which a fault chooses, and the units for which it waits."""
 _FAULT_UNITS = 3
 """The units for which a host is down, paused or cut off.  That is long enough for a failover, and for a call to time out."""
 _LOAD_WRITES = 260
@@ -65,11 +67,11 @@ class Player:
         if self._ctx.has_calls:
             self.rehearsal.await_service()
             self._call_each()
+            self._write_together()
             for age in _AGES:
                 self._write()
                 run.wait(age * self._unit)
             self._write()
-            run.wait(random.uniform(0.0, 4 * LATENCY))
         else:
             run.wait(random.uniform(0.1, 0.7) * self._unit)
         if is_long:
@@ -77,12 +79,34 @@ class Player:
         else:
             if self._ctx.has_calls and not fault.tagged().isdisjoint(("crash", "halt")):
                 fault = vary_fault(fault, duration=round(_FAULT_UNITS * self._unit, 4))
-            run.inject(fault)
+            self._inject_at_send(fault)
             self._call_for(min(fault.duration, _FAULT_UNITS * self._unit))
         self.call_afterwards()
 
+    def _inject_at_send(self, fault: Fault) -> None:
+        """Inject a fault at one of its target's next sends, or else after a wait.  An idle host has little to lose."""
+        run, applied = self.run, self.run.session.applied
+        target = run.world.targeting.resolve(str(getattr(fault, "target", "")))
+        remaining = self._ctx.random.randint(1, _MOST_SENDS)
+
+        def inject_if_due(site: Site, boundary: Boundary) -> bool:
+            nonlocal remaining
+            if site.event == "send" and run.world.machines.get(site.host) is target:
+                remaining -= 1
+            if not remaining:
+                run.inject_here(fault, boundary)
+            return not remaining
+
+        if target is not None:
+            self.rehearsal.aim(inject_if_due)
+            run.wait(_SEND_UNITS * self._unit, self.rehearsal.has_hit)
+            self.rehearsal.aim(None)
+        if run.session.applied == applied:
+            run.inject(fault)
+
     def _play_outage(self, fault: Fault) -> None:
         run = self.run
+        run.wait(_AGES[-1] * self._unit)
         number = run.begin(fault, OUTAGE_SECONDS)
         began = run.world.now
         calling = min(_FAULT_UNITS * self._unit, OUTAGE_SECONDS / 4)
@@ -151,6 +175,14 @@ class Player:
             else:
                 attempt = self.rehearsal.call(specs[place], self._latest)
             self.rehearsal.finish(attempt)
+
+    def _write_together(self) -> None:
+        """Overlap two writes of one key, and read it.  A simple race must not have to wait for the end of the list."""
+        first = self._write()
+        second = self.rehearsal.write(first)
+        self.rehearsal.finish(first)
+        self.rehearsal.finish(second)
+        self.rehearsal.finish(self.rehearsal.read(first))
 
     def _write(self) -> Attempt | None:
         attempt = self.rehearsal.write() if self._writers else None

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Hashable
 from dataclasses import dataclass
+from random import Random
 
 from ....sim.fault import AT_ONCE, Fault, vary_fault
 from ....sim.faults import Kill, PowerLoss
@@ -17,8 +18,9 @@ from ....sim.machine import Machine
 from ....sim.schedule import UNLIMITED, Boundary
 from ...crash_points.chooser import CrashChooser, DiskShape, measure_shape
 from ...crash_points.points import Point
+from ...inspection.cost import is_replicated
 from ..rehearsed.rehearsal import CLIENT, Site
-from .cases import Case, interleave
+from .cases import Case, choose_plainest, interleave
 from .player import Player
 
 __all__ = ["Survey"]
@@ -47,6 +49,7 @@ class Survey:
         self._machines = player.run.world.machines
         self._choosers: dict[tuple[str, ...], CrashChooser] = {}
         self._points: dict[Hashable, _Distinct] = {}
+        self._is_replicated = is_replicated(self._ctx.scenario)
         self._hit = -1
         self._ordinals: Counter[tuple[str, str]] = Counter()
         self._previous: dict[str, str] = {}
@@ -101,11 +104,23 @@ class Survey:
         return self._shapes[machine.name][1]
 
     def _list_faults(self, point: Point, machine: Machine) -> list[Fault]:
-        """Return the crashes that the mix allows at a point, or else one of its other faults."""
+        """Return the crashes at a point, and at a send the other kinds too.  Replicas leave those to the director."""
+        crashes = self._list_crashes(point, machine)
+        if crashes is not None and (point.event != "send" or self._is_replicated):
+            return crashes
+        others: dict[str, list[Fault]] = {}
+        for fault in self._player.rehearsal.list_faults(point.host):
+            if type(fault) not in (Kill, PowerLoss):
+                others.setdefault(fault.kind(), []).append(fault)
+        random = Random(self._hit)  # the context's generator draws the calls, which each case must repeat
+        return [*(crashes or ()), *(choose_plainest(faults, self._ctx.cast, random) for faults in others.values())]
+
+    def _list_crashes(self, point: Point, machine: Machine) -> list[Fault] | None:
+        """Return the crashes that leave a new state, or None if the mix never crashes the host."""
         drawn = self._player.rehearsal.list_faults(point.host)
         samples = {fault.kind(): fault for fault in drawn if type(fault) in (Kill, PowerLoss)}
         if not samples:
-            return drawn[:1]
+            return None
         kinds = tuple(sorted(samples))
         if kinds not in self._choosers:
             self._choosers[kinds] = CrashChooser(_STATES, 0, together=False, exhaustive=True, script=False, kinds=kinds)
@@ -144,4 +159,4 @@ def _retarget(fault: Fault, sample: Fault) -> Fault:
 
 def _name(fault: Fault) -> str:
     name = " ".join([fault.kind(), *fault._list_targets()])
-    return f"{name} keeping {fault.keep:.24}" if isinstance(fault, PowerLoss) else name
+    return f"{name} keeping {fault.keep}" if isinstance(fault, PowerLoss) else name

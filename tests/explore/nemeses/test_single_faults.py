@@ -5,7 +5,7 @@ import trio
 
 from killpoint import Inject, Noise, Scenario, faults, operation, unique
 from killpoint.explore.campaign import search
-from killpoint.explore.generate import generate_named
+from killpoint.explore.generate import generate_named, list_single_faults
 from killpoint.properties import Durable
 from killpoint.report.campaigns.stats import Tally
 from killpoint.sim.session import run
@@ -95,6 +95,7 @@ def test_a_service_begins_with_each_kind_on_each_host_and_then_the_outages():
         assert record.schedule.noise == Noise()
         assert run(record.schedule, scenario).digest == record.digest
     counts = count(records[:7])
+    counts.names = list_single_faults(scenario, 1)
     assert counts.describe() == f"single faults: 7 of {len(counts.names)} tried"
     assert counts.describe_rest().startswith("not tried: pause b for 120 s; kill ")
 
@@ -105,14 +106,15 @@ def test_a_protocol_alternates_them_with_the_director():
 
 def test_a_schedule_does_not_depend_on_the_earlier_ones():
     last = explore(make_store("a"), 7)[-1]
-    assert last.single_fault.place == 4
+    assert last.single_fault.name == list_single_faults(make_store("a"), 1)[4]
     assert explore(make_store("a"), 7, first=6)[0].schedule == last.schedule
 
 
 def test_a_correct_store_passes_the_whole_list_and_the_search_then_moves_on():
     scenario = make_store("a")
-    total = explore(scenario, 1)[0].single_fault.total
+    total = len(list_single_faults(scenario, 1))
     counts = count(explore(scenario, total, nemesis="single-faults"))
+    counts.names = list_single_faults(scenario, 1)
     assert (counts.describe(), counts.describe_rest()) == (f"single faults: {total} of {total} tried", "")
     assert "single-faults" not in generate_named(scenario, 1, 4 * total + 2).nemeses
 
@@ -128,10 +130,10 @@ def test_an_unsynced_compaction_after_100_writes_is_found_also_behind_replicas(n
 
 def test_the_list_keeps_to_the_limits_and_to_a_chosen_budget():
     limited = make_store("a", "b", "c", faults=faults.power_losses(hosts=["b"], longest=1.0))
-    assert {name.split()[1] for name in count(explore(limited, 1)).names} == {"b"}
+    assert {name.split()[1] for name in list_single_faults(limited, 1)} == {"b"}
     assert max(list_faults(each.schedule)[0].duration for each in explore(limited, 3, nemesis="single-faults")) == 1.0
-    safe = explore(make_store("a", "b", "c"), 1, budget="quorum-safe")
-    assert not any(name.startswith("power-loss all") for name in count(safe).names)
+    safe = list_single_faults(make_store("a", "b", "c"), 1, budget="quorum-safe")
+    assert not any(name.startswith("power-loss all") for name in safe)
 
 
 def test_an_outage_that_the_work_limit_ends_is_named_and_not_counted(monkeypatch):
@@ -141,7 +143,7 @@ def test_an_outage_that_the_work_limit_ends_is_named_and_not_counted(monkeypatch
 
     monkeypatch.setattr("killpoint.explore.nemeses.single_faults.player._WORK", 100)
     text = count(explore(make_store("a", outsiders={"poller": poll}), 2)).describe()
-    assert text.startswith("single faults: 1 of ")
+    assert text.startswith("single faults: 1 tried")
     assert "power-loss a for 120 s: the work limit ended it after " in text
 
 
