@@ -111,6 +111,7 @@ def test_a_run_that_does_not_repeat_gives_a_warning() -> None:
 
 
 @pytest.mark.medium
+@pytest.mark.usefixtures("without_director")
 def test_a_load_is_steady_and_keeps_the_faults() -> None:
     class Unchecked(Volatile):
         properties: ClassVar = []

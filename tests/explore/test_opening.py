@@ -48,6 +48,7 @@ def test_the_first_result_costs_one_run(seed):
     assert len(starts) == 1
 
 
+@pytest.mark.usefixtures("without_director")
 def test_a_campaign_does_not_repeat_the_calibration_runs_that_it_has_checked():
     starts = []
     search(make_scenario(starts), seed=0, examples=RUNS + 2)
@@ -62,6 +63,7 @@ def test_a_failure_in_a_calibration_run_is_reported_and_replays():
     assert run(record.schedule, scenario).digest == record.digest
 
 
+@pytest.mark.usefixtures("without_director")
 def test_the_opening_grows_and_differs_between_seeds():
     scenario = make_scenario([])
     openings = [[generate(scenario, seed, number) for number in range(RUNS)] for seed in (0, 1)]

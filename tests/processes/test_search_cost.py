@@ -113,9 +113,9 @@ def measure(project, runs, monkeypatch):
 
 
 @pytest.mark.usefixtures("project")
-def test_the_first_five_schedules_cost_seven_runs(runs):
+def test_the_first_five_schedules_cost_eight_runs(runs):
     assert search(importlib.import_module("costly").declare(True), seed=1, examples=5) is None
-    assert runs == {"open_trial": 1, "search": 5, "find_fault_free_failure": 1}
+    assert runs == {"open_trial": 1, "search": 5 + 1, "find_fault_free_failure": 1}  # one finds the injection points
 
 
 def test_a_second_process_gets_the_same_runs_without_calibrating(project):
@@ -126,7 +126,7 @@ def test_a_second_process_gets_the_same_runs_without_calibrating(project):
     time.sleep(0.05)  # the start of a process is known only to a clock tick, and must be later than the files
     (cold_runs, cold), (warm_runs, warm) = search_anew(), search_anew()
     assert cold == warm
-    assert warm_runs == len(warm) == 6
+    assert warm_runs == len(warm) + 1 == 7  # the points of single faults depend on the seed, and are not kept
     assert cold_runs > warm_runs + 1
 
 

@@ -165,7 +165,7 @@ class _Unsynced:
 
     def _cut_if_fragile(self, site: Site, boundary: Boundary) -> bool:
         """Cut the power of a host that is reaching a site, and return True, if this is one of the fragile moments."""
-        if site.host not in self._hosts:
+        if site.host not in self._hosts or not site.event.startswith(("disk:fsync", "send")):  # earlier, less is unsynced
             return False
         disk = self._machines[site.host].disk
         shape = measure_shape(disk)

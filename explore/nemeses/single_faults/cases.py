@@ -32,12 +32,14 @@ class Case(NamedTuple):
         fault: The fault, or None for the survey's calls alone.
         hit: The position of its injection point among all hits of the survey, or None for a fault between calls.
         is_long: Whether it has a long outage or a load, after which a system may need time to catch up.
+        is_quorum_safe: Whether its run keeps to the fault budget even if that holds the fault back.
     """
 
     name: str
     fault: Fault | None
     hit: int | None = None
     is_long: bool = False
+    is_quorum_safe: bool = False
 
 
 def list_timed_cases(scenario: type[Scenario], mutant: str | None, seed: int) -> list[Case]:
@@ -55,7 +57,10 @@ def list_timed_cases(scenario: type[Scenario], mutant: str | None, seed: int) ->
             ordered = [target for target in ordered if target in cast.hosts or target not in cast.roles[1:]]
         rows.append([Case(f"{kind} {target}".strip(), choose_plainest(targets[target], cast, random)) for target in ordered])
     cases = interleave(rows)  # a short search then has every kind
-    if (scenario.mutant(mutant)._duration() or inf) <= OUTAGE_SECONDS:
+    owner = scenario.mutant(mutant)
+    if cases and owner.liveness and not owner.survives() and not owner.survives_outages:  # or no run would check liveness
+        cases.insert(1, cases[0]._replace(name=f"{cases[0].name} within the budget", is_quorum_safe=True))
+    if (owner._duration() or inf) <= OUTAGE_SECONDS:
         return cases
     contract = find_contract(scenario, mutant)
     for host in (*cast.hosts, *cast.outsiders):

@@ -37,10 +37,9 @@ def single_faults(ctx: Context) -> Sequence[Action] | None:
     cases = list_cases(ctx, ctx.earlier)
     case = cases[ctx.earlier % len(cases)]
     seed = _find_survey_seed(ctx) if case.hit is not None else ctx.header.seed
-    is_together = case.fault is not None and "all" in case.fault._list_targets()
-    needed = len(ctx.hosts) if is_together else 1
-    record, shortfall = _run_case(_make_context(ctx, seed, impaired=needed), case)
-    if ctx.budget_is_free and record.failure is None and any(strike.effect == "over-budget" for strike in record.strikes):
+    record, shortfall = _run_case(_make_context(ctx, seed, impaired=_guess_impaired(ctx, case)), case)
+    may_exceed = ctx.budget_is_free and not case.is_quorum_safe
+    if may_exceed and record.failure is None and any(strike.effect == "over-budget" for strike in record.strikes):
         record, shortfall = _run_case(_make_context(ctx, seed, impaired=len(ctx.hosts)), case)
     if case.is_long:
         record = confirm_long_run(record, ctx.scenario)
@@ -66,6 +65,16 @@ def list_cases(ctx: Context, place: int | None = None) -> list[Case]:
     if ctx.calibration not in _surveys or _surveys[ctx.calibration][0] != options:
         _surveys[ctx.calibration] = options, _survey(_make_context(ctx, seed, impaired=1))
     return timed + _surveys[ctx.calibration][1]
+
+
+def _guess_impaired(ctx: Context, case: Case) -> int:
+    """Return the number of hosts that a case probably impairs.  Too low a guess only costs a second run."""
+    if case.fault is None or case.is_quorum_safe or case.fault.tagged().isdisjoint(("crash", "halt")):
+        return 0
+    targets = case.fault._list_targets()
+    if "all" in targets:
+        return len(ctx.hosts)
+    return sum(target not in ctx.cast.outsiders for target in targets)
 
 
 def _find_survey_seed(ctx: Context) -> int:

@@ -40,6 +40,9 @@ _ROUGH = 0.3
 _SHORTEST_WAIT = 3.0
 """The virtual seconds below which a wait or a fault is left to the ordinary passes."""
 
+_LAST_REPETITIONS = 3
+"""The repetitions of a load's pattern that are tried without the earlier ones."""
+
 _ROUND_GAPS = (0.01, 0.1, 1.0)
 """The gaps that make the times of a load's calls easy to read."""
 
@@ -235,6 +238,15 @@ def _with_pattern(schedule: Schedule, place: int, load: Load, pattern: tuple[Cal
     if not pattern:
         return schedule
     return replace_action(schedule, place, Load.repeat(load.at, pattern, load.count, load.gap, fresh_keys=load.fresh_keys))
+
+
+def delete_early_turns(runner: CandidateRunner) -> None:
+    """Try each load with only its last repetitions.  A lower count cannot keep the call that a fault interrupts."""
+    for _, load in _list_loads(runner.schedule):
+        skipped = (load.count // len(load.pattern) - _LAST_REPETITIONS) * len(load.pattern)
+        if skipped > 0 and load in runner.schedule.actions:
+            shorter = replace(load, at=load.time_of(skipped), count=load.count - skipped)
+            runner.attempt(_sort(replace_action(runner.schedule, runner.schedule.actions.index(load), shorter)))
 
 
 def round_gaps(runner: CandidateRunner) -> None:

@@ -166,7 +166,13 @@ LONG_OPENING = (
 )
 """The passes that make the runs of a long schedule cheaper.  They run once, before its rounds."""
 
-_REFINE_LOADS = (long_runs.simplify_patterns, long_runs.round_gaps, long_runs.bisect_counts, long_runs.unroll_loads)
+_REFINE_LOADS = (
+    long_runs.delete_early_turns,
+    long_runs.simplify_patterns,
+    long_runs.round_gaps,
+    long_runs.bisect_counts,
+    long_runs.unroll_loads,
+)
 _LONG_GROUPS = (
     PassGroup(Shape.ANY, noise.remove_all_noise, deletion.delete_idle, long_runs.absorb_calls, long_runs.delete_keeping_outages),
     PassGroup(Shape.ANY, *_REFINE_LOADS, long_runs.bisect_waits, long_runs.bisect_durations, details.replace_harmless_power_losses),

@@ -189,7 +189,7 @@ class FinallyLate(EndsLate):
 )
 def test_only_a_violation_of_the_final_state_is_excused_and_becomes_a_doubt(wrap, parts, is_excused):
     scenario = type("Mirror", (Mirror,), {"properties": wrap(parts)})
-    record = nemesis._confirm(run(OUTAGE, scenario), scenario)
+    record = nemesis.confirm_long_run(run(OUTAGE, scenario), scenario)
     assert (record.failure is None, [doubt.code for doubt in record.doubts]) == (is_excused, ["short-calm"] * is_excused)
 
 
