@@ -9,6 +9,9 @@ from ..formatting import clean
 
 __all__ = ["SingleFaultCounts"]
 
+_MOST_NAMED = 5
+"""The most single faults that a summary names for one reason.  A kind that never applies falls short at every injection point."""
+
 
 class SingleFaultCounts(msgspec.Struct, omit_defaults=True):
     """The single faults of a search.
@@ -45,13 +48,25 @@ class SingleFaultCounts(msgspec.Struct, omit_defaults=True):
         count = f"{len(self.tried):,}"
         if self.names:
             count = f"{len(self.names) - len(self._list_rest()):,} of {len(self.names):,}"
-        reasons = [f"{clean(name, 120)}: {clean(reason, 80)}" for name, reason in self.shortfalls.items() if name not in self.tried]
-        return "; ".join([f"single faults: {count} tried", *reasons])
+        return "; ".join([f"single faults: {count} tried", *self._describe_shortfalls()])
 
     def describe_rest(self) -> str:
         """Return the single faults that were not tried, or an empty string if none is known."""
         rest = [clean(name, 120) for name in self._list_rest()]
         return f"not tried: {'; '.join(rest)}" if rest else ""
+
+    def _describe_shortfalls(self) -> list[str]:
+        groups: dict[str, list[str]] = {}
+        for name, reason in self.shortfalls.items():
+            if name not in self.tried:
+                groups.setdefault(clean(reason, 80), []).append(clean(name, 120))
+        parts = []
+        for reason, names in groups.items():
+            if len(names) > _MOST_NAMED:
+                parts.append(f"{names[0]}: {reason}, like {len(names) - 1:,} others")
+            else:
+                parts += [f"{name}: {reason}" for name in names]
+        return parts
 
     def _list_rest(self) -> list[str]:
         tried = set(self.tried)

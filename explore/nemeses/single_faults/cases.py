@@ -14,7 +14,7 @@ from ....sim.scenario import Scenario
 from ..context import fault_mix, find_contract
 from ..rehearsed.rehearsal import sample_entry
 
-__all__ = ["OUTAGE_SECONDS", "Case", "choose_plainest", "interleave", "list_timed_cases"]
+__all__ = ["OUTAGE_SECONDS", "Case", "choose_plainest", "interleave", "list_timed_cases", "widen_partition"]
 
 _T = TypeVar("_T")
 
@@ -33,6 +33,7 @@ class Case(NamedTuple):
         hit: The position of its injection point among all hits of the survey, or None for a fault between calls.
         is_long: Whether it has a long outage or a load, after which a system may need time to catch up.
         is_quorum_safe: Whether its run keeps to the fault budget even if that holds the fault back.
+        is_early: Whether the fault comes with the first call, because the run has no time for calls before it.
     """
 
     name: str
@@ -40,6 +41,7 @@ class Case(NamedTuple):
     hit: int | None = None
     is_long: bool = False
     is_quorum_safe: bool = False
+    is_early: bool = False
 
 
 def list_timed_cases(scenario: type[Scenario], mutant: str | None, seed: int) -> list[Case]:
@@ -87,6 +89,14 @@ def choose_plainest(faults: Sequence[Fault], cast: Cast, random: Random) -> Faul
         return (isinstance(fault, PowerLoss) and fault.keep == "none",)
 
     return max(random.sample(faults, len(faults)), key=rank)
+
+
+def widen_partition(fault: Partition, samples: Iterable[Fault]) -> Partition:
+    """Return the sample with the same target and shape that cuts the most groups off, for the same time."""
+    cuts = [each for each in samples if isinstance(each, Partition) and each.kind() == fault.kind()]
+    alike = [each for each in cuts if (each.target, each.shape) == (fault.target, fault.shape)]
+    widest = max([fault, *alike], key=lambda each: (each.clients, len(each.groups())))
+    return vary_fault(widest, duration=fault.duration)
 
 
 def interleave(rows: Iterable[Sequence[_T]]) -> list[_T]:

@@ -8,6 +8,7 @@ from itertools import count
 from random import Random
 from weakref import WeakKeyDictionary
 
+from ....sim.faults import Partition
 from ....sim.noise import LATENCY, keyed_integer
 from ....sim.record import Record, SingleFault
 from ....sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Boundary, Noise
@@ -19,7 +20,7 @@ from ..context import Context
 from ..long_runs.nemesis import confirm_long_run
 from ..rehearsed.rehearsal import Site, sample_faults
 from ..window import await_return
-from .cases import Case, list_timed_cases
+from .cases import Case, list_timed_cases, widen_partition
 from .player import Player, measure_unit
 from .survey import Survey
 
@@ -37,10 +38,9 @@ def single_faults(ctx: Context) -> Sequence[Action] | None:
     cases = list_cases(ctx, ctx.earlier)
     case = cases[ctx.earlier % len(cases)]
     seed = _find_survey_seed(ctx) if case.hit is not None else ctx.header.seed
-    record, shortfall = _run_case(_make_context(ctx, seed, impaired=_guess_impaired(ctx, case)), case)
-    may_exceed = ctx.budget_is_free and not case.is_quorum_safe
-    if may_exceed and record.failure is None and any(strike.effect == "over-budget" for strike in record.strikes):
-        record, shortfall = _run_case(_make_context(ctx, seed, impaired=len(ctx.hosts)), case)
+    record, shortfall = _run_with_least_budget(ctx, seed, case)
+    if record.failure is None and (revised := _revise_case(ctx, case, record)) != case:
+        record, shortfall = _run_with_least_budget(ctx, seed, revised)
     if case.is_long:
         record = confirm_long_run(record, ctx.scenario)
     if case.fault is not None and not any(strike.struck for strike in record.strikes):
@@ -51,7 +51,9 @@ def single_faults(ctx: Context) -> Sequence[Action] | None:
 
 
 def has_case(ctx: Context) -> bool:
-    """Return True unless the earlier schedules have used up the list."""
+    """Return True unless the earlier schedules have used up the list, or the scenario has its own nemesis."""
+    if ctx.scenario.mutant(ctx.header.mutant).nemesis is not None:  # its schedules are not counted, so most cases would be skipped
+        return False
     return bool(ctx.kinds) and ctx.earlier < len(list_cases(ctx, ctx.earlier))
 
 
@@ -65,6 +67,27 @@ def list_cases(ctx: Context, place: int | None = None) -> list[Case]:
     if ctx.calibration not in _surveys or _surveys[ctx.calibration][0] != options:
         _surveys[ctx.calibration] = options, _survey(_make_context(ctx, seed, impaired=1))
     return timed + _surveys[ctx.calibration][1]
+
+
+def _revise_case(ctx: Context, case: Case, record: Record) -> Case:
+    """Return a case for a second run if the fault of the first has missed the system's work, or else the same case."""
+    if any(strike.effective or strike.effect == "over-budget" for strike in record.strikes):
+        return case
+    if not any(strike.struck for strike in record.strikes):
+        has_deadline = ctx.scenario.mutant(ctx.header.mutant)._duration() is not None
+        return case._replace(is_early=has_deadline and case.hit is None)
+    if isinstance(case.fault, Partition):  # the hosts may talk only to their clients
+        return case._replace(fault=widen_partition(case.fault, sample_faults(ctx)))
+    return case
+
+
+def _run_with_least_budget(ctx: Context, seed: int, case: Case) -> tuple[Record, str]:
+    """Return the result of `_run_case`, which is quorum-safe if the fault allows that."""
+    record, shortfall = _run_case(_make_context(ctx, seed, impaired=_guess_impaired(ctx, case)), case)
+    may_exceed = ctx.budget_is_free and not case.is_quorum_safe
+    if may_exceed and record.failure is None and any(strike.effect == "over-budget" for strike in record.strikes):
+        return _run_case(_make_context(ctx, seed, impaired=len(ctx.hosts)), case)
+    return record, shortfall
 
 
 def _guess_impaired(ctx: Context, case: Case) -> int:
@@ -130,7 +153,7 @@ def _run_case(ctx: Context, case: Case) -> tuple[Record, str]:
 
         with player.rehearsal.observe():
             if case.hit is None and case.fault is not None:
-                player.play_timed(case.fault, is_long=case.is_long)
+                player.play_timed(case.fault, is_long=case.is_long, is_early=case.is_early)
             else:
                 player.rehearsal.aim(inject_if_due)
                 player.play_surveyed(player.rehearsal.has_hit)

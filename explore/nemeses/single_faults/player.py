@@ -61,10 +61,12 @@ class Player:
         self._writers, self._readers = divide_operations(session.operations)
         self._latest: Attempt | None = None
 
-    def play_timed(self, fault: Fault, *, is_long: bool) -> None:
+    def play_timed(self, fault: Fault, *, is_long: bool, is_early: bool) -> None:
         """Inject a fault while a write is under way."""
         run, random = self.run, self._ctx.random
-        if self._ctx.has_calls:
+        if is_early:
+            self._write()
+        elif self._ctx.has_calls:
             self.rehearsal.await_service()
             self._call_each()
             self._write_together()
@@ -75,11 +77,16 @@ class Player:
         else:
             run.wait(random.uniform(0.1, 0.7) * self._unit)
         if is_long:
+            if not is_early:
+                run.wait(_AGES[-1] * self._unit)
             self._play_outage(fault)
         else:
             if self._ctx.has_calls and not fault.tagged().isdisjoint(("crash", "halt")):
                 fault = vary_fault(fault, duration=round(_FAULT_UNITS * self._unit, 4))
-            self._inject_at_send(fault)
+            if is_early:
+                run.inject(fault)
+            else:
+                self._inject_at_send(fault)
             self._call_for(min(fault.duration, _FAULT_UNITS * self._unit))
         self.call_afterwards()
 
@@ -106,7 +113,6 @@ class Player:
 
     def _play_outage(self, fault: Fault) -> None:
         run = self.run
-        run.wait(_AGES[-1] * self._unit)
         number = run.begin(fault, OUTAGE_SECONDS)
         began = run.world.now
         calling = min(_FAULT_UNITS * self._unit, OUTAGE_SECONDS / 4)
