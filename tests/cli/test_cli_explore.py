@@ -189,10 +189,11 @@ def test_all_sources_of_progress_share_one_limit(capsys: pytest.CaptureFixture[s
 
 
 @pytest.mark.medium
-def test_a_pass_takes_three_lines_and_its_doubts(killpoint: Killpoint) -> None:
+def test_a_pass_takes_four_lines_and_its_doubts(killpoint: Killpoint) -> None:
     out = killpoint("explore", "explore_scenarios.py:OneServer", "--examples", 10).out
-    size, activity, verdict = [line for line in out.splitlines() if not line.startswith(("warning [", "note ["))]
+    size, activity, singles, verdict = [line for line in out.splitlines() if not line.startswith(("warning [", "note ["))]
     assert "10 schedules" in size
+    assert re.fullmatch(r"single faults: \d+ of \d+ tried", singles)
     assert re.search(r"longest outage [\d.]+ s, longest history \d+ calls", activity)
     assert verdict.startswith("verdict valid")
 

@@ -61,7 +61,7 @@ def find_internals(path: str, used: dict[str, set[str]]) -> list[str]:
         listed |= for_real
     found = used.keys() - listed
     for module in used.keys() & listed:
-        found.update(f"{module}:{name}" for name in used[module] - read_exports(module))
+        found.update(f"{module}:{name}" for name in used[module] - read_exports(module) - {"*"})
     return sorted(found)
 
 
