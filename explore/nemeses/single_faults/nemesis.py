@@ -71,12 +71,13 @@ def list_cases(ctx: Context, place: int | None = None) -> list[Case]:
 
 def _revise_case(ctx: Context, case: Case, record: Record) -> Case:
     """Return a case for a second run if the fault of the first has missed the system's work, or else the same case."""
-    if any(strike.effective or strike.effect == "over-budget" for strike in record.strikes):
+    if any(strike.effect == "over-budget" for strike in record.strikes):
         return case
     if not any(strike.struck for strike in record.strikes):
         has_deadline = ctx.scenario.mutant(ctx.header.mutant)._duration() is not None
         return case._replace(is_early=has_deadline and case.hit is None)
-    if isinstance(case.fault, Partition):  # the hosts may talk only to their clients
+    is_effective = any(strike.effective for strike in record.strikes)
+    if isinstance(case.fault, Partition) and not is_effective:  # the hosts may talk only to their clients
         return case._replace(fault=widen_partition(case.fault, sample_faults(ctx)))
     return case
 

@@ -46,7 +46,7 @@ class EarlyReturn(Scenario):
 @pytest.mark.parametrize("number", [0, 1])
 def test_the_first_single_faults_have_an_effect(scenario, number):
     generated = generate_named(scenario, 0, number)
-    assert [strike.effective for strike in generated.record.strikes] == [True]
+    assert [strike.struck and strike.effective for strike in generated.record.strikes] == [True]
     assert run(generated.schedule, scenario).digest == generated.record.digest
 
 
