@@ -222,6 +222,7 @@ def list_kinds(records):
 def test_background_faults_and_held_messages_join_the_mix_and_the_summary_names_their_switch(records):
     class Disturbed(ClusterMachine):
         scenario = Correct
+        follow_schedule = None
 
     notes = explore(Disturbed, 27)
     assert {"duplicate", "partial-broadcast", "hold"} <= list_kinds(records)

@@ -158,7 +158,7 @@ def _run_case(ctx: Context, case: Case) -> tuple[Record, str]:
             else:
                 player.rehearsal.aim(inject_if_due)
                 player.play_surveyed(player.rehearsal.has_hit)
-                player.call_afterwards()
+                player.play_after_point(is_outage=case.is_long and not player.is_loading)
         session.end_faults_at(max(ctx.header.calm_at, round(session.now + LATENCY, 4)))
         shortfall = player.shortfall
 

@@ -47,19 +47,26 @@ class Player:
 
     Attributes:
         has_served: Whether the first call is over, and with it the first start.
-        is_loading: Whether the load has begun.
         shortfall: The reason why a long outage ended early, or an empty string.
     """
 
     def __init__(self, ctx: Context, session: Session, unit: float) -> None:
         self.run = LiveRun(session, ctx.contract, MAX_ACTIONS, session.scenario._duration() or inf)
         self.rehearsal = Rehearsal(ctx, self.run, session.operations)
-        self.has_served = self.is_loading = False
+        self.has_served = False
         self.shortfall = ""
         self._ctx = ctx
         self._unit = unit
         self._writers, self._readers = divide_operations(session.operations)
         self._latest: Attempt | None = None
+        self._load: Load | None = None
+        self._repeats_load = not is_replicated(ctx.scenario)
+        """An interrupted compaction may break only the next one.  For replicas, a second load would cost too much."""
+
+    @property
+    def is_loading(self) -> bool:
+        """True once the load has begun."""
+        return self._load is not None
 
     def play_timed(self, fault: Fault, *, is_long: bool, is_early: bool) -> None:
         """Inject a fault while a write is under way."""
@@ -79,7 +86,9 @@ class Player:
         if is_long:
             if not is_early:
                 run.wait(_AGES[-1] * self._unit)
-            self._play_outage(fault)
+            number = run.begin(fault, OUTAGE_SECONDS)
+            self._call_through_outage(run.world.now)
+            run.end([number])
         else:
             if self._ctx.has_calls and not fault.tagged().isdisjoint(("crash", "halt")):
                 fault = vary_fault(fault, duration=round(_FAULT_UNITS * self._unit, 4))
@@ -88,7 +97,7 @@ class Player:
             else:
                 self._inject_at_send(fault)
             self._call_for(min(fault.duration, _FAULT_UNITS * self._unit))
-        self.call_afterwards()
+        self._call_afterwards()
 
     def _inject_at_send(self, fault: Fault) -> None:
         """Inject a fault at one of its target's next sends, or else after a wait.  An idle host has little to lose."""
@@ -111,18 +120,15 @@ class Player:
         if run.session.applied == applied:
             run.inject(fault)
 
-    def _play_outage(self, fault: Fault) -> None:
+    def _call_through_outage(self, began: float) -> None:
         run = self.run
-        number = run.begin(fault, OUTAGE_SECONDS)
-        began = run.world.now
         calling = min(_FAULT_UNITS * self._unit, OUTAGE_SECONDS / 4)
         self._call_for(calling)
-        self._wait_within_limit(OUTAGE_SECONDS - 2 * calling, bool)
+        self._wait_within_limit(max(began + OUTAGE_SECONDS - calling - run.world.now, 0.0), bool)
         self._call_for(calling)
         lasted = run.world.now - began
-        if round(lasted) < OUTAGE_SECONDS:
+        if round(lasted) < OUTAGE_SECONDS and not run.world.stopped:
             self.shortfall = f"{'`run_for`' if run.is_over else 'the work limit'} ended it after {lasted:.0f} s"
-        run.end([number])
 
     def play_surveyed(self, is_done: Callable[[], bool]) -> None:
         """Make the calls of the survey, until `is_done`.  With equal contexts, two runs are the same up to that moment."""
@@ -142,15 +148,26 @@ class Player:
         run.wait(self._unit, is_done)
         if is_done() or self._count_disk_operations() == before or not self._ctx.with_tag("crash"):
             return
-        self.is_loading = True
         pattern = [self._ctx.calls.call(0.0, spec, self._ctx.random) for spec in self._writers]
-        number = run.apply(Load.repeat(0.0, pattern, _LOAD_WRITES, gap))
-        self._wait_within_limit(_LOAD_WRITES * gap + self._unit, is_done)
-        if number is not None:
-            run.session.end_load(number)
+        self._load = Load.repeat(0.0, pattern, _LOAD_WRITES, gap)
+        self._apply_load(self._load, is_done)
         self._latest = Attempt(pattern[0])
 
-    def call_afterwards(self) -> None:
+    def play_after_point(self, *, is_outage: bool) -> None:
+        """Make the calls that follow a fault at an injection point."""
+        if is_outage and self.run.session.strikes:
+            self._call_through_outage(self.run.session.strikes[0].time)
+        self._call_afterwards()
+        if self._load is not None and self._repeats_load:
+            self._apply_load(self._load, bool)
+
+    def _apply_load(self, load: Load, is_done: Callable[[], bool]) -> None:
+        number = self.run.apply(load)
+        self._wait_within_limit(load.count * load.gap + self._unit, is_done)
+        if number is not None:
+            self.run.session.end_load(number)
+
+    def _call_afterwards(self) -> None:
         """Read before a write can hide a loss, and then call each operation."""
         if not self._ctx.has_calls:
             return

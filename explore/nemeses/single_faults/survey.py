@@ -13,14 +13,14 @@ from dataclasses import dataclass
 from random import Random
 
 from ....sim.fault import AT_ONCE, Fault, vary_fault
-from ....sim.faults import Kill, PowerLoss
+from ....sim.faults import Kill, Pause, PowerLoss
 from ....sim.machine import Machine
 from ....sim.schedule import UNLIMITED, Boundary
 from ...crash_points.chooser import CrashChooser, DiskShape, measure_shape
 from ...crash_points.points import Point
 from ...inspection.cost import is_replicated
 from ..rehearsed.rehearsal import CLIENT, Site
-from .cases import Case, choose_plainest, interleave
+from .cases import OUTAGE_SECONDS, Case, choose_plainest, interleave
 from .player import Player
 
 __all__ = ["Survey"]
@@ -70,6 +70,7 @@ class Survey:
         key = self._identify(site, machine), shape, self._player.has_served, previous if shape.units else ""
         if key not in self._points:
             self._add(key, point, self._list_faults(point, machine), "unsynced" if shape.units else "other")
+            self._points[key].cases += self._list_outages(point)
         self._points[key].hits += 1
         if self._player.has_served and previous in (CLIENT, "disk:rename"):
             self._visit_together(point, previous)
@@ -131,6 +132,19 @@ class Survey:
         # The mix may allow the host only by its role.
         return [fault if self._ctx.contract.allows(fault) else _retarget(fault, samples[fault.kind()]) for fault in crashes]
 
+    def _list_outages(self, point: Point) -> list[Case]:
+        """Return a long pause at a send of an app that serves calls.  The send may act on a lease that expires meanwhile."""
+        player, rehearsal = self._player, self._player.rehearsal
+        if point.event != "send" or self._is_replicated or point.host in rehearsal.servers:
+            return []
+        if not player.has_served or player.is_loading or rehearsal.duration <= OUTAGE_SECONDS:
+            return []
+        pause = Pause(target=point.host, duration=OUTAGE_SECONDS)
+        is_declared = any(type(fault) is Pause for fault in rehearsal.list_faults(point.host))
+        if not is_declared or not self._ctx.contract.allows(pause):
+            return []
+        return [Case(f"{_name(pause)} for {OUTAGE_SECONDS:g} s {_locate(point)}", pause, self._hit, is_long=True)]
+
     def _visit_together(self, point: Point, previous: str) -> None:
         """List a power loss of all hosts if their disks are in a new state.  One intact replica would repair the others."""
         ctx = self._ctx
@@ -147,10 +161,13 @@ class Survey:
         self._points[key].hits += 1
 
     def _add(self, key: Hashable, point: Point, faults: list[Fault], group: str) -> None:
-        place = f"at {point.event} {point.ordinal} of {point.host}"
         allowed = filter(self._ctx.contract.allows, faults)
-        cases = [Case(f"{_name(fault)} {place}", fault, self._hit, self._player.is_loading) for fault in allowed]
+        cases = [Case(f"{_name(fault)} {_locate(point)}", fault, self._hit, self._player.is_loading) for fault in allowed]
         self._points[key] = _Distinct(cases, group if self._player.has_served else "start")
+
+
+def _locate(point: Point) -> str:
+    return f"at {point.event} {point.ordinal} of {point.host}"
 
 
 def _retarget(fault: Fault, sample: Fault) -> Fault:

@@ -160,6 +160,40 @@ def test_a_program_without_operations_is_crashed_at_each_point():
     assert run(last.schedule, scenario).digest == last.digest
 
 
+def test_a_crash_that_breaks_only_the_next_compaction_is_found():
+    async def serve(host):
+        for number in range(1, 10_000):
+            message = await host.receive()
+            await host.disk.write("log", b"x")
+            if number % 50 == 0:
+                assert not await host.disk.exists("next")
+                await host.disk.write("next", b"x")
+                await host.disk.rename("next", "snapshot")
+            message.reply(())
+
+    scenario = make_store("a", hosts={"a": serve}, faults=faults.kills(), properties=())
+    assert explore(scenario, len(list_single_faults(scenario, 1)), nemesis="single-faults")[-1].failure.name == "NoCrash"
+
+
+def test_a_lease_expires_between_two_requests_of_one_call():
+    async def worker(host):
+        while True:
+            message = await host.receive()
+            granted = trio.current_time()
+            await host.request("lock", "acquire", timeout=1000)
+            assert trio.current_time() - granted < 60
+            message.reply(())
+
+    async def lock(host):
+        while True:
+            (await host.receive()).reply(None)
+
+    scenario = make_store("a", hosts={"a": worker}, outsiders={"lock": lock}, faults=faults.pauses(), properties=())
+    last = explore(scenario, len(list_single_faults(scenario, 1)), nemesis="single-faults")[-1]
+    assert last.failure.name == "NoCrash"
+    assert last.single_fault.name.startswith("pause a for 120 s at send")
+
+
 def test_a_spared_host_is_never_restarted():
     scenario = make_store("a", "b", faults=faults.kills() | faults.outages())
     records = explore(scenario, 8, nemesis="poisson,spared-host")
