@@ -274,3 +274,12 @@ def test_the_first_notice_of_a_failure_is_masked(monkeypatch, tmp_path):
     notice = format_saved_notice(tmp_path / "a.json", record)
     assert "was refused" in notice
     assert SECRET not in notice
+
+
+def test_only_the_private_member_of_a_json_web_key_is_masked():
+    from killpoint.properties._secrets.masking import mask
+
+    public, private = "x1Y2" * 11, "d3E4" * 11
+    masked = mask(f'{{"kty": "EC", "x": "{public}", "d": "{private}"}}')
+    assert public in masked
+    assert private not in masked

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from math import inf
 
+from ....sim.budget import impaired
 from ....sim.fault import AT_ONCE, Fault, vary_fault
 from ....sim.noise import LATENCY
 from ....sim.processes import find_process_hosts
@@ -123,9 +124,10 @@ class Player:
     def _call_through_outage(self, began: float) -> None:
         run = self.run
         calling = min(_FAULT_UNITS * self._unit, OUTAGE_SECONDS / 4)
-        self._call_for(calling)
+        others = [host for host in self._ctx.hosts if host not in impaired(run.world)]  # they must take over its lease
+        self._call_for(calling, others)
         self._wait_within_limit(max(began + OUTAGE_SECONDS - calling - run.world.now, 0.0), bool)
-        self._call_for(calling)
+        self._call_for(calling, others)
         lasted = run.world.now - began
         if round(lasted) < OUTAGE_SECONDS and not run.world.stopped:
             self.shortfall = f"{'`run_for`' if run.is_over else 'the work limit'} ended it after {lasted:.0f} s"
@@ -178,11 +180,11 @@ class Player:
             self.rehearsal.finish(self.rehearsal.read(self._latest))
         self._call_each()
 
-    def _call_for(self, seconds: float) -> None:
-        """Write and read twice within this time."""
+    def _call_for(self, seconds: float, hosts: Sequence[str] = ()) -> None:
+        """Write and read twice within this time.  The writes prefer `hosts`."""
         for _ in range(2):
             self.run.wait(0.1 * seconds)
-            self._write()
+            self._write(hosts)
             self.run.wait(0.3 * seconds)
             self.rehearsal.read(self._latest)
             self.run.wait(0.1 * seconds)
@@ -207,8 +209,8 @@ class Player:
         self.rehearsal.finish(second)
         self.rehearsal.finish(self.rehearsal.read(first))
 
-    def _write(self) -> Attempt | None:
-        attempt = self.rehearsal.write() if self._writers else None
+    def _write(self, hosts: Sequence[str] = ()) -> Attempt | None:
+        attempt = self.rehearsal.write(hosts=hosts) if self._writers else None
         self._latest = attempt or self._latest
         return attempt
 
