@@ -48,11 +48,15 @@ def _count_single_faults(scenario: type[Scenario], number: int) -> int | None:
     An app gets few schedules, so it begins with the kinds and the outages.  A protocol alternates them with the director.  The rest of
     the list gets about half of the numbers that the director leaves, and none of another counted row.
     """
-    if not 0 <= number < _SINGLE_END or not scenario.faults or first_scenario_problem(scenario) is not None:
+    if not 0 <= number < _SINGLE_END or not scenario.faults:
+        return None
+    remainders = (2,) if _rate_director(scenario) == 1 else (1, 2)
+    if number >= _DENSE_END and number % 4 not in remainders:  # most schedules are spared the listing below
+        return None
+    if first_scenario_problem(scenario) is not None:
         return None
     step = 2 if is_replicated(scenario) and not is_expensive(scenario) else 1
     end = min(step * len(list_timed_cases(scenario, None, 0)), _DENSE_END)
-    remainders = (2,) if _rate_director(scenario) == 1 else (1, 2)
     numbers = [*range(0, end, step), *(each for each in range(end, number + 1) if each % 4 in remainders)]
     if list_promises(scenario):
         lasting = find_share(lasting_fault.name)

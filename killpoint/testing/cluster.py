@@ -48,7 +48,7 @@ from .guard_warnings import warn_about_guards
 from .script_gaps import note_undecided, report_script_doubts
 from .scripts import is_final_attempt, save_script, script_path
 
-__all__ = ["Cluster", "PendingCall"]
+__all__ = ["Cluster", "PendingCall", "find_reference"]
 
 __tracebackhide__ = True  # pytest shows the user's frames only
 
@@ -153,7 +153,7 @@ class Cluster:
             raise ScenarioError(f"noise is {noise!r}; pass a killpoint.Noise, such as Noise(latency=5.0, loss=0.01)")
         if not (isinstance(scenario, type) and issubclass(scenario, Scenario)):
             raise ScenarioError(f"Cluster takes a Scenario class, not {scenario!r}")
-        reference, limit = _reference(scenario, Path.cwd()), budget or UNLIMITED
+        reference, limit = find_reference(scenario, Path.cwd()), budget or UNLIMITED
         warn_about_guards(scenario)
         session = Session(
             scenario,
@@ -185,7 +185,7 @@ class Cluster:
             PropertyFailedError: a property was violated, and `check` is true.
         """
         cluster = cls.__new__(cls)
-        cluster._open(scenario, Session.under(schedule, scenario, reference=_reference(scenario, Path.cwd())), check=check)
+        cluster._open(scenario, Session.under(schedule, scenario, reference=find_reference(scenario, Path.cwd())), check=check)
         cluster._reserve_unique(*schedule.actions)
         try:
             cluster._apply(*schedule.actions)
@@ -706,7 +706,7 @@ class Cluster:
         return [attempt.problem] if attempt.problem else command_lines(path)
 
 
-_reference: Callable[[Any, Path], str] = lru_cache(maxsize=32)(lambda scenario, _folder: reference_to(scenario))
+find_reference: Callable[[Any, Path], str] = lru_cache(maxsize=32)(lambda scenario, _folder: reference_to(scenario))
 """`reference_to`, cached by working folder, because it takes milliseconds."""
 
 

@@ -7,14 +7,15 @@ example a distinct run, at the cost that it has on the command line, and a seed 
 from __future__ import annotations
 
 import time
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from hypothesis import Verbosity
 
 from ..explore.campaign.loop import search
-from ..explore.catalog import reference_to
 from ..report.formatting import format_count
 from ..sim.record import Record
+from .cluster import find_reference
 from .progress import Progress, events_of
 
 if TYPE_CHECKING:
@@ -47,7 +48,7 @@ def explore_numbered(kind: type[BaseMachine], progress: Progress, only: int | No
         budget=kind.budget,
         nemesis=kind.chosen_nemesis(),
         max_actions=config.max_actions if only is None else None,  # a whole schedule is one step of a `ClusterMachine`
-        reference=reference_to(kind.scenario),
+        reference=find_reference(kind.scenario, Path.cwd()),
         each=count,
         stop=lambda: config.is_enough(progress.tally.schedules, progress.seconds),
     )
