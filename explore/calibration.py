@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, closing, nullcontext
 from dataclasses import dataclass, field
 from functools import cached_property, partial
+from math import inf
 from random import Random
 from typing import NamedTuple, TypeVar, cast
 from weakref import ref
@@ -41,7 +42,7 @@ from .inspection.cost import is_expensive, is_protocol
 from .inspection.elections import SETTLED, USUAL, await_first, await_successor, let_settle, measure_outage
 from .inspection.reloading import find_reloaded
 from .inspection.scratch import drop_scratch_work, list_first_changes
-from .inspection.work_limit import choose_most_work, run_within
+from .inspection.work_limit import apply_within, choose_most_work, run_within
 
 __all__ = [
     "RUNS",
@@ -144,6 +145,7 @@ class RunObservation(NamedTuple):
         aborted: A host hung or flooded the network.
         first_changes: The host and the ordinal of each disk operation of a first start.
         work: The events and wake-ups up to the last action.  Later ones may depend on whether the run is checked.
+        seconds: The virtual time in which that work was done.
     """
 
     points: frozenset[InjectionPoint]
@@ -152,6 +154,7 @@ class RunObservation(NamedTuple):
     aborted: bool
     first_changes: tuple[tuple[str, int], ...] = ()
     work: int = 0
+    seconds: float = 0.0
 
 
 @dataclass(frozen=True, eq=False)
@@ -233,6 +236,14 @@ class Calibration:
         works = [observation.work for observation in self.observe()]
         return max(_WORK_FACTOR * sum(works) // len(works), _LEAST_WORK)
 
+    @property
+    def most_seconds(self) -> float:
+        """The virtual seconds in which the system does the director's most work.  Cost: one calibration run."""
+        first = next(self.observe())
+        if not first.seconds or not first.work:
+            return inf
+        return choose_most_work(self.scenario) * first.seconds / first.work
+
     @cached_property
     def _schedules(self) -> Sequence[Schedule]:
         return self._draw_runs(self)
@@ -260,20 +271,22 @@ class Calibration:
                 return
             remaining -= observation.events
 
-    def run(self, schedule: Schedule, number: int, *, may_cut: bool = False) -> Record:
+    def run(self, schedule: Schedule, number: int, *, may_cut: bool = True) -> Record:
         """Run and check a campaign's schedule.  If it is also the calibration run of that number, observe it, to spare a second run.
 
-        With `may_cut`, a schedule after the opening keeps to `most_work`, unless the scenario decides how long it runs.
+        With `may_cut`, the schedule keeps to the work limit, unless the scenario decides how long it runs.
         """
-        owner = self.scenario.mutant(schedule.mutant)
-        if may_cut and number >= RUNS and owner._draws_calls() and owner._duration() is None:
-            return run_within(schedule, self.scenario, self.most_work)
+        if not may_cut:
+            return run(schedule, self.scenario)
+        most_work = _choose_opening_work(self.scenario.mutant(schedule.mutant))
+        if number >= RUNS and most_work < inf:
+            most_work = self.most_work
         is_pending = 0 <= number < RUNS and number not in self._observations and schedule.mutant is None
         if not is_pending or schedule != self._schedules[number].replace(scenario=schedule.scenario):
-            return run(schedule, self.scenario)
+            return run_within(schedule, self.scenario, most_work)
         cache, name = self._open_cache(), f"run {number}"
         if cache is not None and cache.load(name, RunObservation) is not UNSET:
-            return run(schedule, self.scenario)
+            return run_within(schedule, self.scenario, most_work)
         with _measuring(cache) as results:
             record, observation = _observe_checked_run(schedule, self.scenario)
             if observation is not None:
@@ -392,6 +405,13 @@ def observe_run(schedule: Schedule, scenario: type[Scenario]) -> RunObservation:
     return _trace_run(schedule, scenario, judge=False)[1]
 
 
+def _choose_opening_work(scenario: type[Scenario]) -> float:
+    """Return the work limit that needs no measurement.  There is none if the run would last as long without its actions."""
+    if scenario._draws_calls() and scenario._duration() is None:
+        return choose_most_work(scenario)
+    return inf
+
+
 def _trace_run(schedule: Schedule, scenario: type[Scenario], *, judge: bool) -> tuple[Record, RunObservation]:
     """Run and observe a schedule.  Only a checked run continues when its trace is full."""
     probe = _ThreadProbe()
@@ -400,12 +420,11 @@ def _trace_run(schedule: Schedule, scenario: type[Scenario], *, judge: bool) -> 
         world = session.world
         world.event_log.trace_to(_BoundedTrace(budget) if judge else _BoundedTrace(budget, world.stop))
         with world.drive:
-            for action in schedule.actions:
-                session.apply(action)
-            work = world.event_log.digest.length
+            apply_within(session, schedule.actions, _choose_opening_work(scenario))
+            work, seconds = world.event_log.digest.length, world.now
             session.calm()
         record = session.finish()
-    return record, _summarize(record, scenario, probe)._replace(work=work)
+    return record, _summarize(record, scenario, probe)._replace(work=work, seconds=seconds)
 
 
 def _observe_checked_run(schedule: Schedule, scenario: type[Scenario]) -> tuple[Record, RunObservation | None]:

@@ -150,7 +150,10 @@ def _draw_calls(ctx: Context, random: Random, start: float, end: float, count: i
 
 def _add_history(ctx: Context, random: Random, actions: list[Action], at: float, recovery: float) -> float:
     """Append ordinary faults with calls from `at` on.  Return the time for the lasting fault."""
+    latest = at + ctx.calibration.most_seconds
     for _ in range(random.randint(1, _MOST_EARLIER)):
+        if at > latest:
+            break
         drawn = draw_from_mix(random.choice(ctx.with_tag(*_TAGS)), random, ctx.cast)
         duration = round(recovery * random.uniform(0.1, 2.0), 3)
         actions.append(Inject(round(at, 4), aim(drawn, _draw_target(ctx, random), duration, ctx.place.can_retarget)))
@@ -162,7 +165,7 @@ def _add_history(ctx: Context, random: Random, actions: list[Action], at: float,
 
 
 def _draw_load(ctx: Context, random: Random, at: float, most_seconds: float) -> Load:
-    seconds = min(log_uniform(random, *_HOLD_SECONDS), most_seconds)
+    seconds = min(log_uniform(random, *_HOLD_SECONDS), most_seconds, ctx.calibration.most_seconds)
     count = round(log_uniform(random, *_HOLD_CALLS))
     if not is_protocol(ctx.scenario) or list_apps(ctx.scenario):  # their calls are expensive
         count = min(_HOLD_CALLS)

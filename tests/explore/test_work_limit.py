@@ -7,10 +7,11 @@ from killpoint import Scenario, faults, operation, unique
 from killpoint.explore import calibration
 from killpoint.explore.campaign.loop import search
 from killpoint.explore.generate import calibrate, generate, generate_named
+from killpoint.explore.inspection import work_limit
 from killpoint.explore.inspection.work_limit import run_within
-from killpoint.properties import Durable
+from killpoint.properties import Available, Durable
 from killpoint.sim.faults import Kill
-from killpoint.sim.schedule import Inject
+from killpoint.sim.schedule import Inject, Load
 from killpoint.sim.session import run
 
 pytestmark = pytest.mark.medium
@@ -58,6 +59,39 @@ def test_only_a_schedule_over_the_limit_is_cut(monkeypatch, nemesis):
     assert Inject in map(type, cut.schedule.actions)
     assert len(cut.schedule.actions) < len(whole.schedule.actions)
     assert run(cut.schedule, Store).digest == cut.digest
+
+
+def test_the_opening_is_cut_alike_with_and_without_its_calibration(monkeypatch):
+    class Fresh(Store):
+        pass
+
+    monkeypatch.setattr(work_limit, "_WORK", 5)
+    measured = calibrate(Fresh)
+    number, drawn = max(enumerate(measured._schedules), key=lambda pair: len(pair[1].actions))
+    observed, repeated = measured.run(drawn, number), measured.run(drawn, number)
+    assert number in measured._observations
+    assert observed.digest == repeated.digest
+    assert len(observed.schedule.actions) < len(drawn.actions)
+
+
+def test_the_director_keeps_to_the_limit_on_plain_hosts(monkeypatch):
+    whole = run_one("hand-overs")
+    monkeypatch.setattr(work_limit, "_WORK", 5)
+    assert len(run_one("hand-overs").schedule.actions) < len(whole.schedule.actions)
+
+
+def test_a_lasting_fault_ages_only_within_the_limit(monkeypatch):
+    class Replicated(Store):
+        hosts = dict.fromkeys(["db", "b", "c"], forgetful)
+        liveness = (Available(),)
+
+    def find_latest_end():
+        schedules = [generate(Replicated, 1, number, nemesis="lasting-fault") for number in range(20, 60)]
+        return max(action.count * action.gap for each in schedules for action in each.actions[-1:] if isinstance(action, Load))
+
+    assert find_latest_end() > 20
+    monkeypatch.setattr(work_limit, "_WORK", 100)
+    assert find_latest_end() < 5
 
 
 def test_a_cut_run_is_checked():
