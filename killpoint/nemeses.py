@@ -19,7 +19,6 @@ from .explore.nemeses.director.nemesis import chains, hand_overs, stale_leader
 from .explore.nemeses.double_crash import crash_pairs, double_crash
 from .explore.nemeses.evidence import read_again, stop_writing
 from .explore.nemeses.fault_pairs import fault_pairs
-from .explore.nemeses.first_start import first_start
 from .explore.nemeses.held_messages import held_messages
 from .explore.nemeses.key_theft import key_theft
 from .explore.nemeses.lasting_fault import lasting_fault
@@ -31,7 +30,7 @@ from .explore.nemeses.pause_race import pause_race
 from .explore.nemeses.poisson import poisson, targeted
 from .explore.nemeses.quorum_contention import partial_broadcasts, quorum_contention
 from .explore.nemeses.rehearsed.nemesis import late_writes, recovery_faults, unsynced_writes
-from .explore.nemeses.single_faults.nemesis import single_faults
+from .explore.nemeses.single_faults.nemesis import first_start, single_faults
 from .explore.nemeses.slow_disk import slow_disk
 from .explore.nemeses.spared_host import spared_host
 

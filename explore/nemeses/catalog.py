@@ -6,13 +6,13 @@ from .default import DEFAULT
 from .director.nemesis import chains, stale_leader
 from .double_crash import crash_pairs
 from .evidence import read_again, stop_writing
-from .first_start import first_start
 from .held_messages import held_messages
 from .key_theft import key_theft
 from .lasting_fault import lasting_fault
 from .leader_churn import single_failover
 from .leader_pause import leader_pause
 from .quorum_contention import quorum_contention
+from .single_faults.nemesis import first_start
 
 __all__ = ["BUILT_IN"]
 

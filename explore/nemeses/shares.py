@@ -15,7 +15,6 @@ _FROZEN_KEYS = {
     "bridge-restart": "bridge",
     "bursts": "burst",
     "double-crash": "relapse rounds",
-    "first-start": "first start",
     "late-messages": "straggle",
     "partial-broadcasts": "partial",
     "slow-disk": "limp",

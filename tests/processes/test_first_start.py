@@ -14,6 +14,9 @@ pytestmark = pytest.mark.slow
 SERVER = """
 import os, socket, sys
 from pathlib import Path
+for name in sys.argv[2:]:
+    Path("new").write_text(name)
+    os.replace("new", name)
 if not os.path.exists("key"):
     Path(sys.argv[1]).write_text("secret")
     os.replace(sys.argv[1], "key")
@@ -24,10 +27,7 @@ while True:
 """
 
 
-@pytest.mark.smoke("key-True-True")
-@pytest.mark.parametrize("process", [True, False])
-@pytest.mark.parametrize(("written", "fails"), [("key", True), ("key.new", False)])
-def test_a_key_that_is_created_in_place_is_found_empty(tmp_path, process, written, fails):
+def declare_server(tmp_path, process, *args):
     @operation()
     def connect(self, client):
         try:
@@ -36,6 +36,20 @@ def test_a_key_that_is_created_in_place_is_found_empty(tmp_path, process, writte
             raise Unknown from error
 
     (tmp_path / "main.py").write_text(SERVER)
-    program = app(tmp_path / "main.py", args=[written], process=process)
-    scenario = declare({"a": program}, None, connect=connect, faults=faults.kills())
+    program = app(tmp_path / "main.py", args=args, process=process)
+    return declare({"a": program}, None, connect=connect, faults=faults.kills())
+
+
+@pytest.mark.parametrize("process", [True, False])
+@pytest.mark.parametrize("nemesis", ["single-faults", "first-start"])
+def test_a_file_is_reached_after_others_that_are_written_alike(tmp_path, process, nemesis):
+    scenario = declare_server(tmp_path, process, "key", *"abcd")
+    assert any(run(generate(scenario, 1, number, nemesis=nemesis), scenario).failure for number in range(50))
+
+
+@pytest.mark.smoke("key-True-True")
+@pytest.mark.parametrize("process", [True, False])
+@pytest.mark.parametrize(("written", "fails"), [("key", True), ("key.new", False)])
+def test_a_key_that_is_created_in_place_is_found_empty(tmp_path, process, written, fails):
+    scenario = declare_server(tmp_path, process, written)
     assert any(run(generate(scenario, 1, number), scenario).failure for number in range(50)) is fails

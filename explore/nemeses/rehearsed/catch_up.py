@@ -10,7 +10,6 @@ from collections.abc import Iterable
 
 from ....sim.fault import AT_ONCE, vary_fault
 from ....sim.faults import Partition
-from ....sim.schedule import Boundary
 from .rehearsal import CLIENT, Rehearsal, Site
 
 __all__ = ["FEWEST_REPLICAS", "interrupt_catch_up", "list_writers"]
@@ -44,14 +43,11 @@ def interrupt_catch_up(rehearsal: Rehearsal, spared: Iterable[str], window: floa
     run.end([outage])
     is_contacted = False
 
-    def on_site(site: Site, boundary: Boundary) -> bool:
+    def is_catching_up(site: Site) -> bool:
         nonlocal is_contacted
         is_contacted |= site.peer == host
-        is_due = is_contacted and site.host == host and site.event in _WRITES
-        if is_due:
-            run.inject_here(crash, boundary)
-        return is_due
+        return is_contacted and site.host == host and site.event in _WRITES
 
-    rehearsal.aim(on_site)
+    rehearsal.arm(crash, 1, is_catching_up)
     run.wait(window, rehearsal.has_hit)
     rehearsal.aim(None)

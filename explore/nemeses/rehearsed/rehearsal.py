@@ -118,6 +118,18 @@ class Rehearsal:
         """Call a function just before each site, until it returns True.  None removes the function."""
         self._on_site = on_site
 
+    def arm(self, fault: Fault, ordinal: int, counts: Callable[[Site], bool]) -> None:
+        """Aim a fault at site number `ordinal`, from 1, among the coming sites for which `counts` returns True."""
+
+        def inject_if_due(site: Site, boundary: Boundary) -> bool:
+            nonlocal ordinal
+            ordinal -= counts(site)
+            if not ordinal:
+                self.run.inject_here(fault, boundary)
+            return not ordinal
+
+        self.aim(inject_if_due)
+
     def has_hit(self) -> bool:
         """Return True if no function of `aim` is waiting."""
         return self._on_site is None

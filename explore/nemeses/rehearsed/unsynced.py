@@ -86,20 +86,12 @@ class _Unsynced:
         if run.world.now or not kills or not self._cuts_power or random.random() >= _KILLED_START:
             return False
         kill = vary_fault(random.choice(kills), duration=AT_ONCE)
-        remaining = ordinal = 0
-
-        def kill_if_due(site: Site, boundary: Boundary) -> bool:
-            nonlocal remaining
-            remaining -= site.host == kill.target and site.event.startswith("disk:fsync")
-            if not remaining:
-                run.inject_here(kill, boundary)
-            return not remaining
-
+        ordinal = 0
         for _ in range(_EXPENSIVE_START_KILLS if is_expensive(rehearsal.ctx.scenario) else _START_KILLS):
-            remaining = ordinal = ordinal + random.choice((1, 1, 2))
-            rehearsal.aim(kill_if_due)
+            ordinal += random.choice((1, 1, 2))
+            rehearsal.arm(kill, ordinal, lambda site: site.host == kill.target and site.event.startswith("disk:fsync"))
             rehearsal.watch(rehearsal.timeout, rehearsal.has_hit)
-            if remaining:
+            if not rehearsal.has_hit():
                 break
         rehearsal.aim(None)
         return True

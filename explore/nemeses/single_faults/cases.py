@@ -11,6 +11,7 @@ from typing import NamedTuple, TypeVar
 from ....sim.fault import Cast, Fault, vary_fault
 from ....sim.faults import Cancellation, ConnectionDrop, ConnectionReset, Kill, Partition, Pause, PowerLoss
 from ....sim.scenario import Scenario
+from ....sim.schedule import Boundary
 from ..context import fault_mix, find_contract
 from ..rehearsed.rehearsal import sample_entry
 
@@ -34,6 +35,7 @@ class Case(NamedTuple):
         is_long: Whether it has a long outage or a load, after which a system may need time to catch up.
         is_quorum_safe: Whether its run keeps to the fault budget even if that holds the fault back.
         is_early: Whether the fault comes with the first call, because the run has no time for calls before it.
+        at_start: Its injection point, counted from time 0, if that is a disk operation of an app's first start.
     """
 
     name: str
@@ -42,6 +44,7 @@ class Case(NamedTuple):
     is_long: bool = False
     is_quorum_safe: bool = False
     is_early: bool = False
+    at_start: Boundary | None = None
 
 
 def list_timed_cases(scenario: type[Scenario], mutant: str | None, seed: int) -> list[Case]:

@@ -4,27 +4,27 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import closing
-from itertools import count
 from random import Random
 from weakref import WeakKeyDictionary
 
-from ....sim.faults import Partition
+from ....sim.faults import Kill, Partition, PowerLoss
 from ....sim.noise import LATENCY, keyed_integer
 from ....sim.record import Record, SingleFault
-from ....sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Boundary, Noise
+from ....sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Inject, Noise
 from ....sim.session import Session, run_with
 from ...calibration import Calibration
 from ...inspection.arguments import argument_drawer
-from ..base import built_in
+from ...inspection.cost import list_apps
+from ..base import BACKGROUND, built_in
 from ..context import Context
 from ..long_runs.nemesis import confirm_long_run
-from ..rehearsed.rehearsal import Site, sample_faults
+from ..rehearsed.rehearsal import sample_faults
 from ..window import await_return
 from .cases import Case, list_timed_cases, widen_partition
 from .player import Player, measure_unit
 from .survey import Survey
 
-__all__ = ["has_case", "list_cases", "single_faults"]
+__all__ = ["first_start", "has_case", "list_cases", "single_faults"]
 
 _surveys: WeakKeyDictionary[Calibration, tuple[object, list[Case]]] = WeakKeyDictionary()
 """The latest survey of each scenario, with the options of its search."""
@@ -48,6 +48,20 @@ def single_faults(ctx: Context) -> Sequence[Action] | None:
     ctx.record, ctx.header = record, record.schedule.replace(actions=())
     ctx.is_long, ctx.single_fault = case.is_long, SingleFault(case.name, shortfall)
     return record.schedule.actions
+
+
+@built_in("kills or power losses, and an app that changes files when it first starts", BACKGROUND)
+def first_start(ctx: Context) -> list[Action] | None:
+    """Crash an app at one of the disk operations before its first message."""
+    if ctx.calibrating or not list_apps(ctx.scenario):
+        return None
+    cases = [case for case in list_cases(ctx) if case.at_start is not None]
+    crashes = [Inject(0.0, case.fault, case.at_start) for case in cases if isinstance(case.fault, Kill | PowerLoss)]
+    if not crashes:
+        return None
+    if len(ctx.hosts) < 3:  # no minority can be impaired
+        ctx.unlimited()
+    return [ctx.stream("first start").choice(crashes)]
 
 
 def has_case(ctx: Context) -> bool:
@@ -140,24 +154,20 @@ def _survey(ctx: Context) -> list[Case]:
 
 def _run_case(ctx: Context, case: Case) -> tuple[Record, str]:
     """Return the run of a case, and the reason why its outage ended early, if it did."""
-    unit, hits, shortfall = measure_unit(ctx), count(), ""
+    unit, shortfall = measure_unit(ctx), ""
 
     def play(session: Session) -> None:
         nonlocal shortfall
         player = Player(ctx, session, unit)
-
-        def inject_if_due(_site: Site, boundary: Boundary) -> bool:
-            if next(hits) != case.hit or case.fault is None:
-                return False
-            player.run.inject_here(case.fault, boundary)
-            return True
-
         with player.rehearsal.observe():
-            if case.hit is None and case.fault is not None:
+            if case.fault is None:
+                player.play_surveyed(bool)
+            elif case.hit is None:
                 player.play_timed(case.fault, is_long=case.is_long, is_early=case.is_early)
             else:
-                player.rehearsal.aim(inject_if_due)
+                player.rehearsal.arm(case.fault, case.hit + 1, lambda _site: True)
                 player.play_surveyed(player.rehearsal.has_hit)
+            if case.hit is not None:
                 player.play_after_point(is_outage=case.is_long and not player.is_loading)
         session.end_faults_at(max(ctx.header.calm_at, round(session.now + LATENCY, 4)))
         shortfall = player.shortfall

@@ -9,13 +9,13 @@ from ....sim.budget import impaired
 from ....sim.fault import AT_ONCE, Fault, vary_fault
 from ....sim.noise import LATENCY
 from ....sim.processes import find_process_hosts
-from ....sim.schedule import Boundary, Load
+from ....sim.schedule import Load
 from ....sim.session import Session
 from ...inspection.cost import is_replicated
 from ..context import MAX_ACTIONS, Context
 from ..director.calls import Attempt, divide_operations
 from ..director.live_run import LiveRun
-from ..rehearsed.rehearsal import Rehearsal, Site
+from ..rehearsed.rehearsal import Rehearsal
 from .cases import OUTAGE_SECONDS
 
 __all__ = ["Player", "measure_unit"]
@@ -104,18 +104,9 @@ class Player:
         """Inject a fault at one of its target's next sends, or else after a wait.  An idle host has little to lose."""
         run, applied = self.run, self.run.session.applied
         target = run.world.targeting.resolve(str(getattr(fault, "target", "")))
-        remaining = self._ctx.random.randint(1, _MOST_SENDS)
-
-        def inject_if_due(site: Site, boundary: Boundary) -> bool:
-            nonlocal remaining
-            if site.event == "send" and run.world.machines.get(site.host) is target:
-                remaining -= 1
-            if not remaining:
-                run.inject_here(fault, boundary)
-            return not remaining
-
+        ordinal = self._ctx.random.randint(1, _MOST_SENDS)
         if target is not None:
-            self.rehearsal.aim(inject_if_due)
+            self.rehearsal.arm(fault, ordinal, lambda site: site.event == "send" and run.world.machines.get(site.host) is target)
             run.wait(_SEND_UNITS * self._unit, self.rehearsal.has_hit)
             self.rehearsal.aim(None)
         if run.session.applied == applied:

@@ -18,7 +18,7 @@ from ....sim.machine import Machine
 from ....sim.schedule import UNLIMITED, Boundary
 from ...crash_points.chooser import CrashChooser, DiskShape, measure_shape
 from ...crash_points.points import Point
-from ...inspection.cost import is_replicated
+from ...inspection.cost import is_replicated, list_apps
 from ..rehearsed.rehearsal import CLIENT, Site
 from .cases import OUTAGE_SECONDS, Case, choose_plainest, interleave
 from .player import Player
@@ -29,6 +29,8 @@ _STATES = 8
 """A point with more disk states than this gets the sweep's sample of them."""
 _MOST_MESSAGES = 40
 """The kinds of message that are distinguished for one host.  Encrypted messages would otherwise all be points."""
+_MOST_AT_START = 1000
+"""The disk operations that can belong to a first start.  Some apps never send the message that ends it."""
 _SHARED_STATES = ("none", "zeros")
 """The values of `keep` that mean the same on every disk, for a power loss of all hosts."""
 
@@ -50,6 +52,7 @@ class Survey:
         self._choosers: dict[tuple[str, ...], CrashChooser] = {}
         self._points: dict[Hashable, _Distinct] = {}
         self._is_replicated = is_replicated(self._ctx.scenario)
+        self._starting = set(list_apps(self._ctx.scenario))
         self._hit = -1
         self._ordinals: Counter[tuple[str, str]] = Counter()
         self._previous: dict[str, str] = {}
@@ -64,6 +67,8 @@ class Survey:
             return False
         machine = self._machines[site.host]
         self._ordinals[site.host, site.event] += 1
+        if site.event == "send" or machine.disk_operations > _MOST_AT_START:
+            self._starting.discard(site.host)
         phase = str(machine.observed.get("phase", ""))
         point = Point(site.host, site.event, self._ordinals[site.host, site.event], self._player.run.world.now, phase)
         shape, previous = self._find_shape(machine), self._previous.get(site.host, "")
@@ -71,6 +76,9 @@ class Survey:
         if key not in self._points:
             self._add(key, point, self._list_faults(point, machine), "unsynced" if shape.units else "other")
             self._points[key].cases += self._list_outages(point)
+        elif self._is_at_start(point):  # this code runs once, so a hit that looks like an earlier one is another statement
+            self._add(point, point, self._list_faults(point, machine), "start")
+            self._points[point].hits = _MOST_AT_START  # the points that look new come first
         self._points[key].hits += 1
         if self._player.has_served and previous in (CLIENT, "disk:rename"):
             self._visit_together(point, previous)
@@ -85,6 +93,9 @@ class Survey:
         points = sorted(self._points.values(), key=lambda point: point.hits)
         groups = ("unsynced", "other", "together", "start")
         return interleave([interleave([point.cases for point in points if point.group == group]) for group in groups])
+
+    def _is_at_start(self, point: Point) -> bool:
+        return point.host in self._starting and point.event.startswith("disk:") and not self._player.has_served
 
     def _identify(self, site: Site, machine: Machine) -> Hashable:
         role, phase = machine.observed.get("role"), machine.observed.get("phase")
@@ -162,7 +173,10 @@ class Survey:
 
     def _add(self, key: Hashable, point: Point, faults: list[Fault], group: str) -> None:
         allowed = filter(self._ctx.contract.allows, faults)
-        cases = [Case(f"{_name(fault)} {_locate(point)}", fault, self._hit, self._player.is_loading) for fault in allowed]
+        at_start = Boundary(point.host, point.event, point.ordinal) if self._is_at_start(point) else None
+        cases = [
+            Case(f"{_name(fault)} {_locate(point)}", fault, self._hit, self._player.is_loading, at_start=at_start) for fault in allowed
+        ]
         self._points[key] = _Distinct(cases, group if self._player.has_served else "start")
 
 
