@@ -216,12 +216,12 @@ class SocketOptions:
 
     def capacity_to(self, receiver: SocketOptions) -> int:
         """Return how many bytes can be in flight or unread on a TCP connection from this socket to `receiver`."""
-        return self["SO_SNDBUF"] // 2 + receiver["SO_RCVBUF"] // 2
+        return self._values["SO_SNDBUF"] // 2 + receiver._values["SO_RCVBUF"] // 2
 
     @property
     def linger(self) -> float | None:
         """The seconds that closing waits for the peer, or None if SO_LINGER is off.  With 0, closing resets the connection."""
-        if not self["SO_LINGER"]:
+        if not self._values["SO_LINGER"]:
             return None
         return inf if self._linger < 0 else self._linger
 

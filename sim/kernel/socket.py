@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from .address import ANYWHERE, Endpoint, format_endpoint, parse
 from .description import Bytes, Description
 from .errors import raise_errno
-from .options import SocketOptions
+from .options import UNOBSERVABLE, SocketOptions
 
 if TYPE_CHECKING:
     from .stack import NetworkStack
@@ -107,6 +107,13 @@ class SimSocket(Description):
         name = self.options.find(level, option)
         if name == "IPV6_V6ONLY" and self.bound is not None:
             raise_errno(EINVAL)
+        if name in UNOBSERVABLE and not self.options["SO_KEEPALIVE"]:  # any option renews the keepalive timer
+            self.options.set(name, value)
+        else:
+            self._change_option(name, value)
+
+    def _change_option(self, name: str, value: bytes) -> None:
+        """Set an option that may have an effect."""
         self.options.set(name, value)
         self.apply_timeouts()
 

@@ -66,11 +66,11 @@ class StreamSocket(SimSocket):
         gone = self._connection is None or self._connection.over
         return self._listener is None and not self._explicitly_bound and gone
 
-    def set_option(self, level: int, option: int, value: bytes) -> None:
+    def _change_option(self, name: str, value: bytes) -> None:
         """Set an option, and apply it to the connection."""
         options = self.options
         sending, receiving = options["SO_SNDBUF"], options["SO_RCVBUF"]
-        super().set_option(level, option, value)
+        super()._change_option(name, value)
         connection = self._connection
         if connection is None:
             return
@@ -113,15 +113,7 @@ class StreamSocket(SimSocket):
     def accept(self) -> tuple[SimSocket, Any]:
         """Return the next established connection and its address.  The peer may already have reset it."""
         self.stack.descriptors.check_room()
-        if self.nonblocking and not self.readable and self._listener is not None:  # an event loop accepts until this happens
-            raise would_block()
-        deadline = Deadline(self.receive_timeout)
-        with Hold((self,)):
-            while not self.readable and self._listener is not None:
-                self.block(lambda: self.readable, deadline)
-            if self._listener is None:
-                raise_errno(EINVAL)
-            connection = self._listener.queue.popleft()
+        connection = self._take_connection()
         accepted = StreamSocket(self.stack, self.family, self.proto)
         accepted._connection, connection.socket = connection, accepted
         accepted.bound, accepted.peer = connection.local, connection.remote
@@ -132,6 +124,21 @@ class StreamSocket(SimSocket):
         if connection.idle is not None:
             self.stack.keep_alive(connection)
         return accepted, format_endpoint(connection.remote, self.family)
+
+    def _take_connection(self) -> TcpConnection:
+        """Remove the oldest connection from the listener's queue.  A blocking socket waits for one."""
+        if self._listener is not None:
+            if self._listener.queue:
+                return self._listener.queue.popleft()
+            if self.nonblocking:
+                raise would_block()
+        deadline = Deadline(self.receive_timeout)
+        with Hold((self,)):
+            while not self.readable and self._listener is not None:
+                self.block(lambda: self.readable, deadline)
+            if self._listener is None:
+                raise_errno(EINVAL)
+            return self._listener.queue.popleft()
 
     # -- connecting and closing -------------------------------------------------------------------
 

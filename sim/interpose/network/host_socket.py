@@ -13,7 +13,7 @@ import sys
 from collections.abc import Awaitable, Callable, Iterable
 from errno import EAGAIN, EBADF, EINPROGRESS, EINVAL, EMSGSIZE, ENOTSOCK, EPROTONOSUPPORT
 from functools import partial
-from operator import index
+from operator import attrgetter, index
 from typing import Any, Self, TypeVar
 
 from ...engines.refused_calls import note_refusal
@@ -277,10 +277,10 @@ class HostSocket(REAL_SOCKET):
 
     # -- the descriptor ---------------------------------------------------------------------------
 
-    family = property(lambda self: self._simulated.core.family)
-    type = property(lambda self: self._simulated.core.type)
-    proto = property(lambda self: self._simulated.core.proto)
-    timeout = property(lambda self: self._simulated.timeout)
+    family = property(attrgetter("_simulated.core.family"))
+    type = property(attrgetter("_simulated.core.type"))
+    proto = property(attrgetter("_simulated.core.proto"))
+    timeout = property(attrgetter("_simulated.timeout"))
 
     @property
     def _io_refs(self) -> int:
@@ -337,7 +337,10 @@ class HostSocket(REAL_SOCKET):
 
     def setblocking(self, flag: bool, /) -> None:
         """Set the timeout to None or to 0."""
-        HostSocket.settimeout(self, None if flag else 0.0)
+        handle = self._simulated
+        handle.timeout = None if flag else 0.0
+        handle.check_open()
+        handle.core.nonblocking = not flag
 
     def getblocking(self) -> bool:
         """Return True unless the timeout is 0."""

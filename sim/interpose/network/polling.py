@@ -39,6 +39,8 @@ _Found = TypeVar("_Found")
 
 def descriptor_of(file: Any) -> int:
     """Return the descriptor of an integer or of an object with `fileno`."""
+    if type(file) is int and 0 <= file <= INT_MAX:
+        return file
     number = file if isinstance(file, int) else getattr(file, "fileno", lambda: None)()
     if not isinstance(number, int):
         raise TypeError("argument must be an int, or have a fileno() method.")

@@ -23,10 +23,10 @@ from ...threaded.context import here
 from ...threaded.thread import SimThread
 from .epoll import ThreadEpoll
 
-__all__ = ["call_soon", "has_plain_handles", "loop_time", "run_iteration", "run_stock_iteration"]
+__all__ = ["call_soon", "find_stock", "has_plain_handles", "loop_time", "run_iteration", "run_stock_iteration"]
 
 
-def _find_stock(kind: Any, name: str) -> Any:
+def find_stock(kind: Any, name: str) -> Any:
     """Return a method of the standard library.  If it was replaced before this import, return an object that equals no method."""
     method = getattr(kind, name)
     is_stock = getattr(method, "__globals__", None) is vars(sys.modules[kind.__module__])
@@ -38,13 +38,13 @@ _Handle: Any = asyncio.Handle
 _new = object.__new__
 
 run_stock_iteration = _Base._run_once
-_select = _find_stock(selectors.DefaultSelector, "select")
-_process_events = _find_stock(BaseSelectorEventLoop, "_process_events")
-_call_soon, _append_handle = _find_stock(_Base, "call_soon"), _find_stock(_Base, "_call_soon")
-_init_handle = _find_stock(_Handle, "__init__")
+_select = find_stock(selectors.DefaultSelector, "select")
+_process_events = find_stock(BaseSelectorEventLoop, "_process_events")
+_call_soon, _append_handle = find_stock(_Base, "call_soon"), find_stock(_Base, "_call_soon")
+_init_handle = find_stock(_Handle, "__init__")
 
 _HANDLE_SLOTS = {"__weakref__", "_args", "_callback", "_cancelled", "_context", "_loop", "_repr", "_source_traceback"}
-_IS_KNOWN = set(_Handle.__slots__) == _HANDLE_SLOTS and run_stock_iteration is _find_stock(_Base, "_run_once")
+_IS_KNOWN = set(_Handle.__slots__) == _HANDLE_SLOTS and run_stock_iteration is find_stock(_Base, "_run_once")
 _FAST_LOOP: Any = asyncio.SelectorEventLoop if _IS_KNOWN else None
 """The only class of loops that gets fast iterations, or None if asyncio is not as expected."""
 _LONGEST_POLL: int = vars(base_events)["MAXIMUM_SELECT_TIMEOUT"]

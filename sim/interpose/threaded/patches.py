@@ -19,7 +19,17 @@ from ...engines.patches import Patch, Toggle, patch_each
 from ...threaded import locks, task_waits
 from ...threaded.context import for_threads
 from ..packages import uvloop_guard
-from . import asyncio_api, asyncio_dns, asyncio_iterations, background_errors, loggers, pipes, real_pollers, threading_api
+from . import (
+    asyncio_api,
+    asyncio_dns,
+    asyncio_iterations,
+    asyncio_registrations,
+    background_errors,
+    loggers,
+    pipes,
+    real_pollers,
+    threading_api,
+)
 from .epoll import ThreadEpoll
 from .tls import TlsSocket
 from .trio_run import run_trio
@@ -29,6 +39,7 @@ __all__ = ["PATCHES"]
 PATCHES: tuple[Patch | Toggle, ...] = (
     *threading_api.PATCHES,
     *asyncio_dns.PATCHES,
+    *asyncio_registrations.PATCHES,
     *locks.PATCHES,
     *task_waits.PATCHES,
     *pipes.PATCHES,

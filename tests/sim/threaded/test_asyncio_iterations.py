@@ -18,7 +18,7 @@ import pytest
 import trustme
 
 from killpoint import Scenario, faults, operation
-from killpoint.sim.interpose.threaded import asyncio_iterations
+from killpoint.sim.interpose.threaded import asyncio_iterations, asyncio_registrations
 from killpoint.sim.kernel.stream_socket import StreamSocket
 from killpoint.sim.schedule import Boundary, Inject, Noise, Schedule
 from killpoint.sim.session import run
@@ -57,12 +57,16 @@ def simulate(program, schedule=None, hosts=("n1", "n2")):
 def compare(program, schedule=None):
     """Check that both paths give the same run, and return the notes without hosts and times."""
     fast = simulate(program, schedule)
-    with mock.patch.object(asyncio_iterations, "_FAST_LOOP", None), mock.patch.object(StreamSocket, "find_direct_connection", find_nothing):
+    with (
+        mock.patch.object(asyncio_iterations, "_FAST_LOOP", None),
+        mock.patch.object(asyncio_registrations, "_find_selector", find_nothing),
+        mock.patch.object(StreamSocket, "find_direct_connection", find_nothing),
+    ):
         assert simulate(program, schedule) == fast
     return [note[2:] for note in fast[1] if note != "done"]
 
 
-def find_nothing(_socket, _descriptor):
+def find_nothing(_owner, _descriptor):
     return None
 
 
@@ -180,6 +184,31 @@ def test_a_socket_that_only_its_reader_holds_is_freed_within_the_iteration():
     assert compare(program) == [(True,)] * 2
 
 
+def test_readers_and_writers_are_added_and_removed_in_the_same_way():
+    async def program(host, note):
+        loop, random = asyncio.get_running_loop(), Random(0)
+        for _ in range(15):
+            near, far = socket.socketpair()
+            far.send(b"x")
+            number = near.fileno()
+            for step in range(12):
+                direction, descriptor = random.choice(["reader", "writer"]), random.choice([number, number, number, -1])
+                try:
+                    if random.random() < 0.5:
+                        getattr(loop, f"add_{direction}")(descriptor, note, direction)
+                    else:
+                        note(getattr(loop, f"remove_{direction}")(descriptor))
+                except (OSError, ValueError) as error:
+                    note(type(error))
+                note([key[:3] for key in loop._selector.get_map().values()])
+                if step == 8:
+                    near.close()
+                await asyncio.sleep(0)
+
+    notes = compare(program)
+    assert all((outcome,) in notes for outcome in (True, False, "reader", "writer", OSError, ValueError))
+
+
 def test_threads_and_signals_wake_the_loop_in_the_same_way():
     async def program(host, note):
         asyncio.get_running_loop().add_signal_handler(signal.SIGALRM, note, "alarm")
@@ -214,11 +243,16 @@ def test_handles_have_every_field_and_only_debug_mode_gets_stock_iterations(debu
         (lambda _: asyncio.BaseEventLoop, "_call_soon"),
         (lambda _: asyncio.Handle, "__init__"),
         (lambda _: asyncio.Handle, "_run"),
+        (lambda loop: loop._selector, "register"),
+        (lambda _: selectors.DefaultSelector, "unregister"),
+        (lambda _: asyncio.selector_events.BaseSelectorEventLoop, "_add_reader"),
+        (lambda _: asyncio.selector_events.BaseSelectorEventLoop, "_remove_reader"),
     ],
 )
 def test_a_replaced_method_is_called(find_owner, name):
     async def program(host, note):
-        owner = find_owner(asyncio.get_running_loop())
+        loop = asyncio.get_running_loop()
+        owner = find_owner(loop)
         original = getattr(owner, name)
 
         def replacement(*args, **kwargs):
@@ -227,6 +261,10 @@ def test_a_replaced_method_is_called(find_owner, name):
 
         with mock.patch.object(owner, name, replacement):
             await asyncio.sleep(0)
+            if "register" in name or "reader" in name:
+                with socket.socket() as sock:
+                    loop.add_reader(sock.fileno(), int)
+                    loop.remove_reader(sock.fileno())
 
     assert simulate(program, hosts=["n1"])[1][0][2:] == ("called",)
 
