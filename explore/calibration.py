@@ -41,7 +41,7 @@ from ..sim.workload.duration import await_programs, find_returned, is_server
 from .inspection.cost import is_expensive, is_protocol
 from .inspection.elections import SETTLED, USUAL, await_first, await_successor, let_settle, measure_outage
 from .inspection.reloading import find_reloaded
-from .inspection.scratch import drop_scratch_work, list_first_changes
+from .inspection.scratch import drop_scratch_work
 from .inspection.work_limit import apply_within, choose_most_work, run_within
 
 __all__ = [
@@ -143,7 +143,6 @@ class RunObservation(NamedTuple):
         events: The number of traced events.
         has_threads: A host ran with several threads.
         aborted: A host hung or flooded the network.
-        first_changes: The host and the ordinal of each disk operation of a first start.
         work: The events and wake-ups up to the last action.  Later ones may depend on whether the run is checked.
         seconds: The virtual time in which that work was done.
     """
@@ -152,7 +151,6 @@ class RunObservation(NamedTuple):
     events: int
     has_threads: bool
     aborted: bool
-    first_changes: tuple[tuple[str, int], ...] = ()
     work: int = 0
     seconds: float = 0.0
 
@@ -184,11 +182,6 @@ class Calibration:
     def points(self) -> tuple[InjectionPoint, ...]:
         """The injection points that the hosts reach in the calibration runs."""
         return merge_points(self.scenario, self.observe())
-
-    @cached_property
-    def first_changes(self) -> list[tuple[str, int]]:
-        """The host and the ordinal of each disk operation that a host makes before its first message."""
-        return sorted({change for observation in self.observe() for change in observation.first_changes})
 
     @cached_property
     def failover(self) -> FailoverMeasurement | None:
@@ -440,7 +433,7 @@ def _summarize(record: Record, scenario: type[Scenario], probe: _ThreadProbe) ->
     trace = record.trace or ()
     useful = drop_scratch_work(trace, has_calls=scenario._draws_calls()) if find_process_hosts(scenario) else trace
     points = frozenset(point for _, point in injection_point_hits(useful, scenario))
-    return RunObservation(points, len(trace), probe.found, aborted=record.failure is not None, first_changes=list_first_changes(trace))
+    return RunObservation(points, len(trace), probe.found, aborted=record.failure is not None)
 
 
 def merge_points(scenario: type[Scenario], observations: Iterable[RunObservation]) -> tuple[InjectionPoint, ...]:

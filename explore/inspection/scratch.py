@@ -6,13 +6,12 @@ never injected, or tests nothing.
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterator, Sequence
 from pathlib import PurePosixPath
 
 from ...sim.recording.trace import TraceEvent
 
-__all__ = ["drop_scratch_work", "list_first_changes"]
+__all__ = ["drop_scratch_work"]
 
 _TEMPORARY = ("/tmp", "/var/tmp")  # noqa: S108
 
@@ -20,26 +19,12 @@ _TEMPORARY = ("/tmp", "/var/tmp")  # noqa: S108
 def drop_scratch_work(trace: Sequence[TraceEvent], *, has_calls: bool) -> list[TraceEvent]:
     """Return the trace without the operations on short-lived temporary files.
 
-    With `has_calls`, also drop the operations of a host's first start, which has its own nemesis.  A recovery keeps its operations.
+    With `has_calls`, also drop the operations of a host's first start, which single faults cover.  A recovery keeps its operations.
     """
     dropped = set(_find_temporary(trace))
     if has_calls:
         dropped.update(event.index for event in _find_first_start(trace) if _is_real_change(event))
     return [event for event in trace if event.index not in dropped]
-
-
-def list_first_changes(trace: Sequence[TraceEvent]) -> tuple[tuple[str, int], ...]:
-    """Return the host and the ordinal of each disk operation of a first start, except those on short-lived temporary files."""
-    wanted = {event.index for event in _find_first_start(trace)}.difference(_find_temporary(trace))
-    counts: Counter[str] = Counter()
-    changes = []
-    for event in trace:
-        if event.kind != "disk" or event.host is None:
-            continue
-        counts[event.host] += 1
-        if event.index in wanted:
-            changes.append((event.host, counts[event.host]))
-    return tuple(changes)
 
 
 def _is_real_change(event: TraceEvent) -> bool:
