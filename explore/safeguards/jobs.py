@@ -91,14 +91,14 @@ class Job:
     Attributes:
         files: The edits for `apply_edits`, or None to run the program as any other command does.
         replays: The earlier runs to repeat.
-        numbers: The schedules to draw after the replays.
+        numbers: The schedules to draw after the replays.  All ranges share one limit.
         known_doubts: The doubts that do not end the job, or None for all.
     """
 
     campaign: Campaign
     files: list[tuple[str, str, str]] | None
     replays: tuple[Run, ...] = ()
-    numbers: range = range(0)
+    numbers: tuple[range, ...] = ()
     limit: Limit = Limit()
     known_doubts: frozenset[str] | None = None
 
@@ -155,18 +155,19 @@ class Job:
             is_decided = self.is_decisive(each)
             parent.send(each)
 
-        search(
-            scenario,
-            seed=campaign.seed,
-            first=self.numbers.start,
-            examples=self.numbers.stop,
-            mutant=campaign.mutant,
-            budget=campaign.budget,
-            nemesis=campaign.nemesis,
-            reference=campaign.scenario,
-            each=send,
-            stop=lambda: is_decided or is_over(),
-        )
+        for numbers in self.numbers:
+            search(
+                scenario,
+                seed=campaign.seed,
+                first=numbers.start,
+                examples=numbers.stop,
+                mutant=campaign.mutant,
+                budget=campaign.budget,
+                nemesis=campaign.nemesis,
+                reference=campaign.scenario,
+                each=send,
+                stop=lambda: is_decided or is_over(),
+            )
 
 
 def _summarize(number: int, record: Record, scenario: type[Scenario], tally: Tally | None) -> Run:

@@ -21,12 +21,14 @@ from ...sim.scenario import Scenario
 from ..campaign.batch import Campaign
 from ..campaign.executors import Pool
 from ..campaign.results import ResultsError
+from ..nemeses.default import find_share
+from ..nemeses.rehearsed.nemesis import unsynced_writes
 from ..storage.schedule_files import sanitize_name
 from ..support.sources import killpoint_digest
 from ..support.user_modules import short_path
 from ..support.workers import WorkerAuthorError
 from .cluster import ClusterRunner
-from .finder import Program, Safeguard
+from .finder import Need, Program, Safeguard
 from .jobs import Job, Limit, Run
 from .progress import Progress
 from .remedies import advise_scenario, advise_survivor, advise_unneeded
@@ -165,7 +167,7 @@ class Study:
     def _search(self, numbers: range) -> Task:
         files = edit_files(self._program.sources, self._program.probes)
         while numbers:
-            ending = yield Job(self._campaign, files, numbers=numbers, limit=_SEARCH if self._is_timed else Limit())
+            ending = yield Job(self._campaign, files, numbers=(numbers,), limit=_SEARCH if self._is_timed else Limit())
             last = _require_runs(ending)[-1]
             if not last.failure:
                 return
@@ -196,12 +198,11 @@ class Study:
 
     def _judge_removal(self, safeguard: Safeguard, usage: Usage) -> Generator[Job, Ending, Result]:
         edits, needing = usage.choose_removal(safeguard), usage.list_needing(safeguard)
-        after = usage.runs[-1].number + 1
         job = Job(
             self._campaign,
             edit_files(self._program.sources, edits),
             replays=tuple(needing),
-            numbers=range(after, after + max(len(usage.runs) // 2, 1)),  # the removal may have spoiled the aim of the old schedules
+            numbers=self._choose_numbers(safeguard, usage),
             limit=_REMOVAL if self._is_timed else Limit(),
             known_doubts=frozenset(doubt for each in usage.runs for doubt in each.doubts),
         )
@@ -214,7 +215,7 @@ class Study:
 
         witness = ending.runs[-1] if runs else needing[0]
         unchanged = edit_files(self._program.sources, edits, is_unchanged=True)
-        control = yield replace(job, files=unchanged, replays=(witness,), numbers=range(0))
+        control = yield replace(job, files=unchanged, replays=(witness,), numbers=())
         if control.error is not None:
             return Result(Outcome.UNDECIDED, runs, f"the unchanged program cannot run schedule {witness.number}: {control.error}")
         (same,) = control.runs
@@ -227,6 +228,18 @@ class Study:
         if not doubts:
             return Result(Outcome.UNDECIDED, runs, f"the unchanged program has the same doubts in schedule {witness.number}")
         return Result(Outcome.WARNED, runs, ", ".join(doubts))
+
+    def _choose_numbers(self, safeguard: Safeguard, usage: Usage) -> tuple[range, ...]:
+        """Return the schedules to draw without a safeguard, whose removal may have spoiled the aim of the old ones."""
+        after = usage.runs[-1].number + 1
+        new = range(after, after + max(len(usage.runs) // 2, 1))
+        if safeguard.need is not Need.POWER_LOSS:
+            return (new,)
+        # A replay cannot aim at data that was synced when its schedule was drawn.  Choosing numbers, and not a nemesis, keeps to the
+        # schedules of the user's own search.
+        share = find_share(unsynced_writes.name)
+        aimed = [number for number in range(self._numbers.start, new.stop) if share.count_earlier(self._scenario, number) is not None]
+        return *(range(number, number + 1) for number in aimed), new
 
     def _save_progress(self) -> None:
         try:
@@ -278,7 +291,7 @@ class Study:
 
 def _judge_pass(before: list[Run], after: list[Run]) -> Result:
     """Return the result of a removal whose runs all passed.  A search would still warn of an operation that no longer succeeds."""
-    replayed = {each.number for each in after}
+    replayed = {each.number for each in after if each.tally is None}
     worked = {name for each in before if each.number in replayed for name in each.succeeded}
     broken = worked.difference(name for each in after for name in each.succeeded)
     if broken:
