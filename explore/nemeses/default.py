@@ -34,6 +34,8 @@ __all__ = ["DEFAULT", "DEFAULT_MAIN", "DIRECTED", "LONG", "SHARES", "find_share"
 _DENSE_END, _SINGLE_END = 24, 20_000
 """The numbers up to which single faults can take other rows' schedules, and up to which they get any."""
 
+_FIRST_UNSYNCED = (12, 28)
+
 
 def _rate_director(scenario: type[Scenario]) -> int:
     """Return how much rarer the director is.  Its runs are long, and gain most where several hosts run a protocol."""
@@ -58,6 +60,8 @@ def _count_single_faults(scenario: type[Scenario], number: int) -> int | None:
     step = 2 if is_replicated(scenario) and not is_expensive(scenario) else 1
     end = min(step * len(list_timed_cases(scenario, None, 0)), _DENSE_END)
     numbers = [*range(0, end, step), *(each for each in range(end, number + 1) if each % 4 in remainders)]
+    if step > 1:  # a missing sync in a protocol often takes two faults to show, so it must not wait for the whole list
+        numbers = [each for each in numbers if each not in _FIRST_UNSYNCED]
     if list_promises(scenario):
         lasting = find_share(lasting_fault.name)
         numbers = [each for each in numbers if lasting.count_earlier(scenario, each) is None]
@@ -71,7 +75,7 @@ SHARES = (
     # Shallow bugs show before the first long run, in runs that shrink faster.  Once each plan has had its turn, long runs gain little.
     Share(long_runs, first=tuple(32 + 40 * turn for turn in range(len(FIRST_PLANS))), one_in=200, live=True),
     Share(hand_overs, first=(), one_in=2, rarity=_rate_director, live=True),
-    Share(unsynced_writes, first=(12, 28), one_in=32, live=True),
+    Share(unsynced_writes, first=_FIRST_UNSYNCED, one_in=32, live=True),
     Share(recovery_faults, one_in=8, live=True),
     Share(late_writes, one_in=16, live=True),
     Share(bridge_restart, one_in=10),
