@@ -20,6 +20,7 @@ _ERRORS = {
     "explore.crashes.results": ("SweepStateError",),
     "explore.campaign.executors": ("PoolError",),
     "explore.campaign.results": ("ResultsError",),
+    "explore.explain.questions.question": ("QuestionError",),
     "explore.states": ("StateError",),
     "properties.readers": ("ReadError",),
     "properties.specification": ("SpecificationError",),

@@ -1,0 +1,1 @@
+"""Answer questions about a schedule, each with one replay.  `question.py` has the contract."""
