@@ -77,7 +77,7 @@ class StoryRow(Struct, frozen=True):
     others: tuple[str, ...] = ()
     """The other hosts that did the same, at this time or later."""
     is_whole: bool = False
-    """Whether a short report must wrap the text instead of cutting it, because its end is an error or the fate of a connection."""
+    """Whether a short report must wrap the text instead of cutting it, as for a fault, an error or the fate of a connection."""
 
     def summarize(self) -> str:
         """Return the most important part of `describe`."""
@@ -107,7 +107,7 @@ class Story(Struct, frozen=True):
     facts: tuple[str, ...] = ()
     """Findings about the cause, such as the state that a restarted host forgot."""
     notes: tuple[str, ...] = ()
-    """Notes on the parts of the run that the story could not see or left out."""
+    """The reasons for which the story is incomplete, each with a remedy."""
     events: int = 0
     """The number of events in the whole trace."""
     values: tuple[str, ...] = ()
@@ -212,6 +212,8 @@ def _fit_row(start: str, row: StoryRow, *, can_wrap: bool) -> list[str]:
         if len(start + line) <= WIDTH:
             return [start + line]
     indent = len(start) + 2
+    if row.kind == "fault":
+        return wrap_line(start + text + place, indent=indent)
     if row.is_whole:
         return abridge_line(start + text + place, indent=indent)
     lines = wrap_line(start + text, 2 if can_wrap else 1, indent=indent)

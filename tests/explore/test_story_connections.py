@@ -207,6 +207,34 @@ def test_a_healthy_connection_has_no_row_even_if_it_is_half_closed():
     assert " connection " not in report(HalfCloses, Pause(target="store", duration=0.8))
 
 
+def test_an_idle_connection_has_no_row_when_another_host_crashes():
+    def greet(_host):
+        with socket.create_server(("", 7000)) as listener, socket.create_connection(ADDRESS) as link, listener.accept()[0] as peer:
+            peer.sendall(b"welcome")
+            link.recv(100)
+            link.sendall(b"thanks")
+            time.sleep(100)
+
+    def crash(_host):
+        time.sleep(2)
+        raise KeyError
+
+    scenario = type("Idle", (Scenario,), {"hosts": {"store": greet, "web": crash}, "run_for": 3.0})
+    story = explain_failure(run(Schedule("idle", seed=0), scenario), scenario).story
+    assert "connection" not in {row.kind for row in story.rows}
+
+
+def test_the_refused_connections_of_a_bystander_have_no_row():
+    def knock(_host):
+        while True:
+            with suppress(OSError):
+                socket.create_connection(("store", 9)).close()
+            time.sleep(1)
+
+    scenario = type("Knocking", (Forgets,), {"hosts": {**Forgets.hosts, "other": knock}})
+    assert "refused" not in report(scenario, Kill(target="store", duration=0.2), verbose=True)
+
+
 POOL = """
 import socket
 def open_pair():
@@ -245,7 +273,7 @@ def test_the_wake_ups_and_the_connection_objects_of_a_library_are_left_out(tmp_p
 
     text = report(Library, Kill(target="store", duration=0.2), verbose=True)
     assert "writes 42 to connection 1" in text
-    assert "`item == link.limit` is false" in text
+    assert "`item == link.limit` is false" not in text
     assert "!" not in text
     assert "written 3 -> 6" not in text
 

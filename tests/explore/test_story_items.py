@@ -1,4 +1,4 @@
-"""Evidence names its items, and a story follows them into libraries."""
+"""Evidence names its items, and a story leaves out the variables of libraries."""
 
 import runpy
 from types import SimpleNamespace
@@ -7,10 +7,10 @@ from typing import ClassVar
 import pytest
 import trio
 
-from killpoint import Call, Scenario, Schedule, app, operation, unique
+from killpoint import Call, Scenario, Schedule, operation, unique
 from killpoint.explore.explain.story import build_story
 from killpoint.explore.explain.story.items import find_items
-from killpoint.properties import Converges, Evidence, NoDuplicates, Progress
+from killpoint.properties import Converges, Evidence, NoDuplicates
 from killpoint.sim.session import run
 
 LOG = tuple(range(100))
@@ -22,40 +22,6 @@ class Box:
     def add(self, value):
         self.requests += 1
         self.values += [value, value]
-"""
-LOCK_LIBRARY = """
-class Lock:
-    def __init__(self):
-        self.is_held, self.callers = False, []
-
-    def try_acquire(self):
-        self.callers.append("caller")
-        was_held = self.is_held
-        self.is_held = True
-        return not was_held
-"""
-CLIENT_LIBRARY = """
-import socket
-
-class Driver:
-    requests = 0
-
-    def ask(self):
-        self.requests += 1
-        waker, woken = socket.socketpair()
-        with waker, woken, socket.create_connection(("n1", 7)) as connection:
-            waker.send(b"0")
-            connection.sendall(b"list")
-            return tuple(connection.recv(100).decode().split())
-"""
-SERVER = """
-import socket
-
-listener = socket.create_server(("", 7))
-while True:
-    connection, _ = listener.accept()
-    connection.recv(100)
-    connection.sendall(b"v1 v1")
 """
 
 
@@ -94,7 +60,7 @@ def test_equal_hosts_share_a_line_and_the_other_shows_its_difference(log, differ
     assert evidence.items == items
 
 
-def test_a_library_is_shown_only_where_it_handles_the_item(tmp_path):
+def test_the_variables_of_a_library_are_left_out(tmp_path):
     file = tmp_path / "site-packages" / "boxes.py"
     file.parent.mkdir()
     file.write_text(LIBRARY)
@@ -117,57 +83,5 @@ def test_a_library_is_shown_only_where_it_handles_the_item(tmp_path):
 
     record = run(Schedule("boxes", 0, (Call(1.0, "c1", "add", {"value": "v1"}),)), Boxes)
     text = " ".join(row.text for row in build_story(record, Boxes, limit=None).rows)
-    assert "values gains" in text
+    assert "values gains" not in text
     assert "requests" not in text
-
-
-def test_a_stall_shows_the_state_of_a_library_lock(tmp_path):
-    file = tmp_path / "site-packages" / "locks.py"
-    file.parent.mkdir()
-    file.write_text(LOCK_LIBRARY)
-    make_lock = runpy.run_path(str(file))["Lock"]
-
-    async def node(host):
-        lock = make_lock()
-        while True:
-            message = await host.receive()
-            if lock.try_acquire():
-                message.reply(None)
-
-    class Locked(Scenario):
-        hosts: ClassVar = {"n1": node}
-        properties = (Progress(),)
-
-        @operation(final=True)
-        async def read(self, client):
-            await client.request("n1", "read", timeout=1)
-
-    record = run(Schedule("locked", 0, (Call(1.0, "c1", "read"),)), Locked)
-    text = " ".join(row.text for row in build_story(record, Locked, limit=None).rows)
-    assert "is_held False -> True" in text
-    assert "callers" not in text
-
-
-@pytest.mark.smoke("True")
-@pytest.mark.slow
-@pytest.mark.usefixtures("preloaded_library")
-@pytest.mark.parametrize("process", [True, False])
-def test_the_client_library_of_a_process_host_is_not_shown(process, tmp_path):
-    file = tmp_path / "site-packages" / "driver.py"
-    file.parent.mkdir()
-    file.write_text(CLIENT_LIBRARY)
-    make_driver = runpy.run_path(str(file))["Driver"]
-    (tmp_path / "server.py").write_text(SERVER)
-
-    class Lists(Scenario):
-        hosts: ClassVar = {"n1": app(tmp_path / "server.py", process=process)}
-        properties = (NoDuplicates("ask"),)
-
-        @operation()
-        def ask(self, client):
-            return make_driver().ask()
-
-    record = run(Schedule("lists", 0, (Call(1.0, "c1", "ask"),)), Lists)
-    assert record.failure.name.startswith("NoDuplicates")
-    text = " ".join(row.text for row in build_story(record, Lists, limit=None).rows)
-    assert ("requests" in text) is not process

@@ -1,7 +1,6 @@
 """A story shows the changes and decisions that lead to a violation, with their lines."""
 
 import linecache
-import runpy
 import sys
 import threading
 
@@ -221,30 +220,52 @@ def test_a_long_run_is_recorded_at_its_start_and_its_end():
     assert 500 in recording.skipped
 
 
-@pytest.mark.parametrize(
-    ("writes", "delay", "size", "is_shown"),
-    [(False, 1, 1, False), (False, 1, 0, True), (True, 0, 1, False), (True, 1, 1, True)],
-)
-def test_a_crash_story_leaves_out_the_routine_of_libraries(tmp_path, writes, delay, size, is_shown):
-    file = tmp_path / "site-packages" / "library" / "core.py"
-    file.parent.mkdir(parents=True)
-    storing = "def store():\n    with open('log', 'w') as log:\n        log.write('entry')\n"
-    file.write_text(f"def divide(size):\n    if size < 5:\n        size = 5 // size\n{storing}")
-    library = runpy.run_path(str(file))
+async def expire_variable(host):
+    values = []
+    while True:
+        message = await host.receive()
+        if message.body is not None:
+            values.append(message.body)
+            await host.disk.write("copy", message.body.encode())
+            values.clear()  # loses
+        message.reply(tuple(values))
 
-    async def crash(host):
-        await trio.sleep(delay)
-        library["divide"](size)
-        await trio.sleep(1)
-        if writes:
-            library["store"]()
-        await trio.sleep(1)
-        raise KeyError
 
-    scenario = type("Crashing", (Scenario,), {"hosts": {"n1": crash}, "run_for": 5.0})
-    story = build_story(run(Schedule("crashing", 0, ()), scenario), scenario)
-    assert story.rows[-1].kind == "crash"
-    assert any("size < 5" in row.text for row in story.rows) == is_shown
+async def expire_file(host):
+    while True:
+        message = await host.receive()
+        if message.body is not None:
+            await host.disk.write("new", message.body.encode())
+            await host.disk.rename("new", "spool")
+            await host.disk.remove("spool")  # loses
+            await host.disk.write("spool", b"other")
+            await host.disk.remove("spool")
+        message.reply(())
+
+
+@pytest.mark.parametrize("program", [expire_variable, expire_file])
+def test_the_last_write_that_touched_a_lost_item_is_a_main_row(program):
+    rows = build_story(*fail(program, "job-1")).list_main_rows(3)
+    assert any("# loses" in read_line(row) for _, row in rows)
+
+
+def test_a_routine_start_has_one_row():
+    async def program(host):
+        for name in "abc":
+            await host.disk.write(name, b"settings")
+            await trio.sleep(0.025)
+        await serve(host, str, tuple)
+
+    failure = fail(program)
+    rows = build_story(*failure).rows
+    assert [row.text.partition(",")[0] for row in rows if row.kind in ("folded", "file")] == ["starts", "restarts"]
+    assert sum(row.kind == "file" for row in build_story(*failure, limit=None).rows) == 6
+
+
+def test_a_fault_is_never_cut():
+    text = "partition " + ", ".join(f"replica-{number}" for number in range(40))
+    lines = fit_story(Story((StoryRow(0.1, 1, "", "fault", text=text, is_whole=True),)), 3)
+    assert text in " ".join(" ".join(lines).split())
 
 
 def test_a_fault_on_any_host_names_the_host_that_it_struck():

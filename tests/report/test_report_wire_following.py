@@ -5,6 +5,7 @@ import json
 import socket
 from base64 import b64encode
 from contextlib import closing, suppress
+from types import SimpleNamespace
 from typing import ClassVar
 from uuid import UUID
 
@@ -12,6 +13,9 @@ from wire_traces import Wire, command, done
 
 from killpoint import Call, Scenario, Schedule, operation, unique
 from killpoint.explore.explain.story import build_story
+from killpoint.explore.explain.story.items import Items
+from killpoint.explore.explain.story.selection import Context
+from killpoint.explore.explain.story.statements import propose_statements
 from killpoint.properties import NoDuplicates
 from killpoint.report.wire import follow_value, list_entries
 from killpoint.report.wire.exchanges import Exchange
@@ -60,6 +64,16 @@ def test_a_job_is_found_in_base64_and_followed_by_its_tag():
         wire.ask("a", command("LPUSH", "queue", message), b":2\r\n")
         wire.ask("b", command("HDEL", "unacked", tag), b":1\r\n")
     assert follow(wire, "2") == [0, 1]
+
+
+def test_the_last_write_of_a_lost_item_ranks_first():
+    wire = Wire("redis")
+    for verb in "SADD", "SREM", "SADD", "RPUSH", "SREM", "SISMEMBER":
+        wire.ask("a", command(verb, "due", "job-1"), b":1\r\n")
+    record = SimpleNamespace(trace=wire.events, failure=None, history=SimpleNamespace(operations=[]), strikes=())
+    context = Context(record, wire.events, frozenset(), Items(("job-1",), lost=("job-1",)), None)
+    candidates = list(propose_statements(context))
+    assert max(candidates, key=lambda candidate: sum(candidate.topics.values())) is candidates[-2]
 
 
 def serve(_host):

@@ -86,23 +86,23 @@ def _identify(change: Change) -> tuple[object, ...]:
     return change.index, change.host, change.variable, change.stack[0], change.new
 
 
-def find_amnesia(context: Context, scenario: type[Scenario], trials: int, stop: Callable[[], bool]) -> tuple[Forgotten | None, int]:
-    """Return the first variable that makes the run pass, or None and the number that were not tried.  Cost: at most `trials` runs."""
+def find_amnesia(context: Context, scenario: type[Scenario], trials: int, stop: Callable[[], bool]) -> Forgotten | None:
+    """Return the first variable that makes the run pass, or None.  Cost: at most `trials` runs."""
     recording = context.recording
     assert recording is not None
     carriers = [recording.effects[place] for place, moves in context.items.moves.items() if moves]
     # Variables that no recovery loads come first, and among them the most recently written.
     suspects = sorted(_list_forgotten(recording), key=lambda each: (not each.reset.initial, -each.written.index))
-    for tried, forgotten in enumerate(suspects):
-        if tried == trials or stop():
-            return None, len(suspects) - tried
+    for forgotten in suspects[:trials]:
+        if stop():
+            break
         restorer = _Restorer(forgotten)
         trial = restorer.run(recording.record.schedule, scenario, check_hangs=True)
         if trial is None or not restorer.restored or not _passes(trial.record, recording.record):
             continue
         if forgotten.written in carriers or _changes_answer(context, trial.record):
-            return forgotten, 0
-    return None, 0
+            return forgotten
+    return None
 
 
 def _list_forgotten(recording: Recording) -> Iterator[Forgotten]:

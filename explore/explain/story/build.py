@@ -9,7 +9,6 @@ from msgspec.structs import replace
 from ....report.failures.exceptions import select_exceptions
 from ....report.failures.story import Story
 from ....report.failures.story_connections import drop_wake_ups
-from ....report.formatting import format_count
 from ....report.run_secrets import note_run_secrets
 from ....sim.record import Record
 from ....sim.recovery import is_stall
@@ -25,7 +24,7 @@ from .locks import describe_stale_locks
 from .processes import propose_scheduling_points
 from .reactions import propose_reactions
 from .requests import propose_requests
-from .selection import Candidate, Context, fold_hosts, select_rows
+from .selection import Candidate, Context, fold_hosts, fold_starts, select_rows
 from .statements import list_shown_values, propose_statements
 
 __all__ = ["build_story"]
@@ -51,11 +50,10 @@ _WORK_PER_EVENT = 200
 """The work of the hosts' code that costs a trial as much as one event."""
 _TRIALS = 8
 
-_DIFFERED = "Only events are shown, because a second run of the schedule, which recorded its variables, differed."
+_DIFFERED = "Only events are shown, because a second run of the schedule differed; `killpoint determinism FILE` checks the program."
 _TOO_LONG = f"Only events are shown, because the run has more than {_LONGEST:,} of them; run `killpoint shrink` first."
-_STOPPED = "Only events are shown, because the explanation was stopped early."
+_STOPPED = "Only events are shown, because the explanation was stopped early; `killpoint replay FILE` shows more."
 _NO_TRACE = "There is no story, because a second run of the schedule differed; `killpoint determinism FILE` finds the difference."
-_NOT_FOLLOWED = "The violation's values are not followed in variables, because they look like other small integers."
 
 
 def build_story(record: Record, scenario: type[Scenario], stop: Callable[[], bool] = lambda: False, limit: int | None = 25) -> Story:
@@ -86,10 +84,10 @@ def build_story(record: Record, scenario: type[Scenario], stop: Callable[[], boo
     end = _find_end(record, named)
     trace = drop_wake_ups([event for event in record.trace if event.index <= end])
     context = Context(record, trace, named, find_items(record), recording)
-    facts = [] if recording is None else _run_trials(context, recording, scenario, stop, notes)
+    facts = [] if recording is None else _run_trials(context, recording, scenario, stop)
     facts += describe_stale_locks(context.trace)
     candidates = [candidate for source in SOURCES for candidate in source(context)]
-    rows = select_rows(candidates if limit is None else fold_hosts(candidates), limit)
+    rows = select_rows(candidates if limit is None else fold_hosts(fold_starts(context, candidates)), limit)
     story = Story(tuple(rows), tuple(facts), tuple(notes), len(record.trace), list_shown_values(context))
     if recording is not None and trace[-1].detail.get("error") == "AssertionError":
         return replace(story, asserted=recording.asserted.get(trace[-1].host, ""))
@@ -116,20 +114,16 @@ def _find_end(record: Record, named: frozenset[int]) -> int:
     return record.trace[-1].index
 
 
-def _run_trials(context: Context, recording: Recording, scenario: type[Scenario], stop: Callable[[], bool], notes: list[str]) -> list[str]:
-    """Follow the items and look for amnesia.  Return the facts, and add the limits that were reached to `notes`."""
-    notes += recording.list_notes(context.trace)
+def _run_trials(context: Context, recording: Recording, scenario: type[Scenario], stop: Callable[[], bool]) -> list[str]:
+    """Follow the items and look for amnesia.  Return the facts."""
     if not recording.effects:
         return []
     cost = max(len(context.record.trace or ()), recording.work // _WORK_PER_EVENT)
     runs = min(_EVENTS // cost - 1, _TRIALS)
     since = max(recording.skipped, default=0)
     can_repeat = runs > 0 and recording.stopped_at is None and not stop()
-    if not follow_items(context.items, recording, scenario, ChangeRecorder(since, _WORK, decisions=False) if can_repeat else None):
-        notes.append(_NOT_FOLLOWED)
-    forgotten, untried = find_amnesia(context, scenario, max(runs - 1, 0), stop)
-    if untried:
-        notes.append(f"Not tried: whether the run passes with one of {format_count(untried, 'variable')} that a restart forgot.")
+    follow_items(context.items, recording, scenario, ChangeRecorder(since, _WORK, decisions=False) if can_repeat else None)
+    forgotten = find_amnesia(context, scenario, max(runs - 1, 0), stop)
     if forgotten is None:
         return []
     context.forgotten = forgotten.written

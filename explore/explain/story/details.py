@@ -13,9 +13,9 @@ from ....sim.base.frames import is_installed
 from ....sim.recording.trace import ServerSegment, TraceEvent
 from ..changes.recorder import Change, Decision, Effect, Output, Recording
 from ..changes.snapshots import MISSING, Node, describe_change, format_snapshot, is_opaque, list_leaves
-from .libraries import find_library_routine, hide_connection_objects
+from .libraries import hide_connection_objects
 from .locks import find_lock_files
-from .selection import ESSENTIAL, FAULT, ITEM, RARE, Context
+from .selection import ESSENTIAL, FAULT, ITEM, LAST_TOUCH, RARE, Context
 
 __all__ = ["Detail", "describe_effect", "weigh_effects"]
 
@@ -23,8 +23,6 @@ _MINOR = 0.3
 """The factor for timers, file metadata, observations other than roles, and conditions that only dispatch."""
 _READS = frozenset({"exists", "read", "list", "stat", "size", "open"})
 _LONGEST_OPERAND = 24
-_INSTALLED = 0.5
-"""The factor for effects inside installed packages, which are more often transport than protocol."""
 
 
 class Detail(NamedTuple):
@@ -44,7 +42,7 @@ def weigh_effects(context: Context, recording: Recording) -> list[Detail]:
     requests = {(request.sent.host, index) for request in context.requests for index in request.events}  # they have their own rows
     requests |= {(row.host, row.index) for rows in context.connections for _, row, _ in rows if row.host in context.clients}
     details = []
-    for effect in hide_connection_objects(context, recording.effects):
+    for effect in hide_connection_objects(recording.effects):
         if effect.index >= last.index and last.kind in ("complete", "crash"):
             break
         kind = _classify(effect, roles) if effect.stack else ""
@@ -56,7 +54,7 @@ def weigh_effects(context: Context, recording: Recording) -> list[Detail]:
     counts = Counter(detail.topic for detail in details)
     moved: Counter[Hashable] = Counter()
     unsynced = _find_unsynced(context.trace)
-    routine = find_library_routine(context, [detail.effect for detail in details])
+    touches = {_find_last_touch(context, details, item) for item in context.items.lost}
     locks = {event.index for event in find_lock_files(context.trace)}
     for place, detail in enumerate(details):
         effect = detail.effect
@@ -66,12 +64,35 @@ def weigh_effects(context: Context, recording: Recording) -> list[Detail]:
             details[place] = detail._replace(kind="file", topic="lock", weight=FAULT)
         elif recording.effects[place] is context.forgotten:
             details[place] = detail._replace(kind="change", topic="forgotten", weight=FAULT)
+        elif place in touches:
+            details[place] = detail._replace(kind="item", topic=LAST_TOUCH, weight=FAULT)
         elif isinstance(effect, Output) and detail.kind and effect.index in unsynced:
             details[place] = detail._replace(kind="unsynced", topic="unsynced", weight=2 * ITEM)
-        elif detail.kind and place not in routine:
+        elif detail.kind:
             count = recording.decided[effect.key] if isinstance(effect, Decision) else counts[detail.topic]
             details[place] = _weigh(detail, count, context.items.moves.get(place, {}), moved, context)
     return details
+
+
+def _find_last_touch(context: Context, details: Sequence[Detail], item: int | str) -> int | None:
+    """Return the position of the last effect that stores or removes an item, or that destroys a file with it."""
+    last = None
+    files: set[tuple[str, str]] = set()
+    for place, (effect, kind, _, _) in enumerate(details):
+        is_moved = item in context.items.moves.get(place, ())
+        if kind == "change" and is_moved:
+            last = place
+        elif kind in ("file", "metadata") and isinstance(effect, Output):
+            operation, path = effect.event.detail["operation"], str(effect.event.detail["path"])
+            names = [(effect.host, name) for name in path.split(" -> ")]
+            is_stored = is_moved or item in context.items.find_in(path)
+            if is_stored or (operation in ("remove", "rename", "truncate") and not files.isdisjoint(names)):
+                last = place
+                is_kept = is_stored or (operation == "rename" and names[0] in files)
+                files.difference_update(names)
+                if is_kept:
+                    files.add(names[-1])
+    return last
 
 
 def _find_unsynced(trace: Sequence[TraceEvent]) -> set[int]:
@@ -104,13 +125,13 @@ def _weigh(detail: Detail, count: int, moves: Mapping[int | str, int], moved: Co
             share = 0.5 if isinstance(effect, Output) else 1.0  # an output only carries the value
             bonus = max(bonus, share * ITEM / moved[effect.host, topic] ** 0.5)
     weight += bonus
-    if is_installed(effect.stack[0].file) and not isinstance(effect, Output):
-        weight *= _INSTALLED
     return Detail(effect, kind, topic, weight)
 
 
 def _classify(effect: Effect, roles: dict[tuple[str, int], object]) -> str:
     """Return the kind of an effect, or "" for an effect that is not worth showing."""
+    if is_installed(effect.stack[0].file) and not isinstance(effect, Output):
+        return ""
     if isinstance(effect, Change):
         if effect.initial or effect.old == effect.new or _is_plumbing(effect.old) or _is_plumbing(effect.new):
             return ""

@@ -25,6 +25,7 @@ from ....report.formatting import (
 from ....report.segments import is_bare, segment_of
 from ....report.text import action_text, sites_text
 from ....sim.recording.trace import ServerSegment, TraceEvent
+from ....sim.recovery import is_stall
 from ....sim.schedule import Inject
 from .items import count_words
 from .selection import ESSENTIAL, FAULT, ITEM, RARE, Candidate, Context
@@ -59,19 +60,19 @@ def propose_faults(context: Context) -> Iterator[Candidate]:
         broken = [effect for effect in effects if effect.kind in CONNECTION_FAULTS]
         if 0 < len(broken) <= _FEW_CONNECTIONS:  # the connection says more than its choice, and may break long after the injection
             for effect in broken:
-                row = _make_row(effect, "fault", connection_fault_text(effect), strike.index)
+                row = _make_row(effect, "fault", connection_fault_text(effect), strike.index, is_whole=True)
                 yield Candidate(row, {"fault": FAULT})
             continue
         parts = [what, *(kept_text(effect.detail) for effect in effects if effect.kind == "power-loss")]
         if not strike.losses:
-            parts.append(short(strike.detail, 100))
+            parts.append(clean(strike.detail, 600))
         if strike.fault == "kill-child":
             parts += map(sites_text, strike.sites.values())
         end = _find_end(effects[0], ends) if effects else None
         parts.append(when if end is None else f"{end.kind}s at {seconds(end.time)}")
         events = strike.index, *(effect.index for effect in effects), *([end.index] if end else [])
         host = strike.hosts[0] if len(strike.hosts) == 1 else ""
-        row = StoryRow(strike.time, strike.index, host, "fault", text=", ".join(filter(None, parts)), events=events)
+        row = StoryRow(strike.time, strike.index, host, "fault", text=", ".join(filter(None, parts)), events=events, is_whole=True)
         if strike.losses:  # the result says more than the plan
             row = replace(row, summary=", ".join(filter(None, dict.fromkeys([strike.fault, *parts[1:]]))))
         is_fatal = any(effect.kind in ("kill", "power-loss") for effect in effects)
@@ -145,18 +146,28 @@ def propose_events(context: Context) -> Iterator[Candidate]:
 
 
 def propose_connections(context: Context) -> Iterator[Candidate]:
-    """Yield the rows of troubled connections.  They weigh most if they concern the failing call or an item of the evidence."""
+    """Yield the rows of troubled connections.  Only those on which the violation can depend have a weight."""
     evidence = context.record.failure.evidence if context.record.failure else None
     values = context.items.values if evidence and evidence.items else ()
     last = max(context.calls, key=lambda call: call.completed or inf, default=None)
     decisive = [call for call in context.calls if call is last or (values and context.items.has_value(call.argument))]
-    is_stuck = last is None or not last.ok  # the connection may have broken long before
+    end = context.trace[-1]
+    contacts = {(flight.sender, flight.to) for flight in context.flights}
+    is_stuck = last is not None and not last.ok  # the connection may have broken long before
     for rows in context.connections:
+        opener = rows[0].row.host
         moments = [row.index for topic, row, _ in rows if topic not in ("opened", "reopened")]
         during = [call for call in decisive if is_stuck or any(call.invoked <= index <= (call.completed or inf) for index in moments)]
-        is_own = any(context.callers[call.invoked] == rows[0].row.host for call in during)
+        callers = {context.callers[call.invoked] for call in during}
         has_value = any(count_words(value, data.decode(errors="replace")) for _, _, data in rows for value in values)
-        weight = 4 * ITEM if is_own or has_value else ITEM if during or is_stuck else RARE / 4
+        has_crashed = end.kind == "crash" and any(row.host == end.host for _, row, _ in rows)
+        is_contacted = any((caller, opener) in contacts for caller in callers)
+        if opener in callers or has_value:
+            weight = 4 * ITEM
+        elif is_stuck or is_stall(context.record) or has_crashed or is_contacted:
+            weight = ITEM
+        else:
+            weight = 0.0
         for topic, row, _ in rows:
             share = 0.1 if topic == "opened" else 1.0
             yield Candidate(replace(row, stack=context.find_stack(row.index) if row.events else ()), {(topic, weight): weight * share})

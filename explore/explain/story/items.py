@@ -26,11 +26,11 @@ from ..changes.places import Layouts
 from ..changes.recorder import Change, ChangeRecorder, Effect, Output, Recording
 from ..changes.snapshots import Copier, list_leaves
 
-__all__ = ["OFFSET", "Items", "count_words", "enlarge_values", "find_items", "follow_items", "handles_value", "is_small", "list_lost_items"]
+__all__ = ["OFFSET", "Items", "count_words", "enlarge_values", "find_items", "follow_items", "is_small", "list_lost_items"]
 
 _SMALL = 1000
 OFFSET = 730_000
-_MOST = 6
+_MOST, _MOST_LOST = 6, 2
 _COUNT = re.compile(r"-?\d{1,3}")
 _SEARCHED = 2000
 """How many characters of a text are searched."""
@@ -43,11 +43,13 @@ class Items:
     Attributes:
         values: Those that only one call passed, or that the evidence names.
         keys: The others.
+        lost: The first values that the evidence reports as lost.
         moves: How many occurrences of each item an effect adds or removes, by the effect's position.
     """
 
     values: tuple[int | str, ...] = ()
     keys: tuple[int | str, ...] = ()
+    lost: tuple[int | str, ...] = ()
     moves: dict[int, dict[int | str, int]] = field(default_factory=dict)
 
     def has_value(self, argument: object) -> bool:
@@ -97,7 +99,8 @@ def find_items(record: Record) -> Items:
             found += [item for item in _list_scalars(call.result) if item in passed]
     found = list(dict.fromkeys(found))[:_MOST]
     values = tuple(item for item in found if passed[item] == 1 or item in named)
-    return Items(values, tuple(item for item in found if item not in values))
+    lost = tuple(named or values)[:_MOST_LOST] if failure.evidence.category == "lost" else ()
+    return Items(values, tuple(item for item in found if item not in values), lost)
 
 
 def _is_identifier(item: int | str) -> bool:
@@ -130,31 +133,21 @@ def list_lost_items(record: Record) -> list[int | str]:
     return [item for item in items if (passed[item] or returned[str(item)]) == 1]
 
 
-def handles_value(change: Change, values: Iterable[int | str]) -> bool:
-    """Return True if a change adds or removes one of the values, other than as bytes in a buffer."""
-    before, after = (
-        " ".join(_join_leaves(leaf) for leaf in list_leaves(snapshot) if not isinstance(leaf, bytes))
-        for snapshot in (change.old, change.new)
-    )
-    return any(count_words(value, before) != count_words(value, after) for value in values)
-
-
-def follow_items(items: Items, recording: Recording, scenario: type[Scenario], recorder: ChangeRecorder | None) -> bool:
-    """Fill `items.moves`.  Return False if small integers could not be followed.  Cost: at most one run, with `recorder`."""
+def follow_items(items: Items, recording: Recording, scenario: type[Scenario], recorder: ChangeRecorder | None) -> None:
+    """Fill `items.moves`.  Small integers cost one run with `recorder`, and are not followed without it."""
     small = [item for item in items.values if isinstance(item, int) and is_small(item)]
     others = [item for item in (*items.values, *items.keys) if not is_small(item)]
     items.moves = {place: _count_moves(effect, others) for place, effect in enumerate(recording.effects)}
-    if not small:
-        return True
-    marked = None if recorder is None else _record_with_large_values(recording.record, scenario, small, recorder)
+    if not small or recorder is None:
+        return
+    marked = _record_with_large_values(recording.record, scenario, small, recorder)
     if marked is None:
-        return False
+        return
     large = [item + OFFSET for item in small]
     twins = dict(zip(_identify(marked.effects), marked.effects, strict=True))
     for place, key in enumerate(_identify(recording.effects)):
         if key in twins:
             items.moves[place].update({int(item) - OFFSET: count for item, count in _count_moves(twins[key], large).items()})
-    return True
 
 
 def enlarge_values(schedule: Schedule, scenario: type[Scenario]) -> tuple[Schedule, set[int]]:

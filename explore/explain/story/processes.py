@@ -13,7 +13,7 @@ from ....report.failures.story import StoryRow
 from ....report.formatting import describe_process_call, event_text, process_name, short
 from ....sim.recording.trace import TraceEvent
 from .locks import find_lock_files
-from .selection import FAULT, ITEM, RARE, Candidate, Context
+from .selection import FAULT, ITEM, LAST_TOUCH, RARE, Candidate, Context
 
 __all__ = ["propose_scheduling_points"]
 
@@ -38,6 +38,8 @@ def propose_scheduling_points(context: Context) -> Iterator[Candidate]:
     counts = Counter(map(_find_shape, all_series))
     interrupted = context.find_interrupted([(series[0].host, series[0].index) for series in all_series])
     locks = {event.index for event in find_lock_files(context.trace)}
+    writes = [point for point in points if point.kind == "disk"]
+    touches = {item: point for point in writes for item in context.items.find_in(str(point.detail["path"]))}
     for series in all_series:
         first = series[0]
         effect = max(map(_rate_effect, series))
@@ -48,6 +50,8 @@ def propose_scheduling_points(context: Context) -> Iterator[Candidate]:
                 topics["point of a call", call.id] = ITEM * weight
         if any(context.items.find_in(str(point.detail["path"])) for point in series):
             topics["file of an item"] = ITEM * 2 * effect
+        if any(touches.get(item) in series for item in context.items.lost):
+            topics[LAST_TOUCH] = FAULT
         if any(point.index in locks for point in series):
             topics["lock"] = FAULT
         if first.index in interrupted:

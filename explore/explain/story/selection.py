@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import heapq
+import re
 from bisect import bisect_right
 from collections import Counter, defaultdict
-from collections.abc import Hashable, Mapping, Sequence
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from typing import NamedTuple
@@ -15,7 +16,9 @@ from msgspec.structs import replace
 from ....properties.history import Operation
 from ....report.failures.story import SourceLine, StoryRow
 from ....report.failures.story_connections import ConnectionRow, describe_connections
+from ....report.formatting import seconds
 from ....report.messages import Arrow, arrows
+from ....report.segments import carries_data
 from ....report.wire import HttpRequest, read_http_requests
 from ....sim.base.frames import is_installed
 from ....sim.record import Record
@@ -24,10 +27,12 @@ from ..changes import Change, Recording
 from ..changes.recorder import Output
 from .items import Items
 
-__all__ = ["ESSENTIAL", "FAULT", "ITEM", "RARE", "Candidate", "Context", "fold_hosts", "select_rows"]
+__all__ = ["ESSENTIAL", "FAULT", "ITEM", "LAST_TOUCH", "RARE", "Candidate", "Context", "fold_hosts", "fold_starts", "select_rows"]
 
 ESSENTIAL, FAULT, ITEM, RARE = 1000.0, 60.0, 6.0, 4.0
 """The weights of an event that the verdict names, a fault, the arrival of one of the violation's values, and a unique change."""
+LAST_TOUCH = "last touch"
+"""The topic of the last statement or write that touched a lost item."""
 _FLOOR = 0.4
 """The weight below which a row is left out even if there is room."""
 _NEXT_TOPIC = 0.5
@@ -148,11 +153,40 @@ def _rank_rows(chosen: Sequence[int], candidates: Sequence[Candidate]) -> list[i
     for place in chosen:
         kind = candidates[place].row.kind
         counts[kind] += 1
-        if kind in _QUOTAS and counts[kind] > _QUOTAS[kind]:
+        if kind in _QUOTAS and counts[kind] > _QUOTAS[kind] and LAST_TOUCH not in candidates[place].topics:
             last.append(place)
         else:
             first.append(place)
     return first + sorted(last, key=lambda place: candidates[place].row.kind != "fault")
+
+
+def fold_starts(context: Context, candidates: Sequence[Candidate]) -> list[Candidate]:
+    """Merge the routine rows of each start into one.  A later step is routine if the host also took it before the first action."""
+    rows = dict(enumerate(candidates))
+    steps = {
+        place: (row.host, re.sub(r"\d+", "", row.text) if row.kind == "process" else row.text)  # process ids differ between starts
+        for place, (row, topics) in rows.items()
+        if row.kind in ("process", "file") and max(topics.values()) <= ITEM
+    }
+    usual = {step for place, step in steps.items() if candidates[place].row.index < context.first_action}
+    routine = {place: candidates[place].row for place, step in steps.items() if step in usual}
+    for start, end in _list_starts(context.trace):
+        places = [place for place, row in routine.items() if row.host == start.host and start.index <= row.index < end]
+        if len(places) > 1:
+            until = max(rows.pop(place).row.time for place in places)
+            text = f"{start.kind}s, with {len(places)} routine steps until {seconds(until)}"
+            rows[places[0]] = Candidate(StoryRow(start.time, start.index, str(start.host), "folded", text=text), {"start": RARE / 2})
+    return list(rows.values())
+
+
+def _list_starts(trace: Sequence[TraceEvent]) -> Iterator[tuple[TraceEvent, int]]:
+    """Yield each start after which its host received data, with the index of that delivery."""
+    starting: dict[str | None, TraceEvent] = {}
+    for event in trace:
+        if event.kind in ("start", "restart"):
+            starting[event.host] = event
+        elif event.kind == "deliver" and event.host in starting and event.detail["sender"] != event.host and carries_data(event):
+            yield starting.pop(event.host), event.index
 
 
 def fold_hosts(candidates: Sequence[Candidate]) -> list[Candidate]:

@@ -14,7 +14,7 @@ from ....properties.verdict import flatten_items
 from ....report.formatting import format_count, seconds
 from ....report.wire import Entry, follow_value, list_entries, mark_routine
 from .locks import find_stale_locks
-from .selection import FAULT, ITEM, RARE, Candidate, Context
+from .selection import FAULT, ITEM, LAST_TOUCH, RARE, Candidate, Context
 
 __all__ = ["list_shown_values", "propose_statements"]
 
@@ -46,6 +46,10 @@ def propose_statements(context: Context) -> Iterator[Candidate]:
             topics[entry]["interrupted"] = RARE
         for item, weight in carried.get(entry, {}).items():
             topics[entry][item, entry.shape] = weight * _rate_effect(entry)
+    for item in map(str, context.items.lost):
+        if touches := [entry for entry in carried if item in carried[entry]]:
+            last = max(touches, key=lambda entry: (_rate_effect(entry), entry.position))  # a later read only finds it missing
+            topics[last][LAST_TOUCH] = FAULT
     for lock in find_stale_locks(entries, context.trace):
         for entry in filter(None, (lock.taken, lock.refused)):
             topics[entry]["lock", entry.position] = FAULT
