@@ -100,7 +100,10 @@ class Table(Sequence[Mapping[str, Value]]):
         return f'<tr><td colspan="{max(len(self.columns), 1)}" style="text-align: center"><em>{text}</em></td></tr>'
 
     def __str__(self) -> str:
-        rows = [list(self.columns), *([clean(cell) for cell in row] for row in self._cells())]
+        return self._align([[clean(cell) for cell in row] for row in self._cells()])
+
+    def _align(self, cells: list[list[str]]) -> str:
+        rows = [list(self.columns), *cells]
         widths = [max(len(cell) for cell in column) for column in zip(*rows, strict=True)]
         lines = ["  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip() for row in rows]
         return "\n".join(lines if self._rows else [*filter(None, lines), "(no rows)"])

@@ -24,6 +24,7 @@ COMMANDS = {
     "main commands": {
         "explore": "run random schedules until a property fails",
         "replay": "rerun a saved schedule and show its events",
+        "ask": "ask a replay for its calls, lines, writes, errors or traffic",
         "crashes": "try a crash at every injection point of a run",
         "check": "check a recorded history against a model",
     },
@@ -52,6 +53,7 @@ COMMANDS = {
 _SIMULATION = "simulation"
 _OUTPUT = "output"
 _CODES = "exit codes: 0 valid, 1 a property failed, 2 unknown, 3 bad input or usage, 4 internal error, 130 interrupted, 141 broken pipe"
+_ASK_CODES = "exit codes: 0 answered, 3 bad input or usage, 4 internal error, 130 interrupted, 141 broken pipe"
 _DIFF_CODES = "exit codes: 0 the runs are identical, 1 they differ, 3 bad input or usage, 4 internal error, 130 interrupted"
 _SAFEGUARDS_CODES = "exit codes: 0 reported, 1 the scenario already fails, 2 see --strict, 3 bad input, 4 internal error, 130 interrupted"
 _SCENARIO = "a scenario's name (see `killpoint scenarios`), or path/to/file.py:ClassName, or package.module:ClassName"
@@ -108,6 +110,7 @@ def build_parser() -> argparse.ArgumentParser:
     _add_crashes_options(add("crashes", "SCENARIO"))
     _add_states_options(add("states", "SPACE"))
     _add_replay_options(add("replay", "FILE"))
+    _add_ask_options(add("ask", "FILE QUESTION [SUBJECT ...]", epilog=_ASK_CODES))
     _add_diff_options(add("diff", "A [B]", epilog=_DIFF_CODES))
     _add_shrink_options(add("shrink", "FILE"))
     _add_check_options(add("check", "FILE --model NAME"))
@@ -134,8 +137,9 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     """
     parser = build_parser()
     options, left = parser.parse_known_args(arguments)
-    if options.command == "drill":  # argparse does not collect drill names that follow an option
-        options.drills += [word for word in left if not word.startswith("-")]
+    if options.command in ("drill", "ask"):  # argparse does not collect the operands that follow an option
+        operands = options.drills if options.command == "drill" else options.subjects
+        operands += [word for word in left if not word.startswith("-")]
         left = [word for word in left if word.startswith("-")]
     if left:
         parser.error(f"unrecognized arguments: {' '.join(left)}")
@@ -159,7 +163,7 @@ def _add_shared_options(name: str, command: _Parser) -> None:
         command.add_argument("--verbose", "-v", action="store_true", help="print a failure in full")
     if name in ("explore", "campaign", "crashes"):
         command.add_argument("--strict", action="store_true", help="exit with 2 on any doubt that is not waived")
-    if name in ("explore", "run", "drill", "crashes", "replay", "diff", "shrink", "determinism", "safeguards"):
+    if name in ("explore", "run", "drill", "crashes", "replay", "ask", "diff", "shrink", "determinism", "safeguards"):
         command.get_group(_SIMULATION).add_argument(
             "--escapes",
             choices=("error", "warn"),
@@ -325,6 +329,24 @@ def _add_replay_options(command: _Parser) -> None:
     output = command.get_group(_OUTPUT)
     output.add_argument("--save", type=Path, metavar="OUT", help="write the schedule as it was run, for example without its mutant")
     output.add_argument("--unexplained", action="store_true", help=argparse.SUPPRESS)  # a confirmation needs only the verdict
+
+
+def _add_ask_options(command: _Parser) -> None:
+    command.add_argument("file", type=Path, metavar="FILE", help="a schedule file")
+    command.add_argument("question", metavar="QUESTION", help="calls, lines, writes, errors or traffic")
+    subjects = "for calls and lines, a function or the number of a call; for writes, a variable or file; for traffic, one or two hosts"
+    command.add_argument("subjects", nargs="*", default=[], metavar="SUBJECT", help=subjects)
+    command.add_argument("--host", metavar="NAME", help="ask about this host only")
+    command.add_argument("--since", metavar="T", help="start at virtual time T (3.2s, 350ms)")
+    command.add_argument("--until", metavar="T", help="end at virtual time T")
+    command.add_argument("--row", type=_integer, metavar="N", help="take the host and the time from row N of the story")
+    command.add_argument("--only", metavar="PATH", help="show only code whose path contains PATH, such as a package's name")
+    command.add_argument("--depth", type=_integer, metavar="N", help="show N levels of calls")
+    _add_mutant_options(command, "the schedule")
+
+    output = command.get_group(_OUTPUT)
+    output.add_argument("--limit", type=_count, metavar="N", help="show N rows (default: one screen, 0 for all)")
+    output.add_argument("--full", action="store_true", help="show values uncut, and the bytes of traffic")
 
 
 def _add_diff_options(command: _Parser) -> None:

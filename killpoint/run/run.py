@@ -386,6 +386,50 @@ class Run:
         ends = [node for node in named if node in graph] or [("event", self.trace[-1].index)]
         return Explanation(record, verdict, causal_past(graph, *ends), limit, self.race_report, story)
 
+    def ask(
+        self,
+        question: str,
+        *subjects: str | int,
+        host: str | None = None,
+        since: str | float | None = None,
+        until: str | float | None = None,
+        row: int | None = None,
+        only: str | None = None,
+        depth: int | None = None,
+        limit: int | None = None,
+        full: bool = False,
+    ) -> Table:
+        """Answer a question about the run, as `killpoint ask` does.  This replays the schedule once.
+
+        Args:
+            question: `"calls"`, `"lines"`, `"writes"`, `"errors"` or `"traffic"`.
+            *subjects: For calls and lines, a function or the number of a call.  For writes, a variable or file.  For traffic, one or two
+                hosts.
+            host: Ask about this host only.
+            since: The start of the period, such as `0.35` or `"350 ms"`.
+            until: The end of the period.
+            row: Take the host and the time from this row of the story.
+            only: Show only code whose path contains this string.
+            depth: The levels of calls to show.
+            limit: The most rows, or 0 for all.  The default is 30.
+            full: Show values uncut, and the bytes of traffic.
+
+        Returns:
+            A table with masked secrets.  Notes below it count the rows that are left out, and warn if the replay was another run.
+
+        Raises:
+            ValueError: An argument does not apply to the question, or names something that the run lacks.
+        """
+        from .answer_table import tabulate_answer  # noqa: PLC0415  # few replays need it
+        from .asking import Request, ask, describe_replay  # noqa: PLC0415
+
+        request = Request(question, subjects, host, since, until, row, only, depth, limit, full)
+        _, answer = ask(request, self.schedule, self.scenario, lambda: None if self.failure is None else self._story)
+        warnings = []
+        if answer.record is None or answer.record.digest != self.digest:
+            warnings.append(describe_replay(answer.record, self.digest, None if self.failure is None else self.failure.signature))
+        return tabulate_answer(question, answer, warnings)
+
     def changes_of(self, name: str, host: str | None = None) -> Table:
         """List when a variable or a file changed, and which line changed it.  This reruns the schedule under a line tracer.
 

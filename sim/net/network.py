@@ -80,6 +80,7 @@ class Network:
         self._dropped_ends: list[TcpConnection] = []
         self.traps: list[Callable[[str, str, TcpConnection], str]] = []
         """The faults that wait for a data segment.  Each gets its sender, receiver and sending end, and may return a reason to drop it."""
+        self._is_uncut: Callable[[str, str], bool] | None = None
         self.latency = LATENCY
         self.localhost = Localhost(shared=world.config.shared_localhost)
         self.sent = 0
@@ -399,12 +400,17 @@ class Network:
                 log.amend(event.index, {"ending": TracedEnding(log.index, self._world.now, errorcode.get(error, ""), len(end.buffer))})
                 return
 
+    def trace_uncut(self, includes: Callable[[str, str], bool]) -> None:
+        """Keep all the data of a segment in the trace if `includes` accepts its sender and receiver."""
+        self._is_uncut = includes
+
     def _describe_segment(self, message: Delivery) -> dict[str, Value]:
         """Return the details of a trace event that describe a segment.  The data of a database server is kept in full."""
         segment: Segment = message.body
         source, target = segment.source[1], segment.target[1]
+        kept = None if self._is_uncut is not None and self._is_uncut(message.sender, message.to) else TRACED_BYTES
         if segment.secret or segment.kind in (DATAGRAM, UNREACHABLE):
-            return _segment_detail(segment)
+            return _segment_detail(segment, kept)
         sender, receiver = self._world.machines[message.sender].program, self._world.machines[message.to].program
         directions = (True, receiver, target, sender, segment.source[0]), (False, sender, source, receiver, segment.target[0])
         for to_server, server, port, client, address in directions:
@@ -413,7 +419,7 @@ class Network:
                 ends = protocol, to_server, _name_server(server), _name_server(client), address
                 traced = ServerSegment(segment.kind, source, target, segment.sequence, len(data), data, False, *ends)
                 return {"body": repr(traced), "segment": traced}
-        return _segment_detail(segment)
+        return _segment_detail(segment, kept)
 
 
 def _find_protocol(server: object, port: int, client: object) -> str:
@@ -430,11 +436,11 @@ def _name_server(program: object) -> str:
     return type(program).__name__.lower() if hasattr(program, "wire_protocol") else ""
 
 
-def _segment_detail(segment: Segment) -> dict[str, Value]:
+def _segment_detail(segment: Segment, kept: int | None) -> dict[str, Value]:
     """Return the details of a trace event that describe a segment."""
     source, target = segment.source[1], segment.target[1]
     if segment.secret:
         traced = TracedSegment(segment.kind, source, target, encrypted=True)
     else:
-        traced = TracedSegment(segment.kind, source, target, segment.sequence, len(segment.data), bytes(segment.data[:TRACED_BYTES]))
+        traced = TracedSegment(segment.kind, source, target, segment.sequence, len(segment.data), bytes(segment.data[:kept]))
     return {"body": repr(segment), "segment": traced}

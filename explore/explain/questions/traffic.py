@@ -1,0 +1,41 @@
+"""Answer `traffic`: the messages and bytes between two hosts, or of one.  It needs no tracer, so it works for any program."""
+
+from __future__ import annotations
+
+from ....report.answers.traffic import read_traffic
+from ....report.run_secrets import note_run_secrets
+from ....sim.engines.debugging import ignoring_breakpoints
+from ....sim.rerun import Observer, rerun
+from ....sim.scenario import Scenario
+from ....sim.schedule import Schedule
+from ....sim.world import World
+from .question import Answer, Question, TrafficRow
+
+__all__ = ["answer_traffic"]
+
+
+class _Links(Observer):
+    def __init__(self, question: Question) -> None:
+        self._question = question
+        self._hosts = (*question.subjects, *filter(None, [question.host]))
+
+    def begin(self, world: World) -> None:
+        world.network.trace_uncut(self._includes)
+
+    def _includes(self, sender: str, receiver: str) -> bool:
+        return self._hosts in ((), (sender,), (receiver,), (sender, receiver), (receiver, sender))
+
+    def covers(self, row: TrafficRow) -> bool:
+        if not self._question.covers(self._question.host, row.time):
+            return False
+        return self._includes(row.sender, row.receiver) or (not row.receiver and row.sender in self._hosts)
+
+
+def answer_traffic(question: Question, schedule: Schedule, scenario: type[Scenario]) -> Answer:
+    """List what was sent in the question's period, with the deaths, restarts and pauses of its hosts."""
+    links = _Links(question)
+    with ignoring_breakpoints():
+        record = rerun(schedule, scenario, links, check_hangs=False)
+    note_run_secrets(record)
+    rows, omitted = read_traffic(record.trace or (), links.covers, question.limit, full=question.full)
+    return Answer(tuple(rows), record, omitted)

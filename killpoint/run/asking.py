@@ -1,0 +1,163 @@
+"""Check a question as a user wrote it, and answer it.  `Run.ask` and `killpoint ask` share this."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from difflib import get_close_matches
+from importlib import import_module
+
+from ..explore.explain.questions.question import Answer, Question, QuestionError, describe_nearest
+from ..report.answers.masking import mask_rows
+from ..report.failures.story import Story
+from ..report.run_secrets import note_run_secrets
+from ..sim.processes import find_process_hosts
+from ..sim.record import Record
+from ..sim.scenario import Scenario
+from ..sim.schedule import Schedule
+from .times import parse_time
+
+__all__ = ["Request", "ask", "describe_replay"]
+
+_SUBJECTS = {
+    "calls": (0, 1, "at most one function or number of a call"),
+    "lines": (1, 1, "one function or number of a call, as `calls` lists them"),
+    "writes": (1, 1, "the name of one attribute, variable or file"),
+    "errors": (0, 0, "no subject"),
+    "traffic": (0, 2, "at most two hosts"),
+}
+"""The fewest and the most subjects of each question."""
+_APPLIES_TO = {"only": ("calls", "lines", "writes", "errors"), "depth": ("calls",)}
+_MILLISECOND_ROUNDING, _MICROSECOND_ROUNDING = 5.00001e-4, 5.01e-7
+
+
+@dataclass(frozen=True)
+class Request:
+    """An unchecked question, with the arguments of `Run.ask`."""
+
+    question: str
+    subjects: tuple[str | int, ...] = ()
+    host: str | None = None
+    since: str | float | None = None
+    until: str | float | None = None
+    row: int | None = None
+    only: str | None = None
+    depth: int | None = None
+    limit: int | None = None
+    full: bool = False
+
+
+def ask(request: Request, schedule: Schedule, scenario: type[Scenario], tell: Callable[[], Story | None]) -> tuple[Request, Answer]:
+    """Return the request with a host and a period in place of its row, and the masked answer.  Only a row needs the story from `tell`.
+
+    Raises:
+        QuestionError: The request is malformed, or names something that the run lacks.
+    """
+    variant = scenario.mutant(schedule.mutant)
+    hosts = [*variant.hosts, *variant.client_names(), *variant.outsiders, *variant.spares, *variant._list_set_ups()]
+    question = _check(request, hosts)
+    notes = []
+    if request.row is not None:
+        request, note = _resolve_row(request, request.row, tell(), hosts)
+        notes.append(note)
+        question = _check(request, hosts)
+    answer = _dispatch(question, schedule, scenario)
+    if answer.record is not None:
+        note_run_secrets(answer.record)
+    return request, replace(answer, rows=mask_rows(answer.rows), notes=(*notes, *answer.notes))
+
+
+def _dispatch(question: Question, schedule: Schedule, scenario: type[Scenario]) -> Answer:
+    module = import_module(f"killpoint.explore.explain.questions.{question.kind}")
+    return getattr(module, f"answer_{question.kind}")(question, schedule, scenario)
+
+
+def _check(request: Request, hosts: Sequence[str]) -> Question:
+    kind = request.question
+    if not isinstance(kind, str) or kind not in _SUBJECTS:
+        nearest = "".join(f" (did you mean {name!r}?)" for name in get_close_matches(str(kind), _SUBJECTS, n=1))
+        raise QuestionError(f"there is no question {kind!r}{nearest}; the questions are {', '.join(_SUBJECTS)}")
+    _check_options(request)
+    subjects = tuple(_parse_subject(kind, subject) for subject in request.subjects)
+    named: list[str | int] = [] if request.host is None else [request.host]
+    if kind == "traffic":
+        named += subjects
+    fewest, most, words = _SUBJECTS[kind]
+    if not fewest <= len(named if kind == "traffic" else subjects) <= most:
+        raise QuestionError(f"`{kind}` takes {words}")
+    for host in named:
+        if host not in hosts:
+            raise QuestionError(f"there is no host {host!r}{describe_nearest(str(host), hosts)}")
+    since, until = _parse_bound("since", request.since), _parse_bound("until", request.until)
+    if since is not None and until is not None and since > until:
+        raise QuestionError(f"the period from {request.since} to {request.until} is empty: give a later `until`")
+    question = Question(kind, subjects, request.host, since, until, request.only, request.depth, full=request.full)
+    return question if request.limit is None else replace(question, limit=request.limit)
+
+
+def _check_options(request: Request) -> None:
+    for name, kinds in _APPLIES_TO.items():
+        if getattr(request, name) is not None and request.question not in kinds:
+            raise QuestionError(f"`{name}` does not apply to `{request.question}`: leave it out")
+    for name, least in (("row", 1), ("depth", 1), ("limit", 0)):
+        value = getattr(request, name)
+        if value is not None and (type(value) is not int or value < least):
+            raise QuestionError(f"`{name}` must be a whole number of at least {least}, not {value!r}")
+    if request.only == "" or not isinstance(request.only, str | None):
+        raise QuestionError(f"`only` must be a string with a part of a path, not {request.only!r}")
+    if request.row is not None and request.since is not None:
+        raise QuestionError("`row` and `since` both give the start of the period: leave one out")
+
+
+def _parse_subject(kind: str, subject: object) -> str | int:
+    if kind in ("calls", "lines") and re.fullmatch("#?[0-9]{1,18}", str(subject)):
+        return int(str(subject).removeprefix("#"))
+    if not isinstance(subject, str) or not subject:
+        raise QuestionError(f"`{kind}` takes {_SUBJECTS[kind][2]}, not {subject!r}")
+    return subject
+
+
+def _parse_bound(name: str, given: str | float | None) -> float | None:
+    """Return an end of the period.  It includes the moments that a report, which rounds to milliseconds, or an answer shows as `given`."""
+    if given is None:
+        return None
+    text = str(given)
+    try:
+        time = -parse_time(text[1:]) if text.startswith("-") else parse_time(given)  # set-ups run before 0
+    except ValueError as error:
+        raise QuestionError(f"`{name}`: {error}") from None
+    is_precise = round(time, 3) != round(time, 9) or re.search(r"\.\d{4}", text)
+    margin = _MICROSECOND_ROUNDING if is_precise else _MILLISECOND_ROUNDING
+    return time - margin if name == "since" else time + margin
+
+
+def _resolve_row(request: Request, number: int, story: Story | None, hosts: Sequence[str]) -> tuple[Request, str]:
+    """Replace a row of the story with its host and period, and return a note that quotes the row."""
+    if story is None:
+        raise QuestionError("this run has no story, which only a failure has: give `since` and `host` in place of `row`")
+    if number > len(story.rows):
+        raise QuestionError(f"the story has no row {number}; its rows are numbered from 1 to {len(story.rows)}")
+    row = story.rows[number - 1]
+    request = replace(request, row=None, since=f"{row.time:.6f}")
+    has_host = request.host is not None or (request.question == "traffic" and request.subjects)
+    if not has_host and row.host in hosts and row.kind != "fault":  # the other hosts react to a fault
+        request = replace(request, host=row.host)
+    if request.question == "calls" and row.stack and row.kind != "fault" and request.until is None:
+        request = replace(request, until=request.since)
+    return request, f"Row {number}: {request.since} {row.host} {row.summarize()}"
+
+
+def describe_replay(record: Record | None, digest: str | None, signature: tuple[str, str] | None) -> str:
+    """Compare the replay behind an answer with the original run's digest and failure.  Return a sentence."""
+    if record is None:
+        return "The replay did not finish."
+    if record.digest == digest:
+        return "The replay was the identical run."
+    if record.failure is None:
+        result = "no property failed (recovery from hangs was not probed)"
+    elif record.failure.signature == signature:
+        result = "the same failure occurred"
+    else:
+        result = f"{record.failure.signature[0]} failed{'' if signature is None else ', which is a different failure'}"
+    return f"The replay differed from the original run, and {result}." if digest else f"In the replay, {result}."

@@ -1,0 +1,225 @@
+"""Read the messages of a trace as rows: what was sent, and what became of it.
+
+The segments that a connection sends at one instant form one row.  A retransmission only changes the state of its row.
+"""
+
+from __future__ import annotations
+
+import re
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from os.path import commonprefix
+
+from ...properties._secrets.masking import LONGEST_SECRET, mask, mask_bytes
+from ...properties.history import safe_repr
+from ...sim.recording.trace import ServerSegment, TracedEnding, TracedSegment, TraceEvent
+from ..formatting import CONNECTION_FAULTS, connection_fault_text, format_count
+from ..payloads import read_payload
+from ..segments import segment_of
+from ..wire.connections import Connection, read_connections
+from ..wire.text import HIDDEN
+from .rows import TrafficRow
+
+__all__ = ["read_traffic"]
+
+_KINDS = {"syn": "open", "syn-ack": "accept", "fin": "close", "rst": "reset"}
+_HTTP = re.compile(rb"(?:[A-Z]+ \S+ )?HTTP/1\.[01]")
+_REDIS_LOGIN = re.compile(rb"(?im)^AUTH(?:\r\n\$| )")
+_WITHHELD = " (the bytes are not shown, because they may hold a secret)"
+_LONGEST = 400
+"""The most characters of a text that is not asked for in full."""
+
+
+@dataclass
+class _Stream:
+    """One direction of a connection."""
+
+    number: int
+    data: bytearray = field(default_factory=bytearray)
+    fates: dict[tuple[str, int], list[TraceEvent]] = field(default_factory=dict)
+
+
+@dataclass
+class _Message:
+    """A row before it is decoded.  `fates` has the deliveries and drops of each segment, and `end` is an offset in `stream`."""
+
+    row: TrafficRow
+    send: TraceEvent | None = None
+    fates: list[list[TraceEvent]] = field(default_factory=list)
+    stream: _Stream | None = None
+    end: int = 0
+
+
+def read_traffic(
+    events: Sequence[TraceEvent], covers: Callable[[TrafficRow], bool], limit: int, *, full: bool
+) -> tuple[list[TrafficRow], int]:
+    """Return the first `limit` rows that `covers` accepts, or all for 0, and the number of the others.  Their segments must be uncut."""
+    reader = _Reader()
+    for event in events:
+        reader.add(event)
+    messages = sorted((each for each in reader.messages if covers(each.row)), key=lambda each: each.row.time)
+    servers = {send.index: connection for connection in read_connections(events) for send, _ in connection.sends}
+    rows = []
+    for message in messages[: limit or None]:
+        row = message.row
+        if message.send is not None:
+            row.state, row.arrived = _describe_fate(message.fates)
+            _decode(message, message.send, servers.get(message.send.index), full=full)
+        if not full and len(row.text) > _LONGEST:
+            row.text = row.text[:_LONGEST] + "\u2026"
+        rows.append(row)
+    return rows, len(messages) - len(rows)
+
+
+class _Reader:
+    """Groups events into messages, and numbers the connections of the whole run."""
+
+    def __init__(self) -> None:
+        self.messages: list[_Message] = []
+        self._fates: dict[int | None, list[TraceEvent]] = {}
+        self._streams: dict[tuple[object, ...], _Stream] = {}
+        self._latest: dict[int, _Message] = {}
+        self._connections = 0
+
+    def add(self, event: TraceEvent) -> None:
+        host, detail = str(event.host), event.detail
+        if event.kind == "send":
+            self._add_send(event)
+        elif event.kind in ("deliver", "drop") and event.cause in self._fates:
+            self._fates[event.cause].append(event)
+        elif event.kind in ("deliver", "drop") and segment_of(detail) is None:  # `world.tell` has no send
+            self.messages.append(_Message(TrafficRow(event.time, str(detail["sender"]), host, "message"), event, [[event]]))
+        elif event.kind in CONNECTION_FAULTS:
+            row = TrafficRow(event.time, host, str(detail["peer"]), "fault", connection_fault_text(event))
+            if stream := self._streams.get((host, detail.get("from_port"), row.receiver, detail.get("port"))):
+                row.connection = stream.number
+            self.messages.append(_Message(row))
+        elif event.kind in ("kill", "power-loss", "crash", "exit", "restart", "pause", "resume"):
+            self.messages.append(_Message(TrafficRow(event.time, host, "", event.kind)))
+
+    def _add_send(self, event: TraceEvent) -> None:
+        segment = segment_of(event.detail)
+        kind = "message" if segment is None else _KINDS.get(segment.kind, segment.kind)
+        row = TrafficRow(event.time, str(event.host), str(event.detail["to"]), kind)
+        fate = self._fates[event.index] = []
+        if segment is None or kind in ("datagram", "unreachable"):
+            self.messages.append(_Message(row, event, [fate]))
+            return
+        stream = self._find_stream(row, segment)
+        row.connection = stream.number
+        if kind != "reset" and not segment.encrypted:  # the trace has no offsets of TLS
+            self._fates[event.index] = stream.fates.setdefault((kind, segment.sequence), fate)
+        if kind != "ack" and self._fates[event.index] is fate:
+            stream.data += segment.data
+            row.size = segment.size or None
+            self._add_segment(_Message(row, event, [fate], stream, len(stream.data)), stream.number)
+        ending = event.detail.get("ending")
+        if isinstance(ending, TracedEnding):
+            text = f"{ending.error or 'closed'}, with {format_count(ending.unread, 'byte')} unread"
+            self.messages.append(_Message(TrafficRow(ending.time, row.sender, row.receiver, "end", text, connection=stream.number)))
+
+    def _find_stream(self, row: TrafficRow, segment: TracedSegment) -> _Stream:
+        forward = row.sender, segment.source, row.receiver, segment.target
+        back = row.receiver, segment.target, row.sender, segment.source
+        is_new = forward not in self._streams
+        if not is_new and row.kind == "open":  # a host may use a port again, above all after a restart
+            stream = self._streams[forward]
+            is_new = len(stream.fates) > 1 or self._latest[stream.number].row.kind not in ("open", "accept")
+        if is_new:
+            self._connections += 1
+            self._streams[forward], self._streams[back] = _Stream(self._connections), _Stream(self._connections)
+        return self._streams[forward]
+
+    def _add_segment(self, message: _Message, connection: int) -> None:
+        latest, row = self._latest.get(connection), message.row
+        continues = latest is not None and latest.stream is message.stream and latest.row.time == row.time
+        if latest is not None and continues and latest.row.size and row.size:
+            latest.row.size += row.size
+            latest.fates += message.fates
+            latest.end = message.end
+        else:
+            self._latest[connection] = message
+            self.messages.append(message)
+
+
+def _describe_fate(fates: Sequence[Sequence[TraceEvent]]) -> tuple[str, float | None]:
+    """Return the state of a message, and the time at which all of it had reached the receiver's host."""
+    arrivals = [[event.time for event in fate if event.kind == "deliver"] for fate in fates]
+    reasons = ", ".join(dict.fromkeys(str(event.detail["why"]) for fate in fates for event in fate if event.kind == "drop"))
+    loss = "lost" if reasons == "lost" else f"lost ({reasons})"
+    if not all(arrivals):
+        state = loss if reasons else "in flight"
+        return f"partly {state}" if any(arrivals) else state, None
+    copies = min(map(len, arrivals))
+    state = "delivered" if copies == 1 else f"delivered {copies} times"
+    return f"{state}, a copy {loss}" if reasons else state, max(times[0] for times in arrivals)
+
+
+def _decode(message: _Message, send: TraceEvent, server: Connection | None, *, full: bool) -> None:
+    """Set the masked text of a message's row, and with `full` its masked bytes."""
+    row, segment = message.row, segment_of(send.detail)
+    if segment is None:
+        row.text = mask(safe_repr(send.detail.get("body")))
+        return
+    if row.kind not in ("data", "datagram"):
+        row.text = f"port {segment.source} to {segment.target}"
+        return
+    if segment.encrypted:
+        row.text = "encrypted data"
+        return
+    row.size = row.size or segment.size
+    data, masked = segment.data, mask_bytes(segment.data)
+    if message.stream is not None:
+        data = bytes(message.stream.data[message.end - row.size : message.end])
+        masked = _mask_part(message.stream.data, message.end - row.size, message.end)
+    if server is not None and isinstance(segment, ServerSegment):
+        row.text, is_secret = _describe_exchanges(server, segment, row.size)
+        is_secret = is_secret or b"password" in data.lower()  # the decoders shorten long results before they look for one
+    elif _REDIS_LOGIN.search(data):
+        row.text, is_secret = f"AUTH {HIDDEN}", True
+    else:
+        # A label would break a binary format, so the original is decoded unless a secret crosses its ends.
+        row.text = mask(_describe_data(data if masked == mask_bytes(data) else masked))
+        is_secret = row.text.count(HIDDEN) > masked.count(HIDDEN.encode())
+    if full and is_secret:
+        row.text += _WITHHELD
+    elif full:
+        row.data = masked
+
+
+def _mask_part(stream: bytearray, start: int, end: int) -> bytes:
+    """Mask a part of a stream.  A secret may cross its ends, or follow a name that was sent earlier."""
+    before, after = bytes(stream[max(start - LONGEST_SECRET, 0) : start]), bytes(stream[end : end + LONGEST_SECRET])
+    masked = mask_bytes(before + stream[start:end] + after)
+    masked = masked.removeprefix(commonprefix([masked, mask_bytes(before)]))
+    return mask_bytes(masked.removesuffix(commonprefix([masked[::-1], mask_bytes(after)[::-1]])[::-1]))
+
+
+def _describe_data(data: bytes) -> str:
+    text = read_payload(data).text
+    if not _HTTP.match(data):
+        return text
+    head, _, body = data.partition(b"\r\n\r\n")
+    return f"{read_payload(head).text}  {body.decode(errors='backslashreplace')}".rstrip()
+
+
+def _describe_exchanges(server: Connection, first: ServerSegment, size: int) -> tuple[str, bool]:
+    """Return the statements or results in `size` bytes from the start of a segment, and whether those bytes may hold a password."""
+    spans = server.decoder.requests.spans if first.to_server else server.decoder.replies.spans
+    end = first.sequence + size
+    spans = spans[bisect_right(spans, first.sequence, key=lambda span: span.end) : bisect_left(spans, end, key=lambda span: span.start)]
+    exchanges = list(dict.fromkeys(span.exchange for span in spans))
+    texts = []
+    for exchange in [each for each in exchanges if not each.setup] or exchanges:
+        if first.to_server:
+            texts.append(exchange.text)
+        elif exchange.result is None or all(span.aside for span in spans):
+            texts.append("no result yet")
+        else:
+            texts.append(exchange.result or "ok")
+    is_secret = any(each.name == "connect" or HIDDEN in mask(f"{each.text} {each.result} {each.outcome}") for each in exchanges)
+    if not spans or spans[-1].end < end:
+        texts.append(f"{first.protocol} data that is not decoded")
+        is_secret = True
+    return mask("; ".join(texts)), is_secret
