@@ -51,6 +51,7 @@ from .formatting import (
     loss_text,
     process_name,
     seconds,
+    short,
     value_text,
 )
 from .hosts import TracedHostState, states_at
@@ -308,10 +309,10 @@ def _list_rows(
             waited = False
         results.setdefault(strike.action, []).append(strike_text(strike, at_length=True, when=waited))
     rows = []
-    short = cut_short(schedule, strikes, calmed)
+    shortened = cut_short(schedule, strikes, calmed)
     struck = {strike.action: strike for strike in strikes if strike.struck}
     for place, action in enumerate(schedule.actions):
-        what = action_text(action, at_length=True, cut_short=place in short)
+        what = action_text(action, at_length=True, cut_short=place in shortened)
         cells = format_action_time(times[place]), *what, "; ".join(results.get(place, ()))
         if isinstance(action, Call):
             rows.append(ScheduleRow(times[place], cells, "call"))
@@ -359,12 +360,12 @@ def action_text(action: Action, *, at_length: bool = False, cut_short: bool = Fa
     if isinstance(action.fault, ConnectionReset | ConnectionDrop):  # the duration bounds only the wait for a segment
         is_bounded = action.fault.segment and action.fault.duration
         length = f"if within {duration(action.fault.duration)}" if is_bounded else ""
-    what = clean(_describe_fault(action.fault) if at_length else action.fault.describe(), 100)
+    what = short(_describe_fault(action.fault), 400) if at_length else short(action.fault.describe(), 100)
     if action.boundary is None:
         return what, length
     if follows_read_back(action):
         return what, ", ".join(filter(None, ("after a read-back", length)))
-    return what, clean(", ".join(filter(None, (_describe_boundary(action.boundary), length))), 120)
+    return what, short(", ".join(filter(None, (_describe_boundary(action.boundary), length))), 400)
 
 
 def _describe_call(call: Call, *, at_length: bool) -> str:
@@ -443,7 +444,7 @@ def strike_text(strike: Strike, *, at_length: bool = False, when: bool = False) 
         parts.append(strike.detail)
     if at_length:
         parts += [f"{host} {sites_text(lines)}" if len(strike.hosts) > 1 else sites_text(lines) for host, lines in strike.sites.items()]
-    return clean(", ".join(parts), 400 if at_length else 100)
+    return short(", ".join(parts), 400 if at_length else 100)
 
 
 def sites_text(lines: Sequence[str]) -> str:

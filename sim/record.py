@@ -15,6 +15,7 @@ from ..properties.judged import Judged
 from ..properties.verdict import FailedVerdict, Status, Verdict
 from .base.decisions import CodeUse
 from .base.doubts import Doubt, Severity
+from .base.error_replies import ErrorReply
 from .recording.outcomes import Contact, HandledError, Handling, LogLine, Obstacle, Strike, Unreached
 from .recording.trace import TraceEvent
 from .schedule import Override, Schedule
@@ -166,6 +167,8 @@ class Record(msgspec.Struct, frozen=True):
     """For each injected fault of a simulated run, by its position, how many injection points each of its hosts had hit before it."""
     single_fault: SingleFault | None = None
     """The single fault that the run has tried, if it was part of a campaign."""
+    error_replies: Mapping[int, ErrorReply] = {}
+    """The HTTP error of each unsuccessful call that got one, by its id."""
 
     @property
     def failure(self) -> Verdict | None:

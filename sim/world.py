@@ -55,6 +55,7 @@ from .engines.engine import Engine, LivelockError
 from .engines.error_log import ErrorLog
 from .engines.finalizers import FinalizerTracker
 from .engines.host_errors import Crash, is_restartable, unwrap_group
+from .engines.spins import describe_busy_loops
 from .engines.supervisor import Supervisor
 from .engines.watchdog import NeverYieldsError, watchdog
 from .engines.world_config import WorldConfig
@@ -344,7 +345,8 @@ class World:
         busiest = max(self.machines.values(), key=lambda machine: (machine.sends + machine.wake_ticket, machine.name))
         where = busiest.engine.where() if busiest.engine is not None else ""
         message = f"the run was ended after {MAX_EVENTS:,} events, the limit for one run; {busiest.name} sent and slept most"
-        self.crash(busiest, "Flood", message, where, ())
+        stacks = busiest.engine.list_stacks() if busiest.engine is not None else []
+        self.crash(busiest, "Flood", message, where, (), advice=describe_busy_loops(stacks, where))
         self.stopped = True
 
     def look_at(self, time: float, look: Callable[[], None]) -> None:
@@ -555,7 +557,8 @@ class World:
         self.running = None
         cause = unwrap_group(error.__cause__ or error)
         if isinstance(error, LivelockError):
-            self.crash(machine, "LivelockError", str(error), engine.where(), ())
+            where = engine.where()
+            self.crash(machine, "LivelockError", str(error), where, (), advice=describe_busy_loops(engine.list_stacks(), where))
         elif not self.drive.check():
             # Ctrl-C and the watchdog come from outside the simulation.  Only a simulated SIGINT belongs to the program.
             if isinstance(cause, KeyboardInterrupt | NeverYieldsError) and not isinstance(cause, HostInterrupt):

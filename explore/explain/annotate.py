@@ -33,6 +33,8 @@ def annotate_run(record: Record, scenario: type[Scenario]) -> Record:
     `scenario` is the class without the mutant.  The record is returned unchanged if a report would show nothing more, or if the second
     run differs from the first.  Cost: at most one run.
     """
+    if record.error_replies:
+        record = replace(record, verdicts=tuple(_add_error_reply(verdict, record) for verdict in record.verdicts))
     schedule = record.schedule
     kind = scenario.mutant(schedule.mutant).fitted(schedule.settings)
     has_kills = any(isinstance(event, Incident) and event.kind in _KILLS for event in record.history)
@@ -64,6 +66,18 @@ def _add_call_stack(verdict: Verdict, call: Operation, stack: list[str]) -> Verd
     if evidence is None or not _blames(verdict, call):
         return verdict
     return replace(verdict, evidence=replace(evidence, lines=(*evidence.lines[:1], *stack, *evidence.lines[1:])))
+
+
+def _add_error_reply(verdict: Verdict, record: Record) -> Verdict:
+    """Add the last HTTP error among the calls that a verdict names."""
+    evidence = verdict.evidence
+    if evidence is None:
+        return verdict
+    for call in reversed(record.history.operations):
+        if call.id in evidence.operations and call.id in record.error_replies:
+            line = record.error_replies[call.id].describe(call.function)
+            return verdict if line in evidence.lines else replace(verdict, evidence=replace(evidence, lines=(*evidence.lines, line)))
+    return verdict
 
 
 def _blames(verdict: Verdict, call: Operation) -> bool:

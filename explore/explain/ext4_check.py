@@ -62,7 +62,7 @@ def ext4_lines(check: Ext4Check | None) -> list[str]:
         return [f"Also fails under ext4, in another way: {clean(check.detail, 300)}" if check.detail else "Also occurs under ext4."]
     if check.occurs == "no":
         tried = "the only disk state that it allows was" if check.runs == 1 else f"all {check.runs} disk states that it allows were"
-        return [f"Does not occur under ext4 at this point: {tried} tried.  Other points were not."]
+        return [f"Does not occur under ext4 at this point: {tried} tried."]
     return [f"Unknown whether it occurs under ext4: {clean(check.detail, 300)}."]
 
 

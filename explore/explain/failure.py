@@ -38,12 +38,13 @@ from .ext4_check import Ext4Check, check_on_ext4, ext4_lines
 from .failed_start import is_failed_start
 from .graph_confirm import confirm_on_graph, graph_lines
 from .longer_calm import find_sufficient_calm
+from .next_questions import choose_questions
 from .races import explain_races
 from .redelivery import explain_redelivery
 from .shared_state import explain_shared_state
 from .story import build_story
 
-__all__ = ["FailureReport", "command_lines", "explain_failure"]
+__all__ = ["FailureReport", "ask_lines", "command_lines", "explain_failure"]
 
 _T = TypeVar("_T")
 _Stop = Callable[[], bool]
@@ -57,7 +58,7 @@ _WAIT_SHARE, _LEAST = 1 / 3, 5.0
 _BRIEF_STORY = 15.0
 """Seconds of real time for the story when shrinking is off.  The value is a judgement."""
 
-_HEIGHT = 34
+_HEIGHT = 32
 """The lines of a short report.  With the commands and the summary of the search, a failure then takes 40."""
 _ROOMS = {"violation": 14, "raised": 7, "schedule": 12, "story": 20, "races": 24, "output": 6, "files": 12, "causes": 12, "notes": 10}
 """The most lines of each section of a short report."""
@@ -91,6 +92,8 @@ class FailureReport(msgspec.Struct, frozen=True):
     """A `calm` with which the run passes."""
     failed_start: bool = False
     """Whether an app could not start.  Its exception is then the whole explanation."""
+    questions: tuple[tuple[str, ...], ...] = ()
+    """The arguments of the `killpoint ask` commands to run next."""
 
     def lines(self, heading: str | None, *, evidence: bool = True, verbose: bool = False) -> list[str]:
         """Return the evidence, the schedule, the explanations and the notes.
@@ -145,7 +148,9 @@ class FailureReport(msgspec.Struct, frozen=True):
         causes = self._advise_calm() + causes + shared_cause_lines(self.shared_cause)
         if self.graph_check is not None and self.graph_check.status == "disagreement":
             causes = graph_lines(self.graph_check) + causes
-        notes = note_lines(record) + ext4_lines(self.ext4)
+        notes = note_lines(record)
+        if self.ext4 is not None and self.ext4.occurs != "unknown":
+            notes += ext4_lines(self.ext4)
         if story is not None:
             notes += [clean(note, 600) for note in story.notes]
             notes += table.notes if table else ()
@@ -190,7 +195,9 @@ class FailureReport(msgspec.Struct, frozen=True):
 
     def to_dict(self) -> dict[str, object]:
         """Return the explanations and the notes for a JSON document."""
-        fields = {name: value for name, value in msgspec.structs.asdict(self).items() if name not in ("record", "failed_start")}
+        fields = {
+            name: value for name, value in msgspec.structs.asdict(self).items() if name not in ("record", "failed_start", "questions")
+        }
         return {**fields, "graph_check": None if self.graph_check is None else self.graph_check.status, "notes": note_lines(self.record)}
 
 
@@ -251,10 +258,18 @@ def explain_failure(
         cause = "was interrupted" if stop() else "reached the time limit"
         warnings += wrap_line(f"Explaining {cause}, and left out (`killpoint replay` adds them): {', '.join(dict.fromkeys(unfinished))}.")
     failed_start = is_failed_start(record, scenario)
-    return FailureReport(shown, statements, races, graph, crashes, ext4, shared, tuple(warnings), story, held, calm, failed_start)
+    asks = choose_questions(shown, scenario, story)
+    return FailureReport(shown, statements, races, graph, crashes, ext4, shared, tuple(warnings), story, held, calm, failed_start, asks)
 
 
-def command_lines(path: Path, replay: str | None = None) -> list[str]:
+def command_lines(path: Path, report: FailureReport | None = None, replay: str | None = None) -> list[str]:
     """Return the commands that end a report.  `replay` overrides the default `killpoint replay` command."""
     command = f"killpoint replay {shlex.quote(str(path))}"
-    return [f"Replay:   {replay or command}", f"Look:     {command} --html run.html"]
+    return [f"Replay:   {replay or command}", f"Look:     {command} --html run.html", *ask_lines(path, report)]
+
+
+def ask_lines(path: Path, report: FailureReport | None) -> list[str]:
+    """Return the commands that question the schedule in `path`.  A failure without an explanation gets `errors`, which suits any run."""
+    file = f"./{path}" if str(path).startswith("-") else str(path)
+    questions = () if report is None else report.questions
+    return [f"Ask:      killpoint ask {shlex.join([file, *question])}" for question in questions or [("errors",)]]

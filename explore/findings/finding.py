@@ -106,7 +106,7 @@ class Finding(msgspec.Struct, frozen=True):
             return [*lines, self.unsaved]
         if self.shrunk.spent or self.shrunk.stopped:
             lines.append(f"Shrink:   killpoint shrink {shlex.quote(str(self.path))}")
-        return lines + command_lines(self.path, replay)
+        return lines + command_lines(self.path, self.report, replay)
 
     def summary_lines(self, *, evidence: bool = True, verbose: bool = False) -> list[str]:
         """Return the report under a heading with the result of shrinking, without the commands that replay it."""

@@ -122,7 +122,7 @@ class SavedFailure:
         """Return the report of a saved failure that still fails, as the command line prints it."""
         size = format_count(len(self.record.schedule.actions), "action")
         heading = f"Has failed before and still fails: {size}; {conditions_text(self.record, seed=False)}"
-        return [*self.report.lines(heading, verbose=verbose), *filter(None, [self.notice]), *command_lines(self.path)]
+        return [*self.report.lines(heading, verbose=verbose), *filter(None, [self.notice]), *command_lines(self.path, self.report)]
 
     @property
     def heading(self) -> str:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from ..debugging.debugger import NoStopError, host_breakpoints
 from ..explore.campaign.abandon import abandon_runs
-from ..explore.explain.failure import FailureReport, explain_failure
+from ..explore.explain.failure import FailureReport, ask_lines, explain_failure
 from ..report.failures.fitting import wrap_lines
 from ..report.formatting import instant
 from ..report.text import conditions_text, run_lines, state_lines, states_at, timeline_lines, verdict_summary_lines
@@ -61,6 +61,9 @@ def run(options: Namespace) -> int:
         show(_format_report(replayed, report, until, options))
         for what, path in (("diagram", options.html), ("schedule", options.save)):
             show(["", f"The {what} is in {path}"] if path is not None else [])
+        saved = options.save if asks_for_variant(options) else options.file  # the file has another mutant
+        if replayed.failure is not None and saved is not None:
+            show(ask_lines(saved, report))
     if debugs:
         options.heartbeat.begin("")
         _debug(replayed, break_at, options.host, options.row)

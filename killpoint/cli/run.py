@@ -7,10 +7,12 @@ from argparse import Namespace
 from collections import Counter
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from ..explore.campaign.abandon import abandon_runs
 from ..explore.campaign.coverage import make_empty_tally
 from ..explore.catalog import find_scenario
-from ..explore.explain.failure import FailureReport, explain_failure
+from ..explore.explain.failure import FailureReport, ask_lines, explain_failure
 from ..explore.generate import check_nemesis, generate
 from ..explore.storage.schedule_files import SaveAttempt
 from ..properties.history import Outcome
@@ -49,6 +51,8 @@ def run(options: Namespace) -> int:
         drawn = options.html is not None
         options.heartbeat.begin("running the schedule")
         record = run_simulated(schedule, scenario, trace=drawn, trace_to=None if drawn else ClientSendTrace())
+        if not drawn:  # the explanations would take the partial trace for the whole
+            record = replace(record, trace=None)
         with Interruptible() as interrupt, abandon_runs(interrupt):
             report = explain_failure(record, scenario, interrupt)
     else:
@@ -62,6 +66,9 @@ def run(options: Namespace) -> int:
     if options.html is not None:
         Timeline(record, explain=lambda: report).save(options.html)
         show([f"The diagram is in {options.html}"] if not options.json else [])
+    path = Path(options.scenario)
+    if report.questions and path.suffix == ".json" and not options.json:
+        show(ask_lines(path, report))
     return INTERRUPTED if interrupted and record.failure is None else exit_code_for(record.status)
 
 

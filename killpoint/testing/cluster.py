@@ -694,16 +694,12 @@ class Cluster:
             report = FailureReport(record)
             commands = command_lines(path)
             if self._saves and is_final_attempt():
-                commands = self._save_failure(path)
+                with SaveAttempt(path) as attempt:
+                    self.save(path)
                 report = explain_in_time(record, self.scenario)
+                commands = [attempt.problem] if attempt.problem else command_lines(path, report)
             lines = [*report.lines("Schedule", verbose=self._options.verbose), *commands]
             raise PropertyFailedError(lines, path, f"killpoint replay {shlex.quote(str(path))}", self.scenario, record)
-
-    def _save_failure(self, path: Path) -> list[str]:
-        """Save the schedule.  Return the commands that replay it, or the reason why it has no file."""
-        with SaveAttempt(path) as attempt:
-            self.save(path)
-        return [attempt.problem] if attempt.problem else command_lines(path)
 
 
 find_reference: Callable[[Any, Path], str] = lru_cache(maxsize=32)(lambda scenario, _folder: reference_to(scenario))

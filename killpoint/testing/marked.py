@@ -317,7 +317,7 @@ class MarkedSearch:
             finding = self._reporter.shrink(record, announce=is_slow)
             self._run_and_catch(finding.record.schedule)
         lines = finding.summary_lines(evidence=self.error is None, verbose=self._options.verbose)
-        return self._reporter.make_error(lines, finding.path, finding.record)
+        return self._reporter.make_error(lines, finding.path, finding.record, finding.report)
 
     def _write_notes(self) -> None:
         tally, options = self._tally, self._options

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from ..explore.campaign.abandon import abandon_runs, interruptible
-from ..explore.explain.failure import command_lines
+from ..explore.explain.failure import FailureReport, command_lines
 from ..explore.findings.finding import Finding, explain_in_time, format_saved_notice, shrink_and_save
 from ..explore.findings.regressions import SavedFailure
 from ..explore.shrink.shrinker import Shrinker
@@ -71,7 +71,7 @@ class Reporter:
     def report_shrunk(self, record: Record) -> PropertyFailedError:
         """Shrink a failing run, and return its report."""
         finding = self.shrink(record)
-        return self.make_error(finding.summary_lines(verbose=self.options.verbose), finding.path, finding.record)
+        return self.make_error(finding.summary_lines(verbose=self.options.verbose), finding.path, finding.record, finding.report)
 
     def report_unshrunk(self, record: Record, heading: str, *, evidence: bool = True) -> PropertyFailedError:
         """Save a failing run as it is, and return its report."""
@@ -81,25 +81,26 @@ class Reporter:
             heading = f"{heading}: {path}"
         self.unsaved = attempt.problem
         heading = f"{heading}; {conditions_text(record, seed=False)}"
-        return self.make_error(
-            explain_in_time(record, self.scenario).lines(heading, evidence=evidence, verbose=self.options.verbose), path, record
-        )
+        report = explain_in_time(record, self.scenario)
+        return self.make_error(report.lines(heading, evidence=evidence, verbose=self.options.verbose), path, record, report)
 
     def report_saved(self, saved: SavedFailure, *, evidence: bool = True) -> PropertyFailedError:
         """Return the report of a saved failure that still fails."""
-        return self.make_error(saved.report.lines(saved.heading, evidence=evidence, verbose=self.options.verbose), saved.path, saved.record)
+        return self.make_error(
+            saved.report.lines(saved.heading, evidence=evidence, verbose=self.options.verbose), saved.path, saved.record, saved.report
+        )
 
-    def make_error(self, lines: Sequence[str], path: Path, record: Record) -> PropertyFailedError:
+    def make_error(self, lines: Sequence[str], path: Path, record: Record, report: FailureReport) -> PropertyFailedError:
         """Return the exception with the lines of a report and the commands that replay `path`."""
         replay = self.options.replay_command(path) + self.flags
         if self.unsaved and self.options.node:
             again = self.again or f"--killpoint-seed={self.options.seed}"
             replay = f"pytest {shlex.quote(self.options.node)} {again}{self.flags}"
-        return PropertyFailedError([*lines, *self.notes, *self.list_commands(path)], path, replay, self.scenario, record)
+        return PropertyFailedError([*lines, *self.notes, *self.list_commands(path, report)], path, replay, self.scenario, record)
 
-    def list_commands(self, path: Path) -> list[str]:
+    def list_commands(self, path: Path, report: FailureReport | None) -> list[str]:
         """Return the last lines of a report."""
-        lines = command_lines(self.options.portable(path), self.options.replay_command(path) + self.flags)
+        lines = command_lines(self.options.portable(path), report, self.options.replay_command(path) + self.flags)
         if self.unsaved:
             lines = [self.unsaved]
         if self.tried:

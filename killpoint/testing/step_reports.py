@@ -73,7 +73,7 @@ def report_steps(reporter: Reporter, failure: StepsFailure, *, shrinks: bool) ->
                 *_list_reason_and_steps(finding.record, error),
                 *finding.summary_lines(evidence=False, verbose=reporter.options.verbose),
             ]
-            return reporter.make_error(lines, finding.path, finding.record)
+            return reporter.make_error(lines, finding.path, finding.record, finding.report)
         name = file_name(reporter.name, run)
     path = reporter.options.folder / name
     with SaveAttempt(reporter.options.folder) as attempt:
@@ -95,14 +95,16 @@ def report_replayed_steps(reporter: Reporter, failure: StepsFailure, saved: Save
 def _describe(reporter: Reporter, error: BaseException, run: Record | Schedule, path: Path) -> BaseException:
     """Return the exception to raise.  A user's own one keeps its type and traceback, and gets the schedule and the commands as a note."""
     lines = []
+    report = None
     if isinstance(run, Record):
         heading = f"Schedule ({conditions_text(run, seed=False)})"
-        lines = explain_in_time(run, reporter.scenario).lines(heading, evidence=False, verbose=reporter.options.verbose)
+        report = explain_in_time(run, reporter.scenario)
+        lines = report.lines(heading, evidence=False, verbose=reporter.options.verbose)
         if isinstance(error, PropertyFailedError):
-            return reporter.make_error([*_list_reason_and_steps(run, error), *lines], path, run)
+            return reporter.make_error([*_list_reason_and_steps(run, error), *lines], path, run, report)
     elif run.actions:
         lines = ["Schedule:", *schedule_lines(run)]
-    error.add_note("\n".join([*lines, *reporter.list_commands(path)]))
+    error.add_note("\n".join([*lines, *reporter.list_commands(path, report)]))
     if not reporter.unsaved:
         reporter.options.notes.update(schedule=str(path), replay=reporter.options.replay_command(path))
     return error

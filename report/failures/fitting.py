@@ -9,9 +9,10 @@ from __future__ import annotations
 import re
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Sequence
-from itertools import accumulate, chain
+from itertools import accumulate, chain, takewhile
 
 from ...properties._secrets.masking import mask
+from ...sim.base.frames import is_program, select_frames
 from ..formatting import format_count
 
 __all__ = ["WIDTH", "abridge_line", "fit_lines", "fit_stacks", "note_omission", "wrap_line", "wrap_lines"]
@@ -100,13 +101,19 @@ def fit_lines(lines: Sequence[str], room: int, *, indent: int | None = None, few
 def fit_stacks(lines: Sequence[str], room: int, is_frame: Sequence[bool]) -> list[str]:
     """Return at most `room` rows of lines that include stacks.  A stack is a heading, followed by its frames from the innermost.
 
-    The first line is always kept.  Then come the first frame of each stack with its heading, the second frames, and all other lines.
+    The first line is always kept.  Then come the first frame of each stack with its heading, a frame of each package,
+    the second frames, and all other lines.
     """
     rows = [abridge_line(line) for line in lines]
     if sum(map(len, rows)) <= room:
         return list(chain.from_iterable(rows))
     headings = [place for place in range(1, len(lines) - 1) if is_frame[place + 1] and not is_frame[place]]
     groups = [(place, place + 1) for place in headings]
+    for heading in headings:
+        stack = takewhile(is_frame.__getitem__, range(heading + 1, len(lines)))
+        files = {place: lines[place].strip().removeprefix("at ").partition(":")[0] for place in stack}
+        program = [place for place, file in files.items() if is_program(file)]
+        groups += [(heading + 1, program[each]) for each in select_frames([files[place] for place in program])]
     groups += [(place + 1, place + 2) for place in headings if any(is_frame[place + 2 : place + 3])]
     groups += [(place, place) for place in range(len(lines)) if not is_frame[place] and place not in headings]
     groups += [(place - 1, place) for place in range(1, len(lines)) if is_frame[place] and is_frame[place - 1]]

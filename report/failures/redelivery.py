@@ -48,7 +48,7 @@ def redelivery_lines(report: Redelivery | None) -> list[str]:
         lines.append(f"    and {len(report.held) - _SHOWN:,} more")
     if report.passes_with is not None:
         return [*lines, f"They are only late: this schedule passes with `calm = {report.passes_with:g}` in the scenario."]
-    lines.append(f"The schedule still fails after a wait of {report.fails_with:,g} virtual seconds.  Longer waits were not checked.")
+    lines.append(f"The schedule still fails after a wait of {report.fails_with:,g} virtual seconds.")
     if report.lock:
         lines.append(f"Nothing releases {clean(report.lock, 100)}, which has no timeout.")
     return lines

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import partial
-from itertools import groupby
+from itertools import chain, groupby
 
 import msgspec
 
@@ -16,7 +16,7 @@ from ...sim.recording import is_error_row
 from ..formatting import clean, format_count, seconds
 from ..text import ScheduleRow, explain_process_names, list_run_rows
 from ..verdicts import columns, indent_lines, verdict_lines
-from .fitting import WIDTH, abridge_line, fit_lines, fit_stacks, note_omission, wrap_lines
+from .fitting import WIDTH, abridge_line, fit_lines, fit_stacks, note_omission, wrap_line, wrap_lines
 from .races import Interleaving, Interruption, RaceLine, RaceReport, race_report_lines
 from .tracebacks import find_own_frame, fold_tracebacks, read_crash_frames
 
@@ -31,6 +31,8 @@ _FRAME = "        at "
 _ERRORS = "error", "critical"
 _OUTPUT_ROWS = 3
 """The most rows for one line of output."""
+_CALL_ROWS = 4
+"""The most rows for one line of calls."""
 _LOGS = 500
 """How many of the last log lines are examined.  A printed traceback has one for each row."""
 
@@ -77,21 +79,39 @@ def _describe_exception(failure: Verdict, record: Record) -> list[str]:
 
 
 def fit_schedule(record: Record, room: int) -> list[str]:
-    """Return the schedule.  If it is too long, successive calls share a line, and then only the last faults are kept."""
+    """Return the schedule.  If it is too long, successive calls share a line, and then only the last faults are kept.
+
+    A fault is shown whole or not at all.  The last one may exceed `room`.
+    """
     rows, ending = list_run_rows(record)
     room -= len(ending)
     table = indent_lines(columns([row.cells for row in rows]))
     if len(table) <= room and all(len(line) <= WIDTH for line in table):
         return table + ending
-    groups = [[row] for row in rows] if len(rows) <= room else _group_calls(rows)
-    if len(groups) > room:
-        room = max(room - 1, 1)
-        kept = sorted(range(len(groups)), key=lambda place: groups[place][0].kind == "fault")[-room:]
-        groups = [groups[place] for place in sorted(kept)]
-        ending = [note_omission(len(rows) - sum(map(len, groups)), "more line"), *ending]
+    for groups in ([[row] for row in rows], _group_calls(rows)):
+        for most in (_CALL_ROWS, 1):
+            blocks = _format_groups(groups, most)
+            if sum(map(len, blocks)) <= room:
+                return [*chain.from_iterable(blocks), *ending]
+    kept: list[int] = []
+    for place in sorted(range(len(groups)), key=lambda place: (groups[place][0].kind == "fault", place), reverse=True):
+        room -= len(blocks[place])
+        if kept and room < 1:
+            break
+        kept.append(place)
+    if omitted := len(rows) - sum(len(groups[place]) for place in kept):
+        ending = [note_omission(omitted, "more line"), *ending]
+    return [line for place in sorted(kept) for line in blocks[place]] + ending
+
+
+def _format_groups(groups: Sequence[Sequence[ScheduleRow]], most: int) -> list[list[str]]:
+    """Return the lines of each group.  Only calls are cut, to `most` lines."""
     lines = indent_lines(columns([(group[0].cells[0], _describe_group(group)) for group in groups]))
-    times = max((len(group[0].cells[0]) for group in groups), default=0)
-    return fit_lines(lines, room, indent=times + 8, fewest=1) + ending
+    indent = max((len(group[0].cells[0]) for group in groups), default=0) + 8
+    return [
+        abridge_line(line, most, indent=indent) if group[0].kind == "call" else wrap_line(line, indent=indent)
+        for group, line in zip(groups, lines, strict=True)
+    ]
 
 
 def _group_calls(rows: Sequence[ScheduleRow]) -> list[list[ScheduleRow]]:

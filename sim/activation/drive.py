@@ -20,6 +20,7 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Any
 
 from ..engines import debugging
+from ..engines.spins import describe_loops
 from ..engines.watchdog import Alarm, NeverYieldsError, watchdog
 from ..interpose import current as running
 from ..trio_engine.batches import TaskTrap
@@ -145,5 +146,5 @@ class Drive:
         self._alarmed = True
         world = self._world
         if not world.stopped:
-            world.crash(alarm.machine, "NeverYields", watchdog.complaint(), alarm.where, ())
+            world.crash(alarm.machine, "NeverYields", watchdog.complaint(), alarm.where, (), advice=describe_loops(alarm.places))
             world.stopped = True

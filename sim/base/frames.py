@@ -9,7 +9,7 @@ from __future__ import annotations
 import inspect
 import os
 import traceback
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cache
 from itertools import takewhile
 from pathlib import Path
@@ -18,7 +18,15 @@ from typing import Any, TypeVar
 
 __all__ = ["ADVICE", "FOREIGN", "await_chain", "awaited_object", "defined_at", "innermost_location", "innermost_user_frame"]
 __all__ += ["is_checker", "is_installed", "is_program", "is_simulator", "list_frames", "locate_own_code", "locate_own_line"]
-__all__ += ["locate_program", "part_of_importlib", "strip_site_packages", "walk_frames", "walk_host_frames"]
+__all__ += [
+    "locate_program",
+    "name_package",
+    "part_of_importlib",
+    "select_frames",
+    "strip_site_packages",
+    "walk_frames",
+    "walk_host_frames",
+]
 
 ADVICE = "_killpoint_advice"
 """The attribute of an exception that holds advice for the crash report."""
@@ -66,6 +74,26 @@ def is_installed(filename: str) -> bool:
 def strip_site_packages(filename: str) -> str:
     """Return the path of an installed file below its `site-packages` or `dist-packages`, and any other name unchanged."""
     return filename.replace("/dist-packages/", "/site-packages/").rpartition("/site-packages/")[2]
+
+
+def name_package(filename: str) -> str:
+    """Return the top-level folder or file of an installed package, or "" for any other file."""
+    return strip_site_packages(filename).partition("/")[0] if is_installed(filename) else ""
+
+
+def select_frames(files: Sequence[str], most: int = 0) -> list[int]:
+    """Return the positions of the frames to show, given the files of a stack from the innermost frame.
+
+    The innermost frame of each package and of the user's code is always kept.  Further frames of the user's code follow, up to `most`
+    in all.  In a stack without the user's code, any frames follow.
+    """
+    packages = [name_package(file) for file in files]
+    kept = {packages.index(package) for package in packages}
+    own = [place for place, package in enumerate(packages) if not package]
+    for place in own or range(len(files)):
+        if len(kept) < most:
+            kept.add(place)
+    return sorted(kept)
 
 
 def is_checker(filename: str) -> bool:

@@ -7,8 +7,8 @@ from collections.abc import Iterator, Sequence
 from types import FrameType
 from typing import Any
 
-from ..base.frames import is_installed, is_program
-from .stacks import list_program_entries
+from ..base.frames import is_installed, is_program, select_frames
+from .stacks import StackEntry, list_program_entries
 from .variable_names import list_variables
 from .waits import FUTURES, IDLE, Wait
 
@@ -78,12 +78,10 @@ class WaitText:
         return lines
 
     def summarize(self, waits: Sequence[Wait], prefix: str = "") -> list[str]:
-        """Return one line for each wait, with the program's innermost frame and the user's own.  Equal waits share a line."""
+        """Return one line for each wait, with a frame of each package.  Equal waits share a line."""
         names: dict[str, list[str]] = {}
         for wait in waits:
-            entries = list_program_entries(reversed(wait.frames))
-            own = [entry for entry in entries if not is_installed(entry.frame.f_code.co_filename)]
-            places = " < ".join(dict.fromkeys(map(str, [*entries[:1], *own[:1]])))
+            places = " < ".join(map(str, _select_entries(wait)))
             if places:
                 names.setdefault(f"{self._describe_goal(wait)} at {places}", []).append(wait.name)
         lines = [f"{prefix}{_name_group(group)} {summary}" for summary, group in list(names.items())[:_STACKS]]
@@ -97,10 +95,8 @@ class WaitText:
             return ""
         if any(wait.waiter in other.blockers and _list_program_frames(other) for other in self._list_searched()):
             return ""
-        entries = list_program_entries(reversed(wait.frames))
-        own = [entry for entry in entries if not is_installed(entry.frame.f_code.co_filename)]
-        where = f" at {(own or entries)[0]}" if entries else ""
-        return f"{wait.goal.phrase}{where}"
+        places = " < ".join(map(str, _select_entries(wait)))
+        return f"{wait.goal.phrase} at {places}" if places else wait.goal.phrase
 
     def _describe_goal(self, wait: Wait) -> str:
         template = wait.goal.phrase + wait.note
@@ -178,15 +174,15 @@ def _is_in_packages(wait: Wait) -> bool:
     return all(is_installed(frame.f_code.co_filename) for frame in _list_program_frames(wait))
 
 
-def _describe_stack(wait: Wait) -> list[str]:
-    """Return the program's innermost frame and the user's own frames around it, each with its source line."""
+def _select_entries(wait: Wait, most: int = 0) -> list[StackEntry]:
     entries = list_program_entries(reversed(wait.frames))
-    callers = list(entries[1:])
-    own = [entry for entry in callers if not is_installed(entry.frame.f_code.co_filename)]
-    if own or not all(is_installed(entry.frame.f_code.co_filename) for entry in entries):
-        callers = own
+    return [entries[place] for place in select_frames([entry.frame.f_code.co_filename for entry in entries], most)]
+
+
+def _describe_stack(wait: Wait) -> list[str]:
+    """Return a frame of each package and the user's own frames, each with its source line."""
     lines = []
-    for entry in [*entries[:1], *callers][:_FRAMES]:
+    for entry in _select_entries(wait, _FRAMES):
         source = linecache.getline(entry.frame.f_code.co_filename, entry.line).strip()
         lines.append(f"    at {entry}: {source}" if source else f"    at {entry}")
     return lines

@@ -20,9 +20,10 @@ from _thread import get_ident
 from collections import deque
 from collections.abc import Callable, Iterator
 from functools import partial
+from types import CodeType
 from typing import TYPE_CHECKING, NamedTuple
 
-from ..base.frames import locate_program
+from ..base.frames import is_program, locate_program, walk_host_frames
 from ..cpython.thread_state import raise_in
 from . import driving as running
 
@@ -40,10 +41,11 @@ class NeverYieldsError(BaseException):
 
 
 class Alarm(NamedTuple):
-    """The host that the watchdog interrupted, and its source location."""
+    """The host that the watchdog interrupted, its source location, and the program's lines on its stack."""
 
     machine: EngineHost
     where: str
+    places: list[tuple[CodeType, int]]
 
 
 def call_and_interrupt(call: Callable[[], None]) -> None:
@@ -106,7 +108,7 @@ class _Watch:
             return False
         self.stuck += seconds
         if self.stuck >= limit:
-            self.alarm = self.alarm or Alarm(machine, _user_location(self.thread))
+            self.alarm = self.alarm or Alarm(machine, _user_location(self.thread), _list_places(self.thread))
         return self.stuck >= limit
 
 
@@ -216,6 +218,11 @@ def _limit() -> float:
         return float(os.environ.get("KILLPOINT_WATCHDOG", "10"))
     except ValueError:
         return 10.0
+
+
+def _list_places(thread: int) -> list[tuple[CodeType, int]]:
+    frames = walk_host_frames(sys._current_frames().get(thread))
+    return [(frame.f_code, frame.f_lineno or 0) for frame in frames if is_program(frame.f_code.co_filename)]
 
 
 def _user_location(thread: int) -> str:

@@ -20,6 +20,7 @@ import trio
 
 from ...properties._secrets.masking import note_variable
 from ..base.doubts import Doubt
+from ..base.error_replies import KEPT_BYTES, ErrorReply
 from ..base.frames import ADVICE
 from ..base.outcomes import Failed, Unknown
 from .redirects import find_answer, find_redirect_doubt, is_relocation
@@ -64,6 +65,7 @@ class HttpCalls:
         sent: The requests that may have reached a server.
         doubts: The warning for each write, by method and URL, whose latest attempt got a suspicious redirect.
         unfollowed: The redirects that asked for a write to be sent elsewhere, until the operation sends it again.
+        error_reply: The latest reply, if it has an error status and a body.
     """
 
     name: str = ""
@@ -73,6 +75,7 @@ class HttpCalls:
     sent: list[_Exchange] = field(default_factory=list)
     doubts: dict[str, Doubt] = field(default_factory=dict)
     unfollowed: list[httpx.Response] = field(default_factory=list)
+    error_reply: ErrorReply | None = None
 
     def describe_possible_effect(self) -> str | None:
         """Return a clause that explains why the operation may have had an effect although it raised `Failed`, or None."""
@@ -316,6 +319,9 @@ class _Exchange:
 
         label = f"{self._method} {self._url}"
         answer = find_answer(response)
+        self._calls.error_reply = None
+        if response.is_error and response.content:
+            self._calls.error_reply = ErrorReply(response.status_code, response.content[:KEPT_BYTES])
         if self.is_write:
             self._check_write(label, answer, response)
         is_expected = response.is_success or response.has_redirect_location

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Sequence
 from pathlib import PurePath
 from typing import NamedTuple
 
-from ..base.frames import is_installed, is_program
+from ..base.frames import is_installed, is_program, select_frames
 
 __all__ = ["Frame", "describe_threads", "describe_wait", "is_dump", "list_sites", "parse_dump"]
 
@@ -80,15 +80,19 @@ def describe_wait(frames: Sequence[Frame], locked: str) -> tuple[str, ...]:
     """
     goal = _find_goal(frames[0], locked)
     selected = _select_frames(frames)
+    program = [frame for frame in frames if is_program(frame.file)] or frames[:1]
+    files = [frame.file for frame in program]
     if goal == _IDLE:
         return (f"is idle in {frames[0].function}, at {selected[0].file}:{selected[0].line} in {selected[0].function}",)
     if not goal:
         goal = f"waits in {frames[0].function}"
         if is_installed(selected[0].file):  # a framework that runs none of the user's code is usually idle
-            return (f"{goal}, at {selected[0].file}:{selected[0].line}",)
+            places = " < ".join(f"{program[place].file}:{program[place].line}" for place in select_frames(files))
+            return (f"{goal}, at {places}",)
     # The caller of a lock's method shows which object owns the lock, such as a queue.
     library = frames[: min(frames.index(selected[0]), 2)]
-    return goal, *(f"    at {frame}" for frame in [*library, *selected[:_SHOWN_FRAMES]])
+    callers = [program[place] for place in select_frames(files, _SHOWN_FRAMES) if program[place] not in library]
+    return goal, *(f"    at {frame}" for frame in [*library, *callers])
 
 
 def describe_threads(host: str, waits: Iterable[tuple[str, tuple[str, ...]]]) -> list[str]:

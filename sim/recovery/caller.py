@@ -9,6 +9,7 @@ from math import ceil
 from typing import NamedTuple, Protocol
 
 from ...properties.history import FAIL, INFO, OK, Complete, Event, Outcome, Value, render
+from ..base.error_replies import ErrorReply
 from ..base.thread_observer import observe_threads
 from ..engines.debugging import ignoring_breakpoints
 from ..scenario.unique_values import count_unused, renew_unique
@@ -53,6 +54,11 @@ class Result(NamedTuple):
     has_reply: bool = False
     is_instant: bool = False
     end: Complete | None = None
+    error_reply: ErrorReply | None = None
+
+    def describe_reply(self) -> list[str]:
+        """Return a line of evidence if the call got an HTTP error with a body."""
+        return [] if self.error_reply is None else [self.error_reply.describe(self.probe.operation)]
 
     @property
     def is_success(self) -> bool:
@@ -111,7 +117,8 @@ class Caller:
             state = self.clients.states[client]
             if state.open is None and (end := state.ended) is not None:
                 del self._open[client]
-                results.append(Result(probe, end.outcome, end.error or "", state.has_reply, end.time == began, end))
+                reply = self.clients.error_replies.get(end.operation)
+                results.append(Result(probe, end.outcome, end.error or "", state.has_reply, end.time == began, end, reply))
         return results
 
     def call(self, *probes: Probe) -> list[Result]:

@@ -259,7 +259,7 @@ class HangCheck:
         else:
             advice = _advise_declaration(results[0], stall.overtime[-1].start if stall.overtime else None)
         calls = [call for call in self._probes.calls if last.is_dead or self._probes.copy(call).identity == results[0].probe.identity]
-        return self._fail("no-recovery", problem, [*errors, advice, *stall.symptoms], calls)
+        return self._fail("no-recovery", problem, [errors[0], *results[0].describe_reply(), *errors[1:], advice, *stall.symptoms], calls)
 
     def _check_keys(self, missing: Sequence[Value]) -> Verdict | Doubt | None:
         """Return an invalid verdict if a key stays unreadable, although it is readable after the same calls without faults."""
@@ -287,7 +287,7 @@ class HangCheck:
             return _doubt_clients(error)
         advice = "the key is readable after the same calls without faults" if still_failed else _advise_deadline(deadline + longer)
         calls = [call for call in self._probes.calls if key in self._probes.copy(call).arguments.values()]
-        return self._fail("unreadable-key", problem, [error, advice, *lines], calls)
+        return self._fail("unreadable-key", problem, [error, *failed.describe_reply(), advice, *lines], calls)
 
     # -- results ----------------------------------------------------------------------------------
 
@@ -344,6 +344,8 @@ def _advise_deadline(seconds: float) -> str:
 
 def _advise_declaration(result: Result, tried: float | None) -> str:
     longer = "" if tried is None else f"a `recovery_time` of {tried:,.0f} s fails too; "
+    if result.outcome is FAIL and result.is_answered:
+        return f"{longer}the call works without faults; if this refusal can be right for ever, add an operation that still succeeds"
     if result.has_reply:
         return f"{longer}the call works without faults; if this reply can be right, let the operation return or raise `Failed`"
     return f"{longer}the call works without faults; if it may block for ever, declare `may_block`"

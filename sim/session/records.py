@@ -69,6 +69,7 @@ class RecordBuilder:
             judged=verdicts.judged,
             loads=loads,
             errors=world.errors.summarize(),
+            error_replies=dict(self._clients.error_replies),
             pinned=pinned,
             read_back=tuple(self._recovery.read_back_ids),
             doubts=tuple(log.doubts.values()),

@@ -8,6 +8,7 @@ from functools import partial
 from typing import NamedTuple
 
 from ...properties.history import FAIL, INFO, OK, Complete, Invoke, Outcome, Value
+from ..base.error_replies import ErrorReply
 from ..base.frames import defined_at
 from ..engines.engine import Waiter
 from ..http.client import HttpCalls
@@ -64,6 +65,7 @@ class Clients:
         first_success: The end of the first call for which another host reported success.
         last_success: The end of the latest such call.
         refused: The ids of the calls that another host has refused.
+        error_replies: The HTTP error of each unsuccessful call that got one, by its id.
         overdue: The first call that had to end by itself, and did not.
         listeners: Each gets the client's name and the outcome of every call that ends.
     """
@@ -80,6 +82,7 @@ class Clients:
         self.first_success: Complete | None = None
         self.last_success: Complete | None = None
         self.refused: set[int] = set()
+        self.error_replies: dict[int, ErrorReply] = {}
         self.overdue: Overdue | None = None
         self.listeners: list[Callable[[str, Outcome], None]] = []
 
@@ -205,6 +208,8 @@ class Clients:
                 return
             if ended[2] == "timed out" and handle is not None and (sender := handle.find_unread_sender(invoke.time)):
                 ended = INFO, None, f"timed out with an unread message from {sender}; answer a request with message.reply(), not send()"
+            if calls.error_reply is not None and ended[0] is not OK:
+                self.error_replies[invoke.operation] = calls.error_reply
             for doubt in calls.doubts.values():
                 self._world.event_log.add_doubt(doubt)
             if not self._finish_call(client, spec, invoke, *revise_outcome(ended, calls)):

@@ -1,0 +1,142 @@
+"""A report shows the frames, loops and replies that lead on, and ends with questions that run as they are printed."""
+
+import shlex
+import subprocess
+import sys
+from pathlib import Path
+from wsgiref.simple_server import make_server
+
+import pytest
+import trio
+from msgspec.structs import replace
+
+from killpoint import Failed, Scenario, faults, operation
+from killpoint.explore.explain.failure import explain_failure
+from killpoint.report.failures.fitting import fit_stacks
+from killpoint.report.failures.sections import fit_schedule
+from killpoint.sim.base.error_replies import ErrorReply
+from killpoint.sim.engines.watchdog import watchdog
+from killpoint.sim.processes.stacks import Frame, describe_wait
+from killpoint.sim.schedule import Call, Inject, Schedule
+from killpoint.sim.session import run
+
+
+def report(scenario, *actions):
+    record = run(Schedule(scenario="test", seed=1, actions=actions), scenario)
+    return " ".join(" ".join(explain_failure(record, scenario).lines("Schedule")).split())
+
+
+def test_a_short_stack_keeps_a_frame_of_each_package():
+    files = ["/site-packages/net/a.py"] * 8 + ["/site-packages/pool/a.py"] * 8 + ["/app/main.py"] * 8
+    lines = ["reason", *describe_wait([Frame(file, line, "f") for line, file in enumerate(files)], "")]
+    rows = fit_stacks(lines, 6, [line.startswith(" ") for line in lines])
+    assert [row.split()[1] for row in rows[2:5]] == ["/site-packages/net/a.py:0", "/site-packages/pool/a.py:8", "/app/main.py:16"]
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("library", [trio, None])
+def test_a_spin_shows_the_loop_in_the_caller(library, monkeypatch):
+    async def pause():
+        if library is not None:
+            await library.sleep(0)
+
+    async def poll(host):
+        while host.name != "ready":
+            await pause()
+
+    class Spinning(Scenario):
+        hosts = {"web": poll}  # noqa: RUF012
+        run_for = 1.0
+
+    if library is None:
+        monkeypatch.setattr(watchdog, "limit", 0.3)
+    record = run(Schedule(scenario="test", seed=1), Spinning)
+    assert "in the loop `while host.name != 'ready'`" in record.failure.evidence.lines[-1]
+
+
+def serve(host):
+    def answer(_environ, respond):
+        respond("200 OK" if host.incarnation == 1 else "503 Unavailable", [])
+        return [b'{"cause": "pool closed\x1b[2J",\n "password": "x7Kq92mZp4Lw"}']
+
+    make_server("", 80, answer).serve_forever(poll_interval=100)
+
+
+class Shop(Scenario):
+    hosts = {"web": serve}  # noqa: RUF012
+    tolerates = 1
+    recovery_time = 5
+
+    @operation()
+    def order(self, client):
+        if client.http.post("http://web/", accept=503).is_error:
+            raise Failed("refused")
+
+
+ACTIONS = Call(0.1, "c1", "order", {}), Inject(0.3, faults.Kill("web", duration=0.1)), Call(0.6, "c1", "order", {})
+
+
+@pytest.mark.medium
+def test_a_refused_call_shows_its_body_once_and_gets_advice_that_fits():
+    text = report(Shop, *ACTIONS)
+    assert text.count('order got status 503: {"cause": "pool closed') == 1
+    for unwanted in ("x7Kq92", "\x1b", "raise `Failed`"):
+        assert unwanted not in text
+
+
+def test_a_long_body_keeps_its_start():
+    line = ErrorReply(500, b"first \xff" + b" word" * 300).describe("get")
+    assert line.startswith("get got status 500: first")
+    assert len(line) < 200
+
+
+@pytest.mark.medium
+def test_a_fault_is_shown_whole_in_any_room():
+    record = run(Schedule(scenario="test", seed=1, actions=ACTIONS), Shop)
+    detail = " ".join(f"word{number}" for number in range(40))
+    record = replace(record, strikes=(replace(record.strikes[0], detail=detail),))
+    for room in range(1, 12):
+        assert detail in " ".join(" ".join(fit_schedule(record, room)).split())
+
+
+PROGRAM = """
+import time
+
+def divide(host):
+    time.sleep(0.5)
+    return 1 / 0
+
+if __name__ == "__main__":
+    divide(None)
+
+from killpoint import Scenario, app
+
+class Broken(Scenario):
+    hosts = {"web": %s}
+    run_for = 1.0
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.smoke
+@pytest.mark.parametrize(
+    ("program", "expected"),
+    [
+        ("divide", ["lines", "calls"]),
+        ("app('broken.py', process=True)", ["errors", "calls"]),
+        ("app('false', process=True)", ["errors", "traffic"]),
+    ],
+)
+def test_the_printed_questions_run(program, expected, tmp_path: Path):
+    def call(*words):
+        return subprocess.run([sys.executable, "-m", *words], cwd=tmp_path, capture_output=True, text=True, check=False)
+
+    (tmp_path / "broken.py").write_text(PROGRAM % program)
+    (tmp_path / "it's $a.json").write_text('{"format": "killpoint.schedule/1", "scenario": "broken.py:Broken", "seed": 1, "actions": []}')
+    text = call("killpoint", "run", "it's $a.json").stdout
+    assert "no story" not in text
+    commands = [shlex.split(line.removeprefix("Ask:")) for line in text.splitlines()[-len(expected) :]]
+    assert [words[3] for words in commands] == expected
+    for words in commands:
+        answer = call(*words)
+        assert answer.returncode == 0, answer.stderr
