@@ -345,8 +345,8 @@ class World:
         busiest = max(self.machines.values(), key=lambda machine: (machine.sends + machine.wake_ticket, machine.name))
         where = busiest.engine.where() if busiest.engine is not None else ""
         message = f"the run was ended after {MAX_EVENTS:,} events, the limit for one run; {busiest.name} sent and slept most"
-        stacks = busiest.engine.list_stacks() if busiest.engine is not None else []
-        self.crash(busiest, "Flood", message, where, (), advice=describe_busy_loops(stacks, where))
+        waits = busiest.engine.list_waits() if busiest.engine is not None else []
+        self.crash(busiest, "Flood", message, where, (), advice=describe_busy_loops(waits, where))
         self.stopped = True
 
     def look_at(self, time: float, look: Callable[[], None]) -> None:
@@ -558,7 +558,7 @@ class World:
         cause = unwrap_group(error.__cause__ or error)
         if isinstance(error, LivelockError):
             where = engine.where()
-            self.crash(machine, "LivelockError", str(error), where, (), advice=describe_busy_loops(engine.list_stacks(), where))
+            self.crash(machine, "LivelockError", str(error), where, (), advice=describe_busy_loops(engine.list_waits(), where))
         elif not self.drive.check():
             # Ctrl-C and the watchdog come from outside the simulation.  Only a simulated SIGINT belongs to the program.
             if isinstance(cause, KeyboardInterrupt | NeverYieldsError) and not isinstance(cause, HostInterrupt):

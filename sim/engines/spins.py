@@ -8,7 +8,8 @@ import warnings
 from collections.abc import Iterable
 from types import CodeType
 
-from .task_stack import TaskStack
+from .stacks import list_program_entries
+from .waits import Wait
 
 __all__ = ["describe_busy_loops", "describe_loops"]
 
@@ -27,12 +28,15 @@ def describe_loops(places: Iterable[tuple[CodeType, int]]) -> str:
     return "; ".join(parts)
 
 
-def describe_busy_loops(stacks: Iterable[TaskStack], where: str) -> str:
-    """Return `describe_loops` for the tasks and threads that are at `where`, which is the result of `Engine.where`."""
+def describe_busy_loops(waits: Iterable[Wait], where: str) -> str:
+    """Return `describe_loops` for the asyncio tasks that only yield, and for the waiters at `where`, as in `Engine.where`."""
     busy = []
-    for stack in stacks:
-        places = [(entry.frame.f_code, entry.line) for entry in reversed(stack.entries)]
-        if any(where == f"{code.co_filename}:{line} in {code.co_name}" for code, line in places[:1]):
+    for wait in waits:
+        places = [(entry.frame.f_code, entry.line) for entry in list_program_entries(reversed(wait.frames))]
+        if not places:
+            continue
+        code, line = places[0]
+        if wait.frames[-1].f_code.co_name == "__sleep0" or where == f"{code.co_filename}:{line} in {code.co_name}":
             busy += places
     return describe_loops(busy)
 

@@ -1,5 +1,6 @@
 """A report shows the frames, loops and replies that lead on, and ends with questions that run as they are printed."""
 
+import asyncio
 import shlex
 import subprocess
 import sys
@@ -34,7 +35,7 @@ def test_a_short_stack_keeps_a_frame_of_each_package():
 
 
 @pytest.mark.medium
-@pytest.mark.parametrize("library", [trio, None])
+@pytest.mark.parametrize("library", [trio, asyncio, None])
 def test_a_spin_shows_the_loop_in_the_caller(library, monkeypatch):
     async def pause():
         if library is not None:
@@ -46,8 +47,10 @@ def test_a_spin_shows_the_loop_in_the_caller(library, monkeypatch):
 
     class Spinning(Scenario):
         hosts = {"web": poll}  # noqa: RUF012
-        run_for = 1.0
+        loop = (library or trio).__name__
+        run_for = 1000.0
 
+    monkeypatch.setattr("killpoint.sim.world.MAX_EVENTS", 100)
     if library is None:
         monkeypatch.setattr(watchdog, "limit", 0.3)
     record = run(Schedule(scenario="test", seed=1), Spinning)
