@@ -155,7 +155,7 @@ def describe_replay(record: Record | None, digest: str | None, signature: tuple[
     if record.digest == digest:
         return "The replay was the identical run."
     if record.failure is None:
-        result = "no property failed (recovery from hangs was not probed)"
+        result = "no property failed"
     elif record.failure.signature == signature:
         result = "the same failure occurred"
     else:

@@ -66,6 +66,7 @@ class EventLog:
         self._escapes: set[tuple[str, int, str]] = set()
         self.index = 0
         self.trace: list[TraceEvent] | None = [] if trace else None
+        self.probe_trace: list[TraceEvent] | None = None
         self.history: list[Event] = []
         self.logs: list[LogLine] = []
         self.written = b""
@@ -115,6 +116,10 @@ class EventLog:
         """Copy the trace so far to `trace`, and call its `append` with each further event."""
         trace.extend(self.trace or ())
         self.trace = trace
+
+    def trace_probes_to(self, trace: list[TraceEvent]) -> None:
+        """Append the events of the recovery probes to `trace`.  They come after the record, whose trace lacks them."""
+        self.probe_trace = trace
 
     def record(self, event: Event, left: Sequence[tuple[int, Monitor]] | None = None) -> None:
         """Append an event to the history and feed it to the monitors until one reports a violation.

@@ -161,7 +161,7 @@ class Caller:
         """Drive a finished run without monitors, trace or debugger.  Yield the list that takes the place of its history."""
         world, log = self.world, self.world.event_log
         history, ended = log.history, world.now
-        log.history, log.monitors, log.trace = [], [], None
+        log.history, log.monitors, log.trace = [], [], log.probe_trace
         try:
             with observe_threads(None), ignoring_breakpoints(), world.drive:
                 self.await_idle(*self.clients.states)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from ....report.answers.traffic import read_traffic
 from ....report.run_secrets import note_run_secrets
 from ....sim.engines.debugging import ignoring_breakpoints
+from ....sim.recording.trace import TraceEvent
 from ....sim.rerun import Observer, rerun
 from ....sim.scenario import Scenario
 from ....sim.schedule import Schedule
@@ -16,11 +17,13 @@ __all__ = ["answer_traffic"]
 
 class _Links(Observer):
     def __init__(self, question: Question) -> None:
+        self.probes: list[TraceEvent] = []
         self._question = question
         self._hosts = (*question.subjects, *filter(None, [question.host]))
 
     def begin(self, world: World) -> None:
         world.network.trace_uncut(self._includes)
+        world.event_log.trace_probes_to(self.probes)
 
     def _includes(self, sender: str, receiver: str) -> bool:
         return self._hosts in ((), (sender,), (receiver,), (sender, receiver), (receiver, sender))
@@ -35,7 +38,8 @@ def answer_traffic(question: Question, schedule: Schedule, scenario: type[Scenar
     """List what was sent in the question's period, with the deaths, restarts and pauses of its hosts."""
     links = _Links(question)
     with ignoring_breakpoints():
-        record = rerun(schedule, scenario, links, check_hangs=False)
+        record = rerun(schedule, scenario, links)
     note_run_secrets(record)
-    rows, omitted = read_traffic(record.trace or (), links.covers, question.limit, full=question.full)
-    return Answer(tuple(rows), record, omitted)
+    rows, omitted = read_traffic([*(record.trace or ()), *links.probes], links.covers, question.limit, full=question.full)
+    notes = (f"After {record.ended:.6f} s, Killpoint probed whether the system had recovered.",) if links.probes else ()
+    return Answer(tuple(rows), record, omitted, notes)
