@@ -10,7 +10,7 @@ from ...report.failures.sections import has_stacks
 from ...report.failures.story import Story
 from ...report.failures.tracebacks import find_own_frame, read_crash_frames
 from ...sim.base.frames import is_program
-from ...sim.processes.program import find_process_hosts
+from ...sim.processes import find_process_hosts
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 
