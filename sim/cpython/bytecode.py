@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from .opcodes import ENDS, JUMPS, can_switch_after, line_of, name_of
 
-__all__ = ["Instruction", "describe_code", "is_yield", "list_code_parts"]
+__all__ = ["Instruction", "describe_code", "find_start", "is_return", "is_unwinding", "is_yield", "list_code_parts"]
 
 _SILENT = frozenset(
     {"RESUME", "SEND", "END_SEND", "YIELD_VALUE", "JUMP_BACKWARD_NO_INTERRUPT", "CLEANUP_THROW", "RETURN_GENERATOR", "POP_TOP", "NOP"}
@@ -68,6 +68,21 @@ def describe_code(code: CodeType) -> dict[int, Instruction]:
         described[offset] = Instruction(name, each.arg or 0, symbol, line, top, visible, switches, each.positions)
         prefix = None
     return described
+
+
+def find_start(code: CodeType) -> int:
+    """Return the offset at which a call starts.  A generator or coroutine resumes at a later one."""
+    return 2 * code.co_code[::2].find(dis.opmap["RESUME"])
+
+
+def is_return(code: CodeType, offset: int) -> bool:
+    """Return True if a frame that is left at this offset returns a value."""
+    return dis.opname[code.co_code[offset]] in ("RETURN_VALUE", "RETURN_CONST")
+
+
+def is_unwinding(code: CodeType, offset: int) -> bool:
+    """Return True at an instruction that gets an exception before `sys.exception` shows it."""
+    return dis.opname[code.co_code[offset]] in ("PUSH_EXC_INFO", "CLEANUP_THROW", "END_ASYNC_FOR", "RERAISE", "SWAP")
 
 
 def is_yield(code: CodeType, offset: int) -> bool:

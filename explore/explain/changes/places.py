@@ -80,6 +80,12 @@ class Place(NamedTuple):
     name: str
     value: object
 
+    def describe(self, code: CodeType) -> str:
+        """Return the variable's name in every incarnation, such as `Server.log`.  `code` is the function that uses it."""
+        if self.kind == "attribute":
+            return f"{get_type_name(type(self.owner))}.{self.name}"
+        return f"{self.name} in {code.co_name}" if self.kind == "local" else self.name
+
     def assign(self, value: object) -> None:
         """Change the variable.  A local can only be changed from a trace function."""
         if self.kind == "attribute":

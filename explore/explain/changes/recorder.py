@@ -365,6 +365,8 @@ class ChangeRecorder(Observer):
         if call is None or call.function.code is not frame.f_code:  # the slots of another function must never be read
             call = self._add_call(frame)
         statement = call.function.statements.get(frame.f_lineno)
+        if statement is not None and not statement.is_plain:
+            statement = None
         if statement is not call.statement:
             self._finish(frame, call, frame.f_lineno)
             call.statement = statement

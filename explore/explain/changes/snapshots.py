@@ -36,8 +36,8 @@ _SCALARS = frozenset(map(id, (type(None), bool, int, float, str, bytes)))
 _CONTAINERS: tuple[Any, ...] = dict, list, tuple, set, frozenset, deque, *FROZEN_DICTS
 DRIVERS = "redis|valkey|psycopg|psycopg2|asyncpg|pg8000|celery|kombu|vine|httpx|httpcore|h11|requests|urllib3"
 """The packages whose traffic is decoded.  Their variables add only buffers, handshakes and passwords."""
-_RUNTIME = sys.stdlib_module_names - {"types", "argparse"} | {"trio", "anyio", "killpoint", *DRIVERS.split("|")}
-_BRACKETS = {"list": "[]", "deque": "[]", "tuple": "()", "object": "()"}
+_RUNTIME = sys.stdlib_module_names - {"types", "argparse"} | {"trio", "anyio", "killpoint"}
+_BRACKETS = {"list": "[]", "deque": "[]", "tuple": "()", "object": "()", "error": "()"}
 
 
 class Node(NamedTuple):
@@ -205,7 +205,7 @@ def list_leaves(snapshot: object, *, keys: bool = True) -> Iterator[object]:
 def format_snapshot(snapshot: object, limit: int = 70) -> str:
     """Format a copy as one printable line of at most `limit` characters."""
     if isinstance(snapshot, float):
-        return repr(round(snapshot, 3))
+        return repr(snapshot if limit > _LONGEST_TEXT else round(snapshot, 3))
     if isinstance(snapshot, str | bytes):
         return short(repr(_mask_text(snapshot[: limit + LONGEST_SECRET])[:limit]), limit)
     if isinstance(snapshot, int) and snapshot.bit_length() > _LONGEST_TEXT:

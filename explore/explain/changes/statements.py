@@ -20,6 +20,7 @@ _MUTATING_FUNCTIONS = frozenset(
     {"heappop", "heappush", "heapify", "heappushpop", "heapreplace", "shuffle", "insort", "insort_left", "insort_right"}
 )
 _SIMPLE = ast.Assign, ast.AugAssign, ast.AnnAssign, ast.Delete, ast.Expr, ast.Return, ast.Assert
+_HEADERS = "test", "target", "iter", "type", "subject"
 _BLOCKS = "body", "orelse", "finalbody", "handlers", "cases"
 
 
@@ -39,16 +40,24 @@ class _Function:
 
 
 class Statement:
-    """A simple statement, or the condition of an `if`.  `body` has the lines that run if that condition holds."""
+    """A simple statement, or the header of a block.  `body` has the lines that run if an `if` holds or an `except` matches."""
 
-    def __init__(self, node: ast.stmt, function: _Function) -> None:
-        self._node = node.test if isinstance(node, ast.If) else node
+    def __init__(self, node: Any, function: _Function) -> None:
+        self._node = node
+        self.last_line: int = node.end_lineno
+        if hasattr(node, "body") or isinstance(node, ast.Match):
+            parts = [part for name in _HEADERS if (part := getattr(node, name, None))]
+            parts += [part for item in getattr(node, "items", ()) for part in ast.iter_child_nodes(item)]
+            self._node = parts[0] if len(parts) == 1 else ast.Tuple(parts, ast.Load())
+            self.last_line = max((part.end_lineno for part in parts), default=node.lineno)
+        self.is_plain = isinstance(node, (*_SIMPLE, ast.If))
+        self.is_handler = isinstance(node, ast.ExceptHandler)
+        self.is_with = isinstance(node, ast.With | ast.AsyncWith)
         self.function = function
         self.line = node.lineno
-        self.last_line = self._node.end_lineno or node.lineno
         self.returns = isinstance(node, ast.Return) and node.value is not None
         self.body = range(0)
-        if isinstance(node, ast.If) and node.body[0].lineno > self.last_line:
+        if isinstance(node, ast.If | ast.ExceptHandler) and node.body[0].lineno > self.last_line:
             self.body = range(node.body[0].lineno, (node.body[-1].end_lineno or 0) + 1)
 
     @cached_property
@@ -74,6 +83,11 @@ class Statement:
         """Whether it compares two computed values.  A test against a constant usually only dispatches."""
         comparisons = [node for node in ast.walk(self._node) if isinstance(node, ast.Compare)]
         return any(not isinstance(node.comparators[0], ast.Constant) for node in comparisons)
+
+    def find_holders(self, attribute: str) -> list[Path]:
+        """Return the containers in whose items it mentions an attribute, such as `peers` for `peers[name].term`."""
+        paths = [_find_path(node) for node in ast.walk(self._node) if isinstance(node, ast.Attribute) and node.attr == attribute]
+        return [path for path, is_whole in paths if not is_whole and path in self.targets]
 
     @cached_property
     def operands(self) -> tuple[Path, ...]:
@@ -131,10 +145,11 @@ def _add_statements(node: Any, function: _Function, index: dict[int, Statement],
         function, in_loop = _Function(), False
     elif isinstance(node, ast.While | ast.For | ast.AsyncFor):
         function.has_loop = in_loop = True
-    elif isinstance(node, (*_SIMPLE, ast.If)):
+    if isinstance(node, ast.stmt | ast.ExceptHandler):
         statement = Statement(node, function)
-        index.update(dict.fromkeys(range(statement.line, statement.last_line + 1), statement))
-        if not in_loop:
+        if statement.line not in index or not index[statement.line].is_handler:
+            index.update(dict.fromkeys(range(statement.line, statement.last_line + 1), statement))
+        if statement.is_plain and not in_loop:
             function.outside_loops.append(statement)
     for block in _BLOCKS:
         for child in getattr(node, block, ()):

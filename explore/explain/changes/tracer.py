@@ -1,0 +1,267 @@
+"""Trace the hosts' functions in one run, number their calls, and pass the events to a listener.
+
+The numbers do not depend on the listener.  A coroutine or generator is one call from its start to its end.  Nothing here refers to a frame
+or a value of the program, because that would delay finalizers.
+"""
+
+from __future__ import annotations
+
+import inspect
+import linecache
+import sys
+from builtins import id  # noqa: A004  # the replacement for hosts is slower
+from functools import cached_property
+from types import CodeType, FrameType, TracebackType
+from typing import Any
+
+from ....properties._secrets.masking import note_variable
+from ....properties._secrets.secret_patterns import find_in_value
+from ....report.failures.story import SourceLine
+from ....sim.base.frames import is_installed
+from ....sim.cpython.bytecode import find_start, is_return, is_yield
+from ....sim.record import DEATHS, Record
+from ....sim.recording.trace import TraceEvent
+from ....sim.rerun import Observer
+from ....sim.scenario import Scenario
+from ....sim.schedule import Schedule
+from ....sim.world import World
+from ..races.files import is_observed
+from ..races.instructions import trace_all_threads
+from ..recording import observe_run
+from .identities import CREATING_FILES, Identities
+from .places import Layouts, Scope
+from .statements import Statement, index_statements
+
+__all__ = ["Call", "Function", "Listener", "Tracer"]
+
+_WORLD = vars(sys.modules[World.__module__])
+
+
+class Function:
+    """A traced function, or the code of a module."""
+
+    def __init__(self, code: CodeType, layouts: Layouts) -> None:
+        self.code = code
+        self.name = code.co_qualname.replace(".<locals>", "")
+        self.scope = Scope(code, layouts)
+        self.start = find_start(code)
+        self.is_import = code.co_name == "<module>" and is_installed(code.co_filename)
+        starred = (code.co_flags & (inspect.CO_VARARGS | inspect.CO_VARKEYWORDS)).bit_count()
+        self.parameters = code.co_varnames[: code.co_argcount + code.co_kwonlyargcount + starred]
+        self.secrets = [name for name in self.parameters if find_in_value(name, "any-text")]
+        self.may_meet_object = self.parameters[:1] == ("self",)
+
+    @cached_property
+    def statements(self) -> dict[int, Statement]:
+        """The statement on each line of the file."""
+        linecache.checkcache(self.code.co_filename)
+        return index_statements("".join(linecache.getlines(self.code.co_filename)))
+
+    def locate(self, line: int) -> SourceLine:
+        """Return one of the function's lines."""
+        return SourceLine(self.code.co_filename, line, self.code.co_name)
+
+
+class Call:
+    """A running call.  The listener owns `state`, and sets `wants_lines` at the start or at an exception."""
+
+    state: Any = None
+    wants_lines = False
+    thrown: dict[int, int] | None = None
+    """The line of each suspension into which an exception was thrown, by its offset."""
+
+    def __init__(self, function: Function, number: int, parent: Call | None, host: str, time: float) -> None:
+        self.function = function
+        self.number = number
+        self.parent = parent
+        self.host = host
+        self.time = time
+
+
+class Listener:
+    """The receiver of a tracer's events.  It must not keep frames or values, or run the program's code."""
+
+    def enter(self, frame: FrameType, call: Call) -> None:
+        """Look at a call that starts."""
+
+    def step(self, frame: FrameType, call: Call) -> None:
+        """Look at a line before it runs."""
+
+    def fail(self, frame: FrameType, call: Call, error: BaseException, link: TracebackType | None) -> None:
+        """Look at an exception that has reached a call."""
+
+    def leave(self, frame: FrameType, call: Call, result: object, *, raised: bool) -> None:
+        """Look at a call that ends."""
+
+    def event(self, event: TraceEvent) -> None:
+        """Look at an event of the trace."""
+
+
+class Tracer(Observer):
+    """Traces one run.  `calls` has the running calls, and `functions` the code seen so far, both by address."""
+
+    def __init__(self, *, packages: bool = True, probes: bool = True) -> None:
+        self.world: Any = None
+        self.layouts = Layouts()
+        self.identities = Identities()
+        self.calls: dict[int, Call] = {}
+        self.functions: dict[int, Function] = {}
+        self.is_over = False
+        self.overflowed_at: float | None = None
+        self._packages = packages
+        self._probes = probes
+        self._has_ended = False
+        self._count = 0
+        self._skipped: set[object] = set()
+        self._error: Exception | None = None
+
+    def run(self, listener: Listener, schedule: Schedule, scenario: type[Scenario], *, check_hangs: bool) -> Record | None:
+        """Run a schedule.  Return None if the scenario's own code fails."""
+        skipped = self._skipped
+
+        def start(frame: FrameType, _event: str, _argument: object) -> Any:
+            # This runs for every call in the simulator.  Reading a frame's code would be slower, because that calls the audit hook.
+            if frame.f_globals.get("__file__") in skipped:
+                return None
+            try:
+                return self._enter(frame)
+            except Exception as error:  # noqa: BLE001
+                self._give_up(error)
+                return None
+
+        self._listener, self._start = listener, start
+        record = observe_run(schedule, scenario, self, trace_all_threads(start), check_hangs=check_hangs)
+        self.is_over, self.world = True, None
+        if self._error is not None:
+            raise self._error
+        return record
+
+    def begin(self, world: World) -> None:
+        """Start tracing."""
+        self.world = world
+
+    def end(self, world: World) -> None:
+        """Stop tracing, unless the recovery probes follow and are wanted."""
+        self._has_ended = True
+        if world.stopped or not self._probes:
+            self.is_over = True
+
+    def event(self, _world: World, event: TraceEvent) -> None:
+        """Pass an event on, and forget the calls of a host that has died."""
+        self._listener.event(event)
+        if event.kind in DEATHS:
+            self.calls = {address: call for address, call in self.calls.items() if call.host != event.host}
+
+    def is_live(self) -> bool:
+        """Return True while a live in-process host runs.  The hosts' code also runs during teardown."""
+        world = self.world
+        if self.is_over or world is None or world.stopped:
+            return False
+        machine = world.running
+        return machine is not None and machine.alive and machine.processes is None
+
+    def list_stack(self, frame: FrameType | None, line: int = 0) -> list[tuple[Call, SourceLine]]:
+        """Return the traced calls on a stack, innermost first.  `line` replaces the line of the innermost frame."""
+        stack = []
+        while frame is not None and frame.f_globals is not _WORLD:
+            call = self.calls.get(id(frame))
+            if call is not None and call.function.code is frame.f_code:
+                stack.append((call, call.function.locate(line or frame.f_lineno)))
+            frame, line = frame.f_back, 0
+        return stack
+
+    def _give_up(self, error: Exception) -> None:
+        """Stop tracing.  Raised in a trace function, the error would be a crash of the host."""
+        self.is_over = True
+        if isinstance(error, RecursionError):  # the program is about to reach the limit itself
+            self.overflowed_at = self.world.now
+        else:
+            self._error = error
+
+    def _is_traced(self, file: str) -> bool:
+        return is_observed(file) and (self._packages or not is_installed(file))
+
+    def _enter(self, frame: FrameType) -> Any:
+        code = frame.f_code
+        function = self.functions.get(id(code))
+        if function is None and not self._is_traced(code.co_filename):
+            file = frame.f_globals.get("__file__")
+            if type(file) is str and not self._is_traced(file) and not file.endswith(CREATING_FILES):
+                self._skipped.add(file)
+                return None
+            return self.identities.watch(frame, code) if self.is_live() else None
+        if not self.is_live():
+            if self._has_ended and (self.is_over or self.world.stopped) and sys.gettrace() is self._start:
+                sys.settrace(None)  # the probes and their control run can take far longer than the run
+            return None
+        if function is None:
+            # Comprehensions, lambdas and class bodies belong to the statement around them.
+            if code.co_name != "<module>" and (code.co_name[0] == "<" or not code.co_flags & inspect.CO_OPTIMIZED):
+                return None
+            function = self.functions[id(code)] = Function(code, self.layouts)
+        call = self.calls.get(id(frame))
+        if call is None or call.function is not function or frame.f_lasti <= function.start:
+            call = self._add_call(frame, function)
+        if call is None:
+            return None
+        if not call.wants_lines and not call.thrown:
+            frame.f_trace_lines = sys.gettrace() is not self._start  # on Python 3.11, another trace function preempts threads at lines
+        return self._trace
+
+    def _add_call(self, frame: FrameType, function: Function) -> Call | None:
+        outer, parent = frame.f_back, None
+        while outer is not None and outer.f_globals is not _WORLD:
+            found = self.calls.get(id(outer))
+            if found is not None and found.function.code is outer.f_code:
+                parent = found
+                break
+            outer = outer.f_back
+        # Only the first run of a process imports a package, so those calls would shift the numbers.
+        if parent is not None and parent.function.is_import:
+            return None
+        call = self.calls[id(frame)] = Call(function, self._count + 1, parent, self.world.running.name, self.world.now)
+        if function.is_import:
+            return call
+        self._count += 1
+        if function.may_meet_object:
+            function.may_meet_object = self.identities.meet(frame, function.code)
+        for name in function.secrets:
+            note_variable(name, function.scope.find(frame, (name,)).value)
+        self._listener.enter(frame, call)
+        return call
+
+    def _trace(self, frame: FrameType, event: str, argument: Any) -> Any:
+        call = self.calls.get(id(frame))
+        try:
+            if call is None or call.function.is_import or not self.is_live():
+                if event == "return":
+                    self.calls.pop(id(frame), None)
+            elif event == "line":
+                if call.thrown:
+                    call.thrown = {offset: line for offset, line in call.thrown.items() if line != frame.f_lineno}
+                if call.wants_lines:
+                    self._listener.step(frame, call)
+            elif event == "return":
+                self._leave(frame, call, argument)
+            elif event == "exception":
+                self._fail(frame, call, argument[1], argument[2])
+        except Exception as error:  # noqa: BLE001
+            self._give_up(error)
+        return self._trace
+
+    def _fail(self, frame: FrameType, call: Call, error: BaseException, link: TracebackType | None) -> None:
+        if issubclass(type(error), StopIteration | StopAsyncIteration):  # every `await` and `for` may end with one
+            return
+        if is_yield(call.function.code, frame.f_lasti):
+            call.thrown = {**(call.thrown or {}), frame.f_lasti: frame.f_lineno}
+        frame.f_trace_lines = True
+        self._listener.fail(frame, call, error, link)
+
+    def _leave(self, frame: FrameType, call: Call, result: object) -> None:
+        code, offset = call.function.code, frame.f_lasti
+        raised = not is_return(code, offset)
+        # An exception leaves at the offset at which it came, even after a `finally`.  That looks like a suspension.
+        if raised and is_yield(code, offset) and offset not in (call.thrown or ()):
+            return
+        self._listener.leave(frame, call, result, raised=raised)
+        del self.calls[id(frame)]

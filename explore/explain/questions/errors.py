@@ -1,0 +1,233 @@
+"""Answer `errors`: follow each exception from its origin to its end.  Exceptions with the same type, origin and end are one kind."""
+
+from __future__ import annotations
+
+import sys
+from builtins import id  # noqa: A004  # the replacement for hosts is slower
+from dataclasses import dataclass, field
+from itertools import count
+from traceback import walk_tb
+from types import FrameType, TracebackType
+
+from ....report.failures.story import RaisedError, SourceLine
+from ....report.formatting import format_count, short
+from ....sim.cpython.bytecode import is_unwinding
+from ....sim.engines.error_log import read_message
+from ....sim.record import Record
+from ....sim.scenario import Failed, Scenario, Unknown
+from ....sim.schedule import Schedule
+from ..changes.tracer import Call
+from ..recording import get_type_name
+from .question import Answer, ErrorRow, Handler, Question, QuestionError
+from .traced import Inquiry
+
+__all__ = ["answer_errors", "list_first_errors"]
+
+_SIGNALS = ("GeneratorExit", "BlockingIOError", "SSLWantReadError", "SSLWantWriteError", "WouldBlock", "Empty")
+"""The exceptions that are ordinary results of generators, non-blocking calls and queues."""
+_REMEMBERED = 500
+"""The most exceptions that are recognized if a future or a variable raises them again."""
+_LONGEST_PATH = 40
+_REPORTED, _REPORT_CALLS = 3, 500_000
+"""The most exceptions in a report, and the most calls that are traced for it."""
+_CAUGHT, _UNMATCHED, _AGAIN = "caught at", "not matched at", "raised again at"
+_get_context = vars(BaseException)["__context__"].__get__
+
+
+@dataclass(eq=False)
+class _Flight:
+    """The path of one exception so far."""
+
+    row: ErrorRow
+    kind: type
+    address: int
+    order: int
+    index: int
+    stack: list[SourceLine] = field(default_factory=list)
+    handlers: list[Handler] = field(default_factory=list)
+    end: Handler = field(default_factory=lambda: Handler(""))
+    is_included: bool = False
+    is_replaced: bool = False
+    ends_loop: bool = False
+    visits: int = 0
+    """The number of calls that are handling it."""
+
+    def is_ordinary(self) -> bool:
+        is_look_up = issubclass(self.kind, LookupError | AttributeError | ImportError) and len(self.stack) <= 2
+        return self.row.kind in _SIGNALS or (is_look_up and self.end.action in (_CAUGHT, "suppressed at"))
+
+
+@dataclass
+class _Visit:
+    """An exception in one call.  `body` has the lines of the last `except` that it reached there."""
+
+    flight: _Flight
+    line: int
+    offset: int
+    handler: Handler | None = None
+    body: range = range(0)
+    successor: str = ""
+
+
+class _Errors(Inquiry):
+    def __init__(self, question: Question, most_calls: int | None = None) -> None:
+        super().__init__(question)
+        self._most_calls = most_calls
+        self._order = count()
+        self._flights: dict[int, _Flight] = {}
+        self._kinds: dict[object, _Flight] = {}
+        self._first_seen: dict[object, int] = {}
+        self._caught: tuple[Call, float, _Flight] | None = None
+
+    def enter(self, _frame: FrameType, call: Call) -> None:
+        if call.number == self._most_calls:
+            self.tracer.is_over = True
+
+    def fail(self, frame: FrameType, call: Call, error: BaseException, link: TracebackType | None) -> None:
+        source = call.function.locate(frame.f_lineno or call.function.code.co_firstlineno)
+        flight = self._flights.get(id(error))
+        # A new exception may have the address of an old one, but it has passed no traced call.
+        deeper = walk_tb(link.tb_next if link else None)
+        if flight is None or flight.kind is not type(error) or not any(id(each.f_code) in self.tracer.functions for each, _ in deeper):
+            flight = self._add(call, error, source)
+        if flight.handlers and flight.handlers[-1].action == _CAUGHT:
+            flight.handlers[-1].action = _AGAIN
+        del flight.stack[_LONGEST_PATH:], flight.handlers[_LONGEST_PATH:]
+        flight.stack.append(source)
+        flight.end, flight.is_replaced = Handler("last seen at", source, call.number), False
+        flight.is_included |= self.includes(call.function)
+        others = [visit for visit in call.state or () if visit.flight is not flight]
+        for visit in others:
+            visit.successor = flight.row.kind
+        if len(others) == len(call.state or ()):
+            flight.visits += 1
+        call.state, call.wants_lines = [*others, _Visit(flight, source.line, frame.f_lasti)], True
+
+    def _add(self, call: Call, error: BaseException, source: SourceLine) -> _Flight:
+        if id(error) in self._flights:
+            self._group(id(error))
+        elif len(self._flights) >= _REMEMBERED:
+            self._group(next((each for each in self._flights if not self._flights[each].visits), next(iter(self._flights))))
+        world = self.tracer.world
+        row = ErrorRow(world.now, call.host, get_type_name(type(error)), read_message(error), source, call.number)
+        self._flights[id(error)] = _Flight(row, type(error), id(error), next(self._order), world.event_log.index)
+        return self._flights[id(error)]
+
+    def step(self, frame: FrameType, call: Call) -> None:
+        line, visit = frame.f_lineno, call.state[-1]
+        if is_unwinding(call.function.code, frame.f_lasti):
+            visit.line = line or visit.line
+            return
+        if line in visit.body:
+            visit.handler.action, visit.flight.end = _CAUGHT, visit.handler
+        handled, error = [], sys.exception()
+        while error is not None and id(error) not in handled:
+            handled.append(id(error))
+            error = _get_context(error)
+        while call.state and call.state[-1].flight.address not in handled:
+            self._settle(call, call.state.pop())
+        call.wants_lines = bool(call.state)
+        if not call.state or call.state[-1].flight.address != handled[0]:
+            return
+        visit = call.state[-1]
+        visit.line, visit.successor = line, ""
+        statement = call.function.statements.get(line)
+        if statement is None or not statement.is_handler:
+            return
+        if visit.handler is not None:
+            if visit.handler.source.line == statement.line:
+                return
+            if visit.handler.action == _CAUGHT:
+                visit.handler.action = _AGAIN
+        visit.handler, visit.body = Handler(_UNMATCHED, call.function.locate(statement.line), call.number), statement.body
+        visit.flight.handlers.append(visit.handler)
+
+    def _settle(self, call: Call, visit: _Visit) -> None:
+        """Record that an exception has ended in a call."""
+        flight, handler = visit.flight, visit.handler
+        flight.visits -= 1
+        # An `except` with its body on the same line has no event that shows the match.
+        if handler is not None and handler.source is not None and (visit.line in visit.body or visit.line == handler.source.line):
+            handler.action, flight.end = _CAUGHT, handler
+        elif flight.end.call == call.number or not (flight.is_replaced or flight.end.action == _CAUGHT):  # else a context manager ended it
+            if handler is not None and handler.action == _CAUGHT and not visit.successor:
+                flight.end = handler
+            else:
+                flight.end = Handler("suppressed at", call.function.locate(visit.line), call.number)
+        if visit.successor:
+            flight.end.action, flight.is_replaced = f"replaced by {visit.successor} at", True
+        elif call.parent is None:
+            self._caught = call, self.tracer.world.now, flight
+
+    def leave(self, frame: FrameType, call: Call, _result: object, *, raised: bool) -> None:
+        if raised and call.state:
+            visit = next((each for each in reversed(call.state) if each.offset == frame.f_lasti), call.state[-1])
+            call.state.remove(visit)
+            if visit.handler is not None and visit.handler.action == _CAUGHT:
+                visit.handler.action = _AGAIN
+            visit.flight.end = Handler("escaped from", call.function.locate(frame.f_lineno or visit.line), call.number)
+            visit.flight.visits -= 1
+        for visit in call.state or ():
+            self._settle(call, visit)
+        if call.parent is None and not raised and self._caught is not None and self._caught[:2] == (call, self.tracer.world.now):
+            statement = call.function.statements.get(frame.f_lineno)
+            self._caught[2].ends_loop = statement is not None and statement.function.has_loop
+
+    def _group(self, address: int) -> None:
+        flight = self._flights.pop(address)
+        key = flight.row.kind, flight.row.origin, flight.end.action, flight.end.source
+        self._first_seen[key] = min(flight.index, self._first_seen.get(key, flight.index))
+        if not flight.is_included or not self.question.covers(flight.row.host, flight.row.time):
+            return
+        other = self._kinds.setdefault(key, flight)
+        if other is not flight:
+            first = self._kinds[key] = min(flight, other, key=lambda each: each.order)
+            first.row.count, first.ends_loop = other.row.count + 1, flight.ends_loop or other.ends_loop
+
+    def list_kinds(self, record: Record) -> list[_Flight]:
+        """Return the first exception of each kind.  Without the start of a period, return only those that are new after the first fault."""
+        for address in list(self._flights):
+            self._group(address)
+        kinds = list(self._kinds.values())
+        if self.question.since is None:
+            fault = min((strike.index for strike in record.strikes if strike.struck), default=0)
+            kinds = [each for key, each in self._kinds.items() if self._first_seen[key] >= fault and not each.is_ordinary()]
+        if hidden := len(self._kinds) - len(kinds):
+            routine = format_count(hidden, "routine kind")
+            self.notes.append(f"`--since 0` adds {routine}: failed look-ups, non-blocking calls, or seen before the first fault.")
+        return sorted(kinds, key=lambda each: each.order)
+
+
+def answer_errors(question: Question, schedule: Schedule, scenario: type[Scenario]) -> Answer:
+    """Return each new kind of exception, with the `except` clauses that it reached."""
+    errors = _Errors(question)
+    record = errors.replay(schedule, scenario)
+    flights = errors.list_kinds(record)
+    for flight in flights:
+        flight.row.handlers = *(each for each in flight.handlers if each is not flight.end), flight.end
+        flight.row.message = short(flight.row.message, sys.maxsize if question.full else 160)
+    return errors.answer([flight.row for flight in flights], record)
+
+
+def list_first_errors(record: Record, scenario: type[Scenario], until: float) -> tuple[RaisedError, ...]:
+    """Return the first new exceptions of a failing run for its report.  Those that ended a loop are kept first.  Cost: one traced run."""
+    errors = _Errors(Question("errors", until=until), _REPORT_CALLS)
+    try:
+        if errors.replay(record.schedule, scenario, probes=False).digest != record.digest:
+            return ()
+    except QuestionError:
+        return ()
+    crashes = {(event.host, event.time, event.detail.get("error")) for event in record.trace or () if event.kind == "crash"}
+    flights = []
+    for flight in errors.list_kinds(record):
+        if issubclass(flight.kind, Failed | Unknown | SystemExit) or (flight.row.host, flight.row.time, flight.row.kind) in crashes:
+            continue  # the story has the outcomes of calls and hosts
+        if not flight.is_replaced or not issubclass(flight.kind, Exception):  # only a cancellation shows where a timeout struck
+            flights.append(flight)
+    chosen = sorted(flights, key=lambda each: not each.ends_loop)[:_REPORTED]
+    return tuple(_summarize(flight) for flight in flights if flight in chosen)
+
+
+def _summarize(flight: _Flight) -> RaisedError:
+    row, ending = flight.row, f"{flight.end.action} {flight.end.source}"
+    return RaisedError(row.time, row.host, row.kind, row.message, tuple(flight.stack), flight.ends_loop, row.count, ending)

@@ -1,0 +1,194 @@
+"""Answer `lines`: the source of a call, with the values after each statement.  A loop is shown once, with its first and last values."""
+
+from __future__ import annotations
+
+import linecache
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from itertools import groupby, zip_longest
+from types import FrameType, FunctionType, ModuleType, TracebackType
+
+from ....report.formatting import format_count
+from ....sim.cpython.operands import EMPTY
+from ....sim.scenario import Scenario
+from ....sim.schedule import Schedule
+from ..changes.snapshots import is_opaque
+from ..changes.tracer import Call
+from .question import Answer, CallRow, LineRow, Question
+from .traced import CallInquiry, SeenCall
+from .values import Named
+
+__all__ = ["answer_lines"]
+
+_RESULTS, _CALLEES = 3, 3
+"""The most results of one path, and the most calls of one line, unless all rows are asked for."""
+
+
+@dataclass(slots=True)
+class _Line:
+    time: float
+    count: int = 0
+    first: Named = ()
+    last: Named = ()
+    last_time: float = 0.0
+    error: Named = ()
+    calls: list[int] = field(default_factory=list)
+
+
+@dataclass(eq=False)
+class _Listing(SeenCall):
+    lines: dict[int, _Line] = field(default_factory=dict)
+    current: int = 0
+    """The first line of the running statement."""
+    entries: dict[int, int] = field(default_factory=dict)
+    """The offset at which each statement was first entered."""
+
+
+class _Lines(CallInquiry):
+    def __init__(self, question: Question) -> None:
+        super().__init__(question)
+        self.paths: dict[object, dict[object, _Listing]] = {}
+        self.running: dict[int, _Listing] = {}
+        self.dropped = 0
+
+    def enter(self, frame: FrameType, call: Call) -> None:
+        outer = call.parent.state if call.parent else None
+        if outer is not None and (line := self._find_line(outer)) is not None:
+            if self.question.limit:
+                del line.calls[_CALLEES - 1 :]
+            line.calls.append(call.number)
+        if self.is_subject(call) and self.includes(call.function) and self.question.host in (None, call.host):
+            call.state = self.running[call.number] = _Listing(call, self.values.take_arguments(frame, call))
+            call.wants_lines = True
+
+    def step(self, frame: FrameType, call: Call) -> None:
+        listing = call.state
+        statement = call.function.statements.get(frame.f_lineno)
+        number = statement.line if statement else frame.f_lineno
+        if number == listing.current:
+            return
+        self._finish(frame, listing)
+        listing.current = number
+        if statement is not None and statement.is_with and listing.entries.setdefault(number, frame.f_lasti) != frame.f_lasti:
+            listing.current = -number  # the block ends, which is not another turn
+        elif (line := self._find_line(listing, count=0)) is not None:
+            line.count += 1
+
+    def fail(self, frame: FrameType, call: Call, error: BaseException, link: TracebackType | None) -> None:
+        super().fail(frame, call, error, link)
+        if call.state is not None and (line := self._find_line(call.state)) is not None:
+            line.error = (("raised", call.state.result),)
+
+    def leave(self, frame: FrameType, call: Call, result: object, *, raised: bool) -> None:
+        if call.state is not None:
+            super().leave(frame, call, result, raised=raised)
+            self._finish(frame, call.state)
+            self.keep(self.running.pop(call.number))
+            call.state = None
+
+    def _find_line(self, listing: _Listing, count: int = 1) -> _Line | None:
+        """Return the running statement, or None outside the period."""
+        now = self.tracer.world.now
+        if not listing.current or not self.question.covers(listing.call.host, now):
+            return None
+        return listing.lines.setdefault(abs(listing.current), _Line(now, count))
+
+    def _finish(self, frame: FrameType, listing: _Listing) -> None:
+        function = listing.call.function
+        line, statement = self._find_line(listing), function.statements.get(listing.current)
+        if line is None or statement is None:
+            return
+        found = {}
+        for operand in statement.operands:
+            path = operand
+            while (place := function.scope.find(frame, path)).value is EMPTY and path[1:]:  # a method or a property: show its object
+                path = path[:-1]
+            if place.value is EMPTY or path == ("self",):
+                continue
+            if place.kind == "global" and issubclass(type(place.value), type | FunctionType | ModuleType):
+                continue
+            snapshot = self.values.take(place.value)
+            if not is_opaque(snapshot) or path[0] not in frame.f_globals:
+                found[".".join(path)] = snapshot
+        line.last, line.last_time = tuple(found.items()), self.tracer.world.now
+        if line.count == 1:
+            line.first = line.last
+
+    def keep(self, listing: _Listing) -> None:
+        """Keep the first call with each path and result."""
+        if not listing.lines:
+            return
+        path = listing.call.function, frozenset(listing.lines), listing.raised, listing.ended is None
+        if path not in self.paths and len(self.paths) >= self.limit:
+            self.dropped += 1
+            return
+        results = self.paths.setdefault(path, {})
+        if listing.result in results:
+            results[listing.result].count += 1
+        elif len(results) < _RESULTS or not self.question.limit:
+            results[listing.result] = listing
+        else:
+            self.dropped += 1
+
+    def list_rows(self, listing: _Listing) -> Iterator[LineRow]:
+        function = listing.call.function
+        source = dict(enumerate(linecache.getlines(function.code.co_filename), 1))
+        executable = {line for _, _, line in function.code.co_lines() if line and line > function.code.co_firstlineno}
+        numbers = {function.statements[line].line if line in function.statements else line for line in executable} | set(listing.lines)
+        head = source.get(min(numbers), "")
+        margin = len(head) - len(head.lstrip())
+
+        def describe(number: int, count: int) -> Iterator[LineRow]:
+            above = number - 1
+            while source.get(above, "").lstrip().startswith("#"):
+                above -= 1
+            if source.get(above, "").lstrip().startswith(("else:", "finally:")) and above not in numbers:
+                yield LineRow(above, source[above][margin:].rstrip(), count)
+            last = function.statements[number].last_line if number in function.statements else number
+            rest = (source.get(each, "").strip() for each in range(number + 1, last + 1))
+            yield LineRow(number, " ".join([source.get(number, "(no source)")[margin:].rstrip(), *rest]), count)
+
+        for has_run, group in groupby(sorted(numbers), listing.lines.__contains__):
+            if not has_run:
+                rows = [row for number in group for row in describe(number, 0)]
+                if len(rows) > 4 and self.question.limit:
+                    rows[3:] = [LineRow(None, f"lines {rows[3].line} to {rows[-1].line} did not run either", 0)]
+                yield from rows
+                continue
+            for number in group:
+                line = listing.lines[number]
+                *labels, row = describe(number, line.count)
+                row.values, row.time, row.calls = self.values.format_all(line.error + line.first), line.time, tuple(line.calls)
+                yield from (*labels, row)
+                if changed := tuple(each for each in line.last if each not in line.first):
+                    yield LineRow(None, "the last time", values=self.values.format_all(changed), time=line.last_time)
+                if listing.ended is None and number == abs(listing.current):
+                    yield LineRow(None, "the call never got past this line")
+
+
+def answer_lines(question: Question, schedule: Schedule, scenario: type[Scenario]) -> Answer:
+    """Return the lines of one call, or of a function's first call with each path and result."""
+    lines = _Lines(question)
+    record = lines.replay(schedule, scenario)
+    lines.check_subject()
+    for listing in lines.running.values():
+        lines.keep(listing)
+    # Each path comes once before any comes with another result.
+    listings = [each for turn in zip_longest(*(results.values() for results in lines.paths.values())) for each in turn if each]
+    rows: list[CallRow | LineRow] = []
+    omitted = 0
+    for place, listing in enumerate(listings):
+        rows.append(listing.to_row(lines.values))
+        body = list(lines.list_rows(listing))
+        room = lines.limit - len(rows) - min(len(listings) - place - 1, lines.limit // 4)
+        if place and len(body) > room:
+            room = 0
+        rows += body[:room]
+        omitted += len(body[room:])
+    if listings:
+        lines.note_callers(listings[0].call)
+    if omitted and listings[1:]:
+        lines.notes.append("Each heading is another path or result. Ask for its number to see its lines.")
+    if lines.dropped:
+        lines.notes.append(f"Not shown: {format_count(lines.dropped, 'call')} with further paths or results.")
+    return lines.answer(rows, record, omitted)

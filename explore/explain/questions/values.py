@@ -1,0 +1,93 @@
+"""Copy and format the values of an answer, with the numbers of their objects."""
+
+from __future__ import annotations
+
+import math
+from builtins import id  # noqa: A004  # the replacement for hosts is slower
+from itertools import islice
+from types import FrameType, FunctionType, MethodType
+from typing import Any
+
+from ....properties._secrets.masking import LONGEST_SECRET, mask, mask_bytes
+from ....report.formatting import short
+from ..changes.snapshots import Copier, Node, format_snapshot
+from ..changes.tracer import Call, Tracer
+from ..recording import get_type_name
+
+__all__ = ["Named", "Values"]
+
+Named = tuple[tuple[str, object], ...]
+"""The names and the copies of some variables."""
+_WIDTH, _UNLIMITED = 60, 1 << 40
+_DEEPEST = 30
+
+
+class Values(Copier):
+    """Copies as much of a value as a row shows.  With `full` or `compares`, it copies all items, and objects two levels deep."""
+
+    def __init__(self, tracer: Tracer, *, full: bool, compares: bool = False) -> None:
+        super().__init__(tracer.layouts)
+        self._identities = tracer.identities
+        self._is_whole = full or compares
+        self._full = full
+        self._most_items = math.inf
+        self._levels = 2 if self._is_whole else 1
+        self._open: set[int] = set()
+
+    def take(self, value: object, name: str = "") -> object:
+        """Copy the value of a variable.  Of `self`, only the class and the number are kept, unless values are shown in full."""
+        self.work = 0
+        return self.copy(value, 1 if name == "self" and not self._full else _DEEPEST)
+
+    def take_arguments(self, frame: FrameType, call: Call) -> Named:
+        """Copy the arguments of a call that starts."""
+        return tuple((name, self.take(call.function.scope.find(frame, (name,)).value, name)) for name in call.function.parameters)
+
+    def format(self, snapshot: object, name: str = "", width: int = _WIDTH) -> str:
+        """Mask a copy, also by the name of its variable, and then cut it."""
+        limit = _UNLIMITED if self._full else width
+        if isinstance(snapshot, str):
+            snapshot = mask(snapshot[: limit + LONGEST_SECRET], name)
+        elif isinstance(snapshot, bytes):
+            snapshot = mask_bytes(snapshot[: limit + LONGEST_SECRET], name)
+        elif isinstance(snapshot, Node) and snapshot.kind == "error":
+            return short(f"{snapshot.name}({', '.join(self.format(each, width=2 * width) for each in snapshot.items)})", 2 * limit)
+        return format_snapshot(snapshot, limit)
+
+    def format_all(self, variables: Named) -> tuple[tuple[str, str], ...]:
+        """Format several variables."""
+        return tuple((name, self.format(snapshot, name)) for name, snapshot in variables)
+
+    def _copy_container(self, value: Any, base: Any, depth: int) -> Node:
+        address = id(value)
+        # Each value takes at least two characters, so the rest would be cut.
+        if address in self._open or (not self._is_whole and self.work > _WIDTH // 2):
+            return super()._copy_container(value, base, -1)
+        if not self._is_whole and base.__len__(value) > _WIDTH // 2:
+            if base not in (list, tuple):
+                return super()._copy_container(value, base, -1)
+            value = base(islice(base.__iter__(value), _WIDTH // 2))
+        self._open.add(address)
+        snapshot = super()._copy_container(value, base, depth)
+        self._open.remove(address)
+        return snapshot
+
+    def _copy_object(self, value: Any, depth: int) -> object:
+        kind = type(value)
+        if issubclass(kind, type):
+            return Node("opaque", f"class {get_type_name(value)}")
+        if kind is MethodType:
+            return self.copy(value.__func__, depth)
+        if kind is FunctionType:
+            return Node("opaque", f"function {value.__qualname__.replace('.<locals>', '')}")
+        if issubclass(kind, BaseException):
+            return Node("error", get_type_name(kind), self._copy_container(vars(BaseException)["args"].__get__(value), tuple, depth).items)
+        self._levels -= 1
+        snapshot = super()._copy_object(value, depth if self._levels >= 0 else min(depth, 1))
+        self._levels += 1
+        label = self._identities.label(value)
+        if not label or not isinstance(snapshot, Node) or snapshot.kind not in ("object", "opaque"):
+            return snapshot
+        if snapshot.kind == "opaque":
+            return Node("constant", f"<{label}>")
+        return snapshot._replace(name=f"<{label}>")
