@@ -610,7 +610,8 @@ class Cluster:
             if error is None:
                 self._conclude()
             elif is_failure(error) and self._saves and is_final_attempt():
-                error.add_note("\n".join(self._save_failure(self._options.portable(script_path(self._options, self.scenario)))))
+                path = self._options.portable(script_path(self._options, self.scenario))
+                error.add_note("\n".join(self._try_saving(path) or command_lines(path)))
         finally:
             self.close()
 
@@ -694,12 +695,17 @@ class Cluster:
             report = FailureReport(record)
             commands = command_lines(path)
             if self._saves and is_final_attempt():
-                with SaveAttempt(path) as attempt:
-                    self.save(path)
+                problem = self._try_saving(path)
                 report = explain_in_time(record, self.scenario)
-                commands = [attempt.problem] if attempt.problem else command_lines(path, report)
+                commands = problem or command_lines(path, report)
             lines = [*report.lines("Schedule", verbose=self._options.verbose), *commands]
             raise PropertyFailedError(lines, path, f"killpoint replay {shlex.quote(str(path))}", self.scenario, record)
+
+    def _try_saving(self, path: Path) -> list[str]:
+        """Save the schedule.  Return no line, or the reason why it has no file."""
+        with SaveAttempt(path) as attempt:
+            self.save(path)
+        return [attempt.problem] if attempt.problem else []
 
 
 find_reference: Callable[[Any, Path], str] = lru_cache(maxsize=32)(lambda scenario, _folder: reference_to(scenario))
