@@ -195,6 +195,8 @@ class World:
         self.injected: dict[int, tuple[Any, tuple[str, ...]]] = {}
         """Each fault that has taken effect and the hosts that it hit, by the position of its action."""
         self.fault_ends = FaultEnds()
+        self.trace_processes: Callable[[Machine], Any] = lambda _machine: None
+        """Returns the `TracedHost` of an app that starts, if a question asks about it."""
         self._on_death = on_death
         self._choose_keep: Callable[[Machine, str], str] = lambda _machine, keep: keep
         self.strike_index: int | None = None
@@ -758,6 +760,8 @@ class World:
             machine.dissolve()
         self.network.dissolve()
         self.fault_ends = FaultEnds()
+        self.trace_processes: Callable[[Machine], Any] = lambda _machine: None
+        """Returns the `TracedHost` of an app that starts, if a question asks about it."""
         self.event_log.world = self.targeting.world = self.membership.owner = weakref.proxy(self)
         self._on_death = lambda _machine: None
         self.trap = TaskTrap(lambda _batch: None)

@@ -9,6 +9,7 @@
 | `relay.py` | joins the processes' sockets to simulated ones |
 | `timers.py` | runs their timerfd timers |
 | `output.py`, `notes.py`, `stacks.py` | read what the processes print and report |
+| `call_tracing.py` | passes a question about calls, lines or exceptions to their Python code |
 | `failures.py` | judges their exceptions |
 | `stuck.py`, `runtimes.py` | notice a process that keeps its turn, and an executable that cannot run |
 | `traps.py`, `guards.py` | find out what the kernel can trap and enforce |
@@ -22,6 +23,7 @@
 The rest of the simulator uses only the names below, `Machine.processes` and `Machine.instance`.
 """
 
+from .call_tracing import TracedHost, list_call_numbers
 from .edits import HELPERS, Mark, apply_edits, take_marks
 from .engine import PROCESS_YIELDS, find_work
 from .faults import find_refusal, list_refused_kinds
@@ -35,10 +37,12 @@ __all__ = [
     "PROCESS_YIELDS",
     "Mark",
     "ProcessProgram",
+    "TracedHost",
     "apply_edits",
     "find_process_hosts",
     "find_refusal",
     "find_work",
+    "list_call_numbers",
     "list_missing_guards",
     "list_refused_kinds",
     "prepare_process_hosts",

@@ -12,6 +12,7 @@ import msgspec
 
 from ..base.decisions import CodeUse
 from ..recording.outcomes import Handling
+from .call_tracing import TracedHost
 from .edits import record_mark
 from .failures import Failures, GuestError
 from .instance import Instance
@@ -36,12 +37,14 @@ class Notes:
         failures: The exceptions of the processes.
         list_real_paths: Returns the real paths that a path of the host may stand for.
         on_dump: Receives the stacks that a process writes when it is killed at a scheduling point.
+        tracer: Receives the events that a question asks about.
     """
 
     def __init__(self, machine: Machine, instance: Instance, first_pid: int, runtimes: RuntimeWatch) -> None:
-        self.failures = Failures(machine, first_pid, self._locate)
+        self.failures = Failures(machine, first_pid, self.locate)
         self.list_real_paths: Callable[[str], Iterable[str]] = lambda _path: ()
         self.on_dump: Callable[[str], None] = lambda _dump: None
+        self.tracer: TracedHost | None = None
         self._machine = machine
         self._instance = instance
         self._runtimes = runtimes
@@ -52,7 +55,9 @@ class Notes:
         world = self._machine.world
         if kind == "write" and any(part in text for part in _OPTIONAL):
             return
-        if kind == "write":
+        if kind == "traced" and self.tracer is not None:
+            self.tracer.receive(text)
+        elif kind == "write":
             self._refuse(f"writing {text}", f"{self._machine.name}, outside its own folder", text, EACCES)
         elif kind == "socket":
             self._refuse(f"the Unix socket {text}", f"{self._machine.name}, outside its own folder", text, EACCES)
@@ -101,10 +106,10 @@ class Notes:
         self.failures.refusals[subject] = error
         self._machine.world.errors.count_refusal(Handling.REFUSED, call, where, OSError(error, call))
 
-    def _locate(self, file: str) -> str:
+    def locate(self, file: str) -> str:
         """Return the real path of a file that was imported through the working directory."""
         return next((path for path in self.list_real_paths(file) if Path(path).exists()), file)
 
     def read_stacks(self, dump: str) -> list[list[Frame]]:
         """Return the stacks in the output of `faulthandler`."""
-        return parse_dump(dump, self._locate)
+        return parse_dump(dump, self.locate)

@@ -53,6 +53,15 @@ class PipeReader:
         for record in records:
             self._handle(record.decode(errors="replace"))
 
+    def read_only(self, prefix: bytes) -> None:
+        """Handle the complete records that start with `prefix`, and leave the others for `read`."""
+        self.read_ahead()
+        *records, rest = self._buffer.split(self._separator)
+        self._buffer = self._separator.join([*(record for record in records if not record.startswith(prefix)), rest])
+        for record in records:
+            if record.startswith(prefix):
+                self._handle(record.decode(errors="replace"))
+
     def take_rest(self) -> str:
         """Handle the complete records, and return the text after them."""
         self.read()

@@ -96,6 +96,9 @@ class Listener:
     def event(self, event: TraceEvent) -> None:
         """Look at an event of the trace."""
 
+    def trace_processes(self, machine: Any) -> Any:
+        """Return the `TracedHost` of a process host that starts, or None to leave it untraced."""
+
 
 class Tracer(Observer):
     """Traces one run.  `calls` has the running calls, and `functions` the code seen so far, both by address."""
@@ -139,6 +142,7 @@ class Tracer(Observer):
     def begin(self, world: World) -> None:
         """Start tracing."""
         self.world = world
+        world.trace_processes = self._listener.trace_processes
 
     def end(self, world: World) -> None:
         """Stop tracing, unless the recovery probes follow and are wanted."""

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import sys
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
+from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import partial
 from itertools import count
 from traceback import walk_tb
 from types import FrameType, TracebackType
@@ -84,12 +86,17 @@ class _Errors(Inquiry):
             self.tracer.is_over = True
 
     def fail(self, frame: FrameType, call: Call, error: BaseException, link: TracebackType | None) -> None:
-        source = call.function.locate(frame.f_lineno or call.function.code.co_firstlineno)
-        flight = self._flights.get(id(error))
         # A new exception may have the address of an old one, but it has passed no traced call.
         deeper = walk_tb(link.tb_next if link else None)
-        if flight is None or flight.kind is not type(error) or not any(id(each.f_code) in self.tracer.functions for each, _ in deeper):
-            flight = self._add(call, error, source)
+        has_passed = any(id(each.f_code) in self.tracer.functions for each, _ in deeper)
+        self.meet(frame, call, id(error), type(error), partial(read_message, error), has_passed=has_passed)
+
+    def meet(self, frame: FrameType, call: Call, address: int, kind: type, read: Callable[[], str], *, has_passed: bool) -> None:
+        """Record that an exception has reached a call, here or in a process host.  `read` returns its message."""
+        source = call.function.locate(frame.f_lineno or call.function.code.co_firstlineno)
+        flight = self._flights.get(address)
+        if flight is None or flight.kind is not kind or not has_passed:
+            flight = self._add(call, address, kind, read(), source)
         if flight.handlers and flight.handlers[-1].action == _CAUGHT:
             flight.handlers[-1].action = _AGAIN
         del flight.stack[_LONGEST_PATH:], flight.handlers[_LONGEST_PATH:]
@@ -103,27 +110,31 @@ class _Errors(Inquiry):
             flight.visits += 1
         call.state, call.wants_lines = [*others, _Visit(flight, source.line, frame.f_lasti)], True
 
-    def _add(self, call: Call, error: BaseException, source: SourceLine) -> _Flight:
-        if id(error) in self._flights:
-            self._group(id(error))
+    def _add(self, call: Call, address: int, kind: type, message: str, source: SourceLine) -> _Flight:
+        if address in self._flights:
+            self._group(address)
         elif len(self._flights) >= _REMEMBERED:
             self._group(next((each for each in self._flights if not self._flights[each].visits), next(iter(self._flights))))
         world = self.tracer.world
-        row = ErrorRow(world.now, call.host, get_type_name(type(error)), read_message(error), source, call.number)
-        self._flights[id(error)] = _Flight(row, type(error), id(error), next(self._order), world.event_log.index)
-        return self._flights[id(error)]
+        row = ErrorRow(world.now, call.host, get_type_name(kind), message, source, call.number)
+        self._flights[address] = _Flight(row, kind, address, next(self._order), world.event_log.index)
+        return self._flights[address]
 
     def step(self, frame: FrameType, call: Call) -> None:
-        line, visit = frame.f_lineno, call.state[-1]
-        if is_unwinding(call.function.code, frame.f_lasti):
-            visit.line = line or visit.line
-            return
-        if line in visit.body:
-            visit.handler.action, visit.flight.end = _CAUGHT, visit.handler
         handled, error = [], sys.exception()
         while error is not None and id(error) not in handled:
             handled.append(id(error))
             error = _get_context(error)
+        self.advance(frame, call, None if is_unwinding(call.function.code, frame.f_lasti) else handled)
+
+    def advance(self, frame: FrameType, call: Call, handled: list[int] | None) -> None:
+        """Follow a line.  `handled` has the addresses of the current exception and its contexts, if they are already known."""
+        line, visit = frame.f_lineno, call.state[-1]
+        if handled is None:
+            visit.line = line or visit.line
+            return
+        if line in visit.body:
+            visit.handler.action, visit.flight.end = _CAUGHT, visit.handler
         while call.state and call.state[-1].flight.address not in handled:
             self._settle(call, call.state.pop())
         call.wants_lines = bool(call.state)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from types import FrameType, TracebackType
+from typing import Any
 
 from ....report.answers.rows import AnswerRow
 from ....report.formatting import seconds
@@ -14,6 +15,7 @@ from ....sim.scenario import Scenario
 from ....sim.schedule import Schedule
 from ..changes.snapshots import Node
 from ..changes.tracer import Call, Function, Listener, Tracer
+from .processes import ProcessEvents
 from .question import Answer, CallRow, Question, QuestionError, describe_nearest
 from .values import Named, Values
 
@@ -30,6 +32,12 @@ class Inquiry(Listener):
         self.tracer = Tracer()
         self.values = Values(self.tracer, full=question.full)
         self.notes: list[str] = []
+        self.processes: dict[str, ProcessEvents] = {}
+
+    def trace_processes(self, machine: Any) -> Any:
+        """Trace a process host if the question asks about it."""
+        events = self.processes.setdefault(machine.name, ProcessEvents(self, machine))
+        return events.host if events.is_asked else None
 
     def replay(self, schedule: Schedule, scenario: type[Scenario], *, probes: bool = True) -> Record:
         """Trace a run, with or without its recovery probes."""
@@ -42,7 +50,7 @@ class Inquiry(Listener):
         only = self.question.only
         if only and self.tracer.functions and not any(map(self.includes, self.tracer.functions.values())):
             parts = (part for each in self.tracer.functions.values() for part in each.code.co_filename.split("/")[-3:])
-            self.notes.append(f"No in-process code has {only!r} in its path{describe_nearest(only, parts)}.")
+            self.notes.append(f"No traced code has {only!r} in its path{describe_nearest(only, parts)}.")
         return record
 
     def includes(self, function: Function) -> bool:
@@ -51,6 +59,7 @@ class Inquiry(Listener):
 
     def answer(self, rows: Sequence[AnswerRow], record: Record, omitted: int = 0) -> Answer:
         """Return the first rows, and count the others."""
+        omitted += sum(events.host.omitted for events in self.processes.values())
         return Answer(tuple(rows[: self.limit]), record, omitted + len(rows[self.limit :]), tuple(self.notes))
 
 
@@ -105,6 +114,9 @@ class CallInquiry(Inquiry):
 
     def note_callers(self, call: Call) -> None:
         """Name the callers of a call in a note."""
+        if call.host in self.processes and (sites := self.processes[call.host].sites.get(call.number)):
+            self.notes += [f"#{call.number} was called at {sites[0]}", *(f"  < {site}" for site in sites[1:])]
+            return
         callers, outer = [], call.parent
         while outer is not None:
             callers.append(f"{outer.function.name} #{outer.number}")

@@ -14,12 +14,18 @@ from ..changes.snapshots import Copier, Node, format_snapshot
 from ..changes.tracer import Call, Tracer
 from ..recording import get_type_name
 
-__all__ = ["Named", "Values"]
+__all__ = ["Formatted", "Named", "Values"]
 
 Named = tuple[tuple[str, object], ...]
 """The names and the copies of some variables."""
 _WIDTH, _UNLIMITED = 60, 1 << 40
 _DEEPEST = 30
+
+
+class Formatted(str):
+    """A value of a process host, which has formatted it."""
+
+    __slots__ = ()
 
 
 class Values(Copier):
@@ -36,6 +42,8 @@ class Values(Copier):
 
     def take(self, value: object, name: str = "") -> object:
         """Copy the value of a variable.  Of `self`, only the class and the number are kept, unless values are shown in full."""
+        if type(value) is Formatted:
+            return value
         self.work = 0
         return self.copy(value, 1 if name == "self" and not self._full else _DEEPEST)
 
@@ -46,6 +54,8 @@ class Values(Copier):
     def format(self, snapshot: object, name: str = "", width: int = _WIDTH) -> str:
         """Mask a copy, also by the name of its variable, and then cut it."""
         limit = _UNLIMITED if self._full else width
+        if isinstance(snapshot, Formatted):
+            return short(mask(f"{name}={snapshot}").removeprefix(f"{name}="), 2 * limit)
         if isinstance(snapshot, str):
             snapshot = mask(snapshot[: limit + LONGEST_SECRET], name)
         elif isinstance(snapshot, bytes):

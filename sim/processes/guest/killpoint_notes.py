@@ -9,8 +9,14 @@ import sys
 import traceback
 from contextlib import suppress
 
-NOTES = 514
-"""This must match `library/lockstep.h`."""
+MEMORY, NOTES = 512, 514
+"""These must match `library/lockstep.h`."""
+QUESTION = 1 << 26
+"""The offset of a question in the host's shared memory, far beyond the library's part."""
+SIZE, CALLS, OBJECTS, OMITTED, IS_OPEN, FULL_LEVELS, WORDS = range(7)
+"""The positions of the 64-bit words at that offset.  `SIZE` bytes of JSON follow them."""
+LAST_LEVEL = 62
+"""The bit of `FULL_LEVELS` that also stands for all deeper levels of a call tree."""
 LONGEST = 2000
 """The most characters of a message."""
 
@@ -45,7 +51,7 @@ def note_error(origin: str, error: BaseException, key: str = "") -> None:
         "pid": os.getpid(),
         "parent": os.getppid(),
         "name": type(error).__name__,
-        "message": _format_message(error),
+        "message": format_message(error),
         "members": [_describe_type(member) for member in members],
         "frames": _list_frames(error, has_source=may_fail),
         "cause_frames": _list_cause_frames(error),
@@ -76,9 +82,10 @@ def _has_assertion(error: BaseException) -> bool:
     return any(map(is_assertion, chain))
 
 
-def _format_message(error: BaseException) -> str:
+def format_message(error: BaseException, longest: int = LONGEST) -> str:
+    """Return the start of an exception's text."""
     try:
-        return str(error)[:LONGEST]
+        return str(error)[:longest]
     except Exception:  # noqa: BLE001  # `__str__` is the program's code
         return f"a {type(error).__name__} whose text cannot be made"
 

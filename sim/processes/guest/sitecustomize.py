@@ -17,11 +17,11 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING or __package__:
     from . import killpoint_errors, killpoint_ids
-    from .killpoint_notes import NOTES, note
+    from .killpoint_notes import MEMORY, NOTES, QUESTION, note
 else:
     import killpoint_errors
     import killpoint_ids
-    from killpoint_notes import NOTES, note
+    from killpoint_notes import MEMORY, NOTES, QUESTION, note
 
 _DUMP_SIGNAL = 60
 """This must match `library/lockstep.h`."""
@@ -103,6 +103,26 @@ def _use_raw_clock() -> None:
     time.perf_counter_ns = time.monotonic_ns = MethodType(time.clock_gettime_ns, time.CLOCK_MONOTONIC_RAW)
 
 
+def trace_if_asked() -> None:
+    """Start `killpoint_tracer.py` if the simulator has a question for this host."""
+    try:
+        is_asked = bool(os.pread(MEMORY, 1, QUESTION))
+    except OSError:  # a zygote is not yet a host
+        return
+    if not is_asked or not hasattr(sys, "exception"):
+        return
+    # The program must not notice these imports, and its modules must not replace them.
+    path, modules = sys.path, set(sys.modules)
+    sys.path = [_HERE, *(entry for entry in path if entry.startswith(os.path.dirname(os.__file__)))]  # noqa: PTH120
+    try:
+        tracer = __import__("killpoint_tracer")
+    finally:
+        sys.path = path
+    for name in sys.modules.keys() - modules:
+        del sys.modules[name]
+    tracer.install()
+
+
 def _run_next_sitecustomize() -> None:
     spec = PathFinder.find_spec("sitecustomize", [entry for entry in sys.path if entry != _HERE])
     if spec is not None and spec.loader is not None:
@@ -122,3 +142,4 @@ if __name__ == "sitecustomize":
         for variable in os.environ.items():
             note("inherited", "=".join(variable))
         learn_imports()
+    trace_if_asked()

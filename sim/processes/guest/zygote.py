@@ -173,6 +173,7 @@ def main() -> None:
             sys.path.remove(settings["path"])
         command = commands.take_over(library, settings["variables"], modules)
         _renew_state(generators)
+        _hooks.trace_if_asked()
         commands.run(command)
         return
     _renew_state(generators)
@@ -182,6 +183,7 @@ def main() -> None:
         _hooks.learn_imports()
     if settings["own"] is None:  # or else the app's modules have already seen it, and may have added others
         sys.path.insert(0, settings["path"])
+    _hooks.trace_if_asked()
     try:
         status: Any = _run_target(settings["target"], settings["loop"])
     except BaseException as error:

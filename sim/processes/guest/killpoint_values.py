@@ -1,0 +1,103 @@
+"""Format the values of a traced process, without running any of the program's code.  The simulator masks the text, and then cuts it."""
+
+from __future__ import annotations
+
+import weakref
+from collections import deque
+from contextlib import suppress
+from enum import Enum
+from types import BuiltinFunctionType, FunctionType, GetSetDescriptorType, MemberDescriptorType, MethodType
+from typing import Any
+
+address_of = getattr(getattr(id, "__func__", id), "__wrapped__", id)  # `killpoint_ids.py` may have replaced it
+_PLAIN_MODULES = ("datetime", "decimal", "fractions", "ipaddress", "pathlib", "pathlib._local", "uuid")
+"""The modules whose objects have a harmless `repr`."""
+_BRACKETS: dict[Any, str] = {list: "[]", tuple: "()", set: "{}", frozenset: "{}", deque: "[]"}
+_LONGEST_STRING = 4400
+"""This leaves room for `LONGEST_SECRET` beyond the simulator's cut."""
+_SHORT, _FULL = 200, 50_000
+"""The characters after which a value gets no more items."""
+
+
+def list_fields(value: object) -> dict[str, object]:
+    """Return the attributes in an object's dictionary and slots."""
+    fields: dict[str, object] = {}
+    for base in type(value).__mro__:
+        for name, descriptor in vars(base).items():
+            with suppress(AttributeError, TypeError):
+                if name == "__dict__" and type(descriptor) in (GetSetDescriptorType, MemberDescriptorType):
+                    fields.update(descriptor.__get__(value))
+                elif type(descriptor) is MemberDescriptorType and "__slots__" in vars(base):
+                    fields[name] = descriptor.__get__(value)
+    return fields
+
+
+class Values:
+    """Formats values, and remembers the labels of objects.  With `is_full`, it also shows their attributes."""
+
+    def __init__(self, *, is_full: bool) -> None:
+        self._is_full = is_full
+        self._labels: dict[int, tuple[weakref.ref[object], str]] = {}
+
+    def find_label(self, value: object) -> str:
+        """Return the label of an object, or "" if it has none."""
+        entry = self._labels.get(address_of(value))
+        return entry[1] if entry is not None and entry[0]() is value else ""
+
+    def set_label(self, value: object, label: str) -> None:
+        """Label an object without keeping it alive."""
+        if type(value).__weakrefoffset__:
+            self._labels[address_of(value)] = weakref.ref(value), label
+
+    def format(self, value: object) -> str:
+        """Return a value on one line."""
+        try:
+            return self._format(value, _FULL if self._is_full else _SHORT, 0)
+        except Exception:  # noqa: BLE001  # such as a huge integer or a half-built object, which must not disturb the program
+            return f"<{type(value).__name__}>"
+
+    def _format(self, value: Any, room: int, depth: int) -> str:
+        kind = type(value)
+        if value is None or kind is bool or kind.__module__ in _PLAIN_MODULES:
+            return repr(value)
+        if issubclass(kind, Enum):
+            return f"{kind.__name__}.{value._name_}"
+        base: Any
+        for base in kind.__mro__[-2:]:
+            if base is int or base is float:
+                return str(base.__repr__(value))
+            if base is str or base is bytes or base is bytearray:
+                size = max(room, _LONGEST_STRING)
+                return repr(base.__getitem__(value, slice(size))) + ("..." if base.__len__(value) > size else "")
+        if issubclass(kind, type | FunctionType | BuiltinFunctionType):
+            return str(value.__qualname__)
+        if kind is MethodType:
+            return self._format(value.__func__, room, depth)
+        return self._format_parts(value, room, depth)
+
+    def _format_parts(self, value: Any, room: int, depth: int) -> str:
+        kind = type(value)
+        if issubclass(kind, dict):
+            entries = ((f"{self._format(key, room, depth + 1)}: ", item) for key, item in dict.items(value))
+            return f"{{{self._join(entries, room, depth)}}}"
+        for base, (opening, closing) in _BRACKETS.items():
+            if issubclass(kind, base):
+                return opening + self._join((("", item) for item in base.__iter__(value)), room, depth) + closing
+        if issubclass(kind, BaseException):
+            arguments = (("", item) for item in vars(BaseException)["args"].__get__(value))
+            return f"{kind.__name__}({self._join(arguments, room, depth)})"
+        words = [kind.__name__, self.find_label(value)]
+        if (self._is_full and depth == 0) or "__dataclass_fields__" in vars(kind):
+            words.append(self._join(((f"{name}=", item) for name, item in list_fields(value).items()), room, depth))
+        return f"<{' '.join(filter(None, words))}>"
+
+    def _join(self, entries: Any, room: int, depth: int) -> str:
+        parts = []
+        deepest = 12 if self._is_full else 3
+        for prefix, item in entries:
+            if room <= 0 or depth >= deepest:
+                parts.append("...")
+                break
+            parts.append(prefix + self._format(item, room, depth + 1))
+            room -= len(parts[-1]) + 2
+        return ", ".join(parts)
