@@ -6,13 +6,16 @@ import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from difflib import get_close_matches
-from importlib import import_module
 
+from ..explore.explain.questions.calls import answer_calls
+from ..explore.explain.questions.errors import answer_errors
+from ..explore.explain.questions.lines import answer_lines
 from ..explore.explain.questions.question import Answer, Question, QuestionError, describe_nearest
+from ..explore.explain.questions.traffic import answer_traffic
+from ..explore.explain.questions.writes import answer_writes
 from ..report.answers.masking import mask_rows
 from ..report.failures.story import Story
 from ..report.run_secrets import note_run_secrets
-from ..sim.processes import find_process_hosts
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from ..sim.schedule import Schedule
@@ -20,6 +23,7 @@ from .times import parse_time
 
 __all__ = ["Request", "ask", "describe_replay"]
 
+_ANSWERS = {"calls": answer_calls, "lines": answer_lines, "writes": answer_writes, "errors": answer_errors, "traffic": answer_traffic}
 _SUBJECTS = {
     "calls": (0, 1, "at most one function or number of a call"),
     "lines": (1, 1, "one function or number of a call, as `calls` lists them"),
@@ -62,15 +66,10 @@ def ask(request: Request, schedule: Schedule, scenario: type[Scenario], tell: Ca
         request, note = _resolve_row(request, request.row, tell(), hosts)
         notes.append(note)
         question = _check(request, hosts)
-    answer = _dispatch(question, schedule, scenario)
+    answer = _ANSWERS[question.kind](question, schedule, scenario)
     if answer.record is not None:
         note_run_secrets(answer.record)
     return request, replace(answer, rows=mask_rows(answer.rows), notes=(*notes, *answer.notes))
-
-
-def _dispatch(question: Question, schedule: Schedule, scenario: type[Scenario]) -> Answer:
-    module = import_module(f"killpoint.explore.explain.questions.{question.kind}")
-    return getattr(module, f"answer_{question.kind}")(question, schedule, scenario)
 
 
 def _check(request: Request, hosts: Sequence[str]) -> Question:

@@ -26,6 +26,7 @@ __all__ = ["read_traffic"]
 _KINDS = {"syn": "open", "syn-ack": "accept", "fin": "close", "rst": "reset"}
 _HTTP = re.compile(rb"(?:[A-Z]+ \S+ )?HTTP/1\.[01]")
 _REDIS_LOGIN = re.compile(rb"(?im)^AUTH(?:\r\n\$| )")
+_START_OF_LABEL = re.compile(rb"\*\*\*[0-9a-f]{0,3}\Z")
 _WITHHELD = " (the bytes are not shown, because they may hold a secret)"
 _LONGEST = 400
 """The most characters of a text that is not asked for in full."""
@@ -192,7 +193,8 @@ def _mask_part(stream: bytearray, start: int, end: int) -> bytes:
     """Mask a part of a stream.  A secret may cross its ends, or follow a name that was sent earlier."""
     before, after = bytes(stream[max(start - LONGEST_SECRET, 0) : start]), bytes(stream[end : end + LONGEST_SECRET])
     masked = mask_bytes(before + stream[start:end] + after)
-    masked = masked.removeprefix(commonprefix([masked, mask_bytes(before)]))  # noqa: RUF071  # these are not paths
+    earlier = commonprefix([masked, mask_bytes(before)])  # noqa: RUF071  # these are not paths
+    masked = masked.removeprefix(_START_OF_LABEL.sub(b"", earlier))
     return mask_bytes(masked.removesuffix(commonprefix([masked[::-1], mask_bytes(after)[::-1]])[::-1]))  # noqa: RUF071
 
 
