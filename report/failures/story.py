@@ -37,7 +37,7 @@ class SourceLine(Struct, frozen=True):
 
 
 class RaisedError(Struct, frozen=True):
-    """An exception of the type `kind` in the code of `host`, which occurred `times` times until `time`."""
+    """An exception of the type `kind` in the code of `host`, which occurred `times` times from `time`."""
 
     time: float
     host: str
@@ -48,6 +48,8 @@ class RaisedError(Struct, frozen=True):
     ends_loop: bool = False
     """Whether the last frame was the loop of a task or thread, and then ended."""
     times: int = 1
+    ending: str = ""
+    """How and where it ended, as in `caught at pool.py:12 get`."""
 
 
 class StoryRow(Struct, frozen=True):

@@ -264,6 +264,7 @@ class _Tracer:
                     frame.f_trace.watched = watched  # a fault may have changed the watchlist
                 else:
                     frame.f_trace = _FrameTracer(self, watched, frame.f_trace)
+                    frame.f_trace_lines = True  # the other trace function may have turned them off
                 if watched.inner:
                     frame.f_trace_opcodes = True
             frame = frame.f_back

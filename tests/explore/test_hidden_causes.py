@@ -72,8 +72,8 @@ async def retry(host):
 
 def test_a_swallowed_exception_is_shown_without_routine_and_wrapped_ones():
     text = report_stall(retry)
-    assert "times until" in text
-    assert "LoudError: the token is stale at test_hidden_causes.py:40 refresh < test_hidden_causes.py:69 retry" in text
+    assert "times from" in text
+    assert "LoudError: the token is stale at test_hidden_causes.py:40 refresh; suppressed at test_hidden_causes.py:68 retry" in text
     assert not any(word in text for word in ("ZeroDivisionError", "KeyError", "ValueError", "loop ended"))
 
 

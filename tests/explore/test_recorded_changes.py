@@ -1,4 +1,4 @@
-"""The description of a change is true of the real values, and a note names what was not recorded."""
+"""The description of a change is true of the real values."""
 
 import asyncio
 import copy
@@ -172,7 +172,7 @@ def test_a_long_run_is_recorded_around_its_fault_and_at_its_end(costs):
     counts = [change.new for change in recording.changes if not change.initial]
     assert {495, 505, 995, 1000} <= set(counts)
     assert counts == sorted(set(counts))
-    assert "not recorded" in recording.list_notes(recording.record.trace)[0]
+    assert recording.skipped
 
 
 def test_recording_does_not_probe_for_hangs(monkeypatch):

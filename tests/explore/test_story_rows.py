@@ -168,7 +168,7 @@ def test_observing_calls_no_method_of_the_program():
 
 def test_a_run_that_observing_changes_is_shown_by_its_events():
     async def program(host):
-        host.observe(observed="ChangeRecorder" in repr(sys.gettrace()))
+        host.observe(observed="Tracer.run" in repr(sys.gettrace()))
         await keep_in_local(host)
 
     story = build_story(*fail(program))

@@ -131,7 +131,7 @@ def add_up(count):
 
 
 def test_lines_fold_loops_and_show_later_values_and_skipped_branches():
-    ask = prepare_function(lambda: [add_up(100), add_up(100), add_up(3)])
+    ask = prepare_function(lambda: add_up(100) + add_up(100) + add_up(3))
     assert [(row.result, row.count) for row in ask("lines", "add_up") if isinstance(row, CallRow)] == [("9900", 2), ("6", 1)]
     rows = ask("lines", ask("calls", "add_up")[0].number)[1:]
     by_text = {row.text.strip(): row for row in rows}
@@ -272,7 +272,7 @@ def test_the_recovery_probes_can_be_asked_about():
     assert [row.result for row in ask("calls", "add_up", since=ask.record.ended)] == ["0"]
 
 
-@pytest.mark.medium
+@pytest.mark.slow
 @pytest.mark.parametrize("question", [("calls",), ("lines", "wake"), ("writes", "turns"), ("errors",)])
 def test_memory_does_not_grow_with_the_calls(question):
     def measure(turns):
@@ -290,4 +290,4 @@ def test_memory_does_not_grow_with_the_calls(question):
             tracemalloc.stop()
 
     measure(1)
-    assert measure(3000) < measure(600) + 200_000
+    assert measure(1800) < measure(600) + 100_000

@@ -1,64 +1,47 @@
-"""Trace a run, and record the changes, decisions, sends and writes of the hosts' code with their stacks."""
+"""Collect the changes, decisions, sends and writes for a story, within a limit of work.  Installed packages appear only in stacks."""
 
 from __future__ import annotations
 
-import inspect
-import linecache
-import re
 import sys
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import dataclass, field
-from itertools import groupby
-from types import CodeType, FrameType, TracebackType
-from typing import Any, NamedTuple, TypeVar
+from types import FrameType, TracebackType
+from typing import Any, NamedTuple
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from ....properties.history import Incident
-from ....report.failures.exceptions import Sighting, sight_exception
 from ....report.failures.story import SourceLine
-from ....report.formatting import seconds
-from ....sim.base.frames import is_installed
-from ....sim.cpython.bytecode import is_yield
 from ....sim.cpython.operands import EMPTY
 from ....sim.record import Record
 from ....sim.recording.trace import TRACED_BYTES, TraceEvent
-from ....sim.rerun import Observer
 from ....sim.scenario import Scenario
 from ....sim.schedule import Schedule
 from ....sim.world import World
-from ..races.files import is_observed
-from ..races.instructions import trace_all_threads
-from ..recording import observe_run
-from .places import Layouts, Place, Scope
-from .snapshots import DRIVERS, MISSING, Copier, Node, describe_change, is_opaque
+from .places import Place
+from .snapshots import MISSING, Copier, Node, describe_change, is_opaque
 from .standard_types import QUEUES
-from .statements import Path, Statement, index_statements
+from .statements import Path, Statement
+from .tracer import Call, Function, Listener, Tracer
 from .windows import SHORTEST_ENDING, Windows
 
 __all__ = ["MAX_WORK", "Change", "ChangeRecorder", "Decision", "Effect", "Output", "Recording", "record_changes"]
 
 MAX_WORK = 1_000_000
 """The default limit of a recording.  Copying one value is one unit, and takes about a microsecond."""
-_LINE_WORK, _VARIABLE_WORK, _FRAME_WORK, _PARSING_WORK = 2, 5, 2, 8
+_LINE_WORK, _VARIABLE_WORK, _FRAME_WORK = 2, 5, 2
 _LARGE_WORK = 400_000
 """The work for large containers, once for the last events and once for all others.  It is separate, so that they crowd nothing out."""
 _RETRIES = SHORTEST_ENDING, 10
 """The fewest events of each further run that records the end."""
-_LISTED = 3
-"""The most periods in a note."""
-_DRIVERS = re.compile(f"-packages/(?:{DRIVERS}|anyio/_backends)/")
-_PACKAGES_SHARE = 0.9
-"""The share of the limit after which new calls of installed packages are not traced, so that the user's own code still is."""
 _REPEATS = 3
 """How often a host's decision is recorded between two of the `_MILESTONES`."""
 _MILESTONES = frozenset({"strike", "restart", "heal", "resume", "invoke"})
 _FAULT_ENDS = frozenset({"restart", "heal", "resume"})
 _OUTPUTS = frozenset({"send", "disk", "observe"})
-_Entry = TypeVar("_Entry", "Effect", Sighting)
 
 
 class Effect(Struct, frozen=True):
@@ -117,8 +100,6 @@ class Recording:
         work: The cost, in the units of `MAX_WORK`.
         stopped_at: The virtual time at which the limit ended the recording, or None.
         skipped: The events after which the code was not recorded, or only in part.
-        without_packages: The events after which installed packages were not recorded.
-        sightings: The exceptions, once for each frame that they reached.
         asserted: The variables of each host's last failed `assert`.
     """
 
@@ -128,8 +109,6 @@ class Recording:
     work: int = 0
     stopped_at: float | None = None
     skipped: set[int] = field(default_factory=set)
-    without_packages: set[int] = field(default_factory=set)
-    sightings: list[Sighting] = field(default_factory=list)
     asserted: dict[str | None, str] = field(default_factory=dict)
 
     @property
@@ -137,39 +116,17 @@ class Recording:
         """The changes of variables."""
         return [effect for effect in self.effects if isinstance(effect, Change)]
 
-    def list_notes(self, trace: Sequence[TraceEvent]) -> list[str]:
-        """Return a sentence for each kind of omission during these events."""
-        notes = []
-        if periods := _describe_periods(trace, self.skipped):
-            notes.append(f"Variables were not recorded {periods}, because the hosts run too much code.")
-        if periods := _describe_periods(trace, self.without_packages - self.skipped):
-            notes.append(f"Installed packages were not recorded {periods}, because they run too much code.")
-        return notes
-
     def fill_gaps(self, other: Recording) -> None:
         """Take the events that another recording of the same run has more completely."""
-        better = (self.skipped | (self.without_packages - other.without_packages)) - other.skipped
-        self.effects = _splice(self.effects, other.effects, better)
-        self.sightings = _splice(self.sightings, other.sightings, better)
+        better = self.skipped - other.skipped
+        effects = [each for each in self.effects if each.index not in better] + [each for each in other.effects if each.index in better]
+        self.effects = sorted(effects, key=lambda each: each.index)
         self.asserted |= other.asserted
         self.decided += other.decided
         self.work += other.work
         self.skipped -= better
-        self.without_packages = (self.without_packages - better) | (other.without_packages & better)
         if other.stopped_at is None:
             self.stopped_at = None
-
-
-def _splice(own: list[_Entry], others: list[_Entry], events: set[int]) -> list[_Entry]:
-    entries = [each for each in own if each.index not in events] + [each for each in others if each.index in events]
-    return sorted(entries, key=lambda each: each.index)
-
-
-def _describe_periods(trace: Sequence[TraceEvent], events: set[int]) -> str:
-    periods = [list(group) for is_inside, group in groupby(trace, lambda event: event.index in events) if is_inside]
-    if len(periods) > _LISTED:
-        return f"in {len(periods)} periods between {seconds(periods[0][0].time)} and {seconds(periods[-1][-1].time)}"
-    return " and ".join(f"from {seconds(period[0].time)} to {seconds(period[-1].time)}" for period in periods)
 
 
 class _Copy(NamedTuple):
@@ -181,26 +138,17 @@ class _Copy(NamedTuple):
 
 
 @dataclass(slots=True)
-class _Function:
-    code: CodeType
-    scope: Scope
-    statements: dict[int, Statement]
-
-
-@dataclass(slots=True)
 class _Call:
-    """The state of a frame.  It has no reference to the frame, which would delay finalizers."""
+    """The running statement of a call."""
 
-    function: _Function
-    number: int
+    function: Function
     began: float
     statement: Statement | None = None
     watched: tuple[tuple[Path, int, tuple[int, str]], ...] = ()
     raised: bool = False
-    in_loop: Sighting | None = None
 
 
-class ChangeRecorder(Observer):
+class ChangeRecorder(Listener):
     """Records one run from the event `since` on, until it has done `limit` units of work.
 
     With `windows`, it records only the events that they choose.  `cut` is the first event at which the limit left something out.
@@ -210,37 +158,27 @@ class ChangeRecorder(Observer):
         self.cut: int | None = None
         self._windows = windows
         self._allowance = 0.0
-        self._is_over = False
         self._recording = Recording()
         self._decisions = decisions
         self._since = since
         self._limit = limit
         self._world: Any = None
-        self._layouts = Layouts()
+        self._tracer = Tracer(packages=False, probes=False)
+        self._layouts = self._tracer.layouts
         self._copier = Copier(self._layouts)
         self._large_copier = Copier(self._layouts)
         self._recent: Counter[tuple[object, ...]] = Counter()
-        self._skipped: set[object] = set()
-        self._files: dict[str, dict[int, Statement]] = {}
-        self._functions: dict[int, _Function] = {}
-        self._calls: dict[int, _Call] = {}
+        self._calls: dict[Call, _Call] = {}
         self._latest: dict[tuple[int, str], _Copy] = {}
-        self._call_count = 0
-        self._error: Exception | None = None
 
     def run(self, schedule: Schedule, scenario: type[Scenario], *, check_hangs: bool = False) -> Recording | None:
-        """Run a schedule with `rerun`.  Return None if the scenario's own code fails."""
-        skipped = self._skipped
-
-        def enter(frame: FrameType, _event: str, _argument: object) -> Any:
-            # This runs for every call in the simulator.  Reading a frame's code would be slower, because that calls the audit hook.
-            return None if frame.f_globals.get("__file__") in skipped else self._enter(frame)
-
-        record = observe_run(schedule, scenario, self, trace_all_threads(enter), check_hangs=check_hangs)
+        """Trace a run.  Return None if the scenario's own code fails."""
+        record = self._tracer.run(self, schedule, scenario, check_hangs=check_hangs)
+        self._world = None
         if record is None:
             return None
-        if self._error is not None:
-            raise self._error
+        if self._tracer.overflowed_at is not None:
+            self._recording.stopped_at = self._tracer.overflowed_at
         self._recording.record, self._recording.work = record, self._copier.work
         return self._recording
 
@@ -249,18 +187,13 @@ class ChangeRecorder(Observer):
         self._world = world
         self._allot_work(world.event_log.index)
 
-    def end(self, _world: World) -> None:
-        """Stop recording, because the hosts' code also runs during teardown."""
-        self._is_over = True
-        self._world = None
-
-    def event(self, world: World, event: TraceEvent) -> None:
+    def event(self, event: TraceEvent) -> None:
         """Record the stack of a send, a disk operation or an observation."""
         self._allot_work(event.index)
         if event.kind in _MILESTONES:
             self._recent.clear()
-        elif event.kind in _OUTPUTS and self._is_recording() and self._world.running.name == event.host:
-            data = world.event_log.written if event.kind == "disk" else b""
+        elif event.kind in _OUTPUTS and self._allowance and self._tracer.is_live() and self._world.running.name == event.host:
+            data = self._world.event_log.written if event.kind == "disk" else b""
             self._recording.effects.append(Output(*self._locate(sys._getframe(1)), event, bytes(data[:TRACED_BYTES])))
 
     def _allot_work(self, index: int) -> None:
@@ -273,8 +206,6 @@ class ChangeRecorder(Observer):
             self._allowance = self._windows.enter(index, self._copier.work)
         if self._copier.work >= self._allowance and self._world is not None:
             self._skip_event()
-        elif self._recording.without_packages:
-            self._recording.without_packages.add(index)
 
     def _skip_event(self) -> None:
         """Record nothing until the next event, or nothing more if the limit is reached."""
@@ -283,87 +214,28 @@ class ChangeRecorder(Observer):
         self._calls.clear()  # a waiting statement would be blamed for the changes that were skipped
         if self._copier.work >= self._limit and self._recording.stopped_at is None:
             self._recording.stopped_at = self._world.now
-            self._mark_cut()
-
-    def _mark_cut(self) -> None:
-        if self.cut is None:
             self.cut = self._world.event_log.index
-
-    def watches(self, code: CodeType) -> bool:
-        """Return True to trace a function of the program.  Comprehensions and lambdas belong to the statement around them."""
-        if _DRIVERS.search(code.co_filename) and is_installed(code.co_filename):
-            return False
-        if code.co_flags & inspect.CO_OPTIMIZED:
-            return not code.co_name.startswith("<")
-        return code.co_name == "<module>" and not is_installed(code.co_filename)
+            self._tracer.is_over = True
 
     def on_change(self, change: Change, _place: Place) -> None:
         """Record a change."""
         self._recording.effects.append(change)
 
-    def _is_recording(self) -> bool:
-        world = self._world
-        if not self._allowance or world is None or world.stopped:
-            return False
-        machine = world.running
-        return machine is not None and machine.alive and machine.processes is None
+    def enter(self, _frame: FrameType, call: Call) -> None:
+        """Follow the lines of every call, because it may last until the next recorded event."""
+        call.wants_lines = True
 
-    def _enter(self, frame: FrameType) -> Any:
-        code = frame.f_code
-        if not is_observed(code.co_filename):
-            file = frame.f_globals.get("__file__")
-            if type(file) is str and not is_observed(file):
-                self._skipped.add(file)
-            return None
-        if self._is_over:
-            sys.settrace(None)  # the probes for hangs can take far longer than the run
-        if self._world is None or self._recording.stopped_at is not None:
-            return None
-        if self._copier.work > _PACKAGES_SHARE * self._limit and is_installed(code.co_filename):
-            self._recording.without_packages.add(self._world.event_log.index)
-            self._mark_cut()
-            return None
-        return self._trace if self.watches(code) else None
-
-    def _trace(self, frame: FrameType, event: str, argument: Any) -> Any:
-        try:
-            if not self._is_recording():
-                self._calls.pop(id(frame), None)
-            elif event == "line":
-                self._start_line(frame)
-            elif (call := self._calls.get(id(frame))) is not None:
-                if event == "return":
-                    self._leave(frame, call, argument)
-                elif event == "exception":
-                    call.raised = not issubclass(argument[0], StopIteration | StopAsyncIteration)
-                    self._sight(frame, call, argument[1], argument[2])
-        except RecursionError:  # the program is about to reach the limit itself
-            self._recording.stopped_at, self._allowance = self._world.now, 0
-        except Exception as error:  # noqa: BLE001  # raised here, it would be a crash of the host
-            self._error, self._world = error, None
-        return self._trace
-
-    def _add_call(self, frame: FrameType) -> _Call:
-        code = frame.f_code
-        if id(code) not in self._functions:
-            if code.co_filename not in self._files:
-                linecache.checkcache(code.co_filename)
-                lines = linecache.getlines(code.co_filename)
-                self._copier.work += _PARSING_WORK * len(lines)
-                self._files[code.co_filename] = index_statements("".join(lines))
-            self._functions[id(code)] = _Function(code, Scope(code, self._layouts), self._files[code.co_filename])
-        self._call_count += 1
-        call = self._calls[id(frame)] = _Call(self._functions[id(code)], self._call_count, self._world.now)
-        return call
-
-    def _start_line(self, frame: FrameType) -> None:
+    def step(self, frame: FrameType, traced: Call) -> None:
+        """Finish the call's last statement, and copy the variables of the next."""
+        if not self._allowance:
+            return
         self._copier.work += _LINE_WORK
         if self._copier.work > self._allowance:
             self._skip_event()
             return
-        call = self._calls.get(id(frame))
-        if call is None or call.function.code is not frame.f_code:  # the slots of another function must never be read
-            call = self._add_call(frame)
+        call = self._calls.get(traced)
+        if call is None:
+            call = self._calls[traced] = _Call(traced.function, traced.time)
         statement = call.function.statements.get(frame.f_lineno)
         if statement is not None and not statement.is_plain:
             statement = None
@@ -374,33 +246,26 @@ class ChangeRecorder(Observer):
                 self._watch(frame, call, statement)
         call.raised = False
 
-    def _leave(self, frame: FrameType, call: _Call, result: object) -> None:
-        code = frame.f_code
-        if is_yield(code, frame.f_lasti) and not call.raised:
+    def leave(self, frame: FrameType, traced: Call, result: object, *, raised: bool) -> None:
+        """Finish the call's last statement, and record the result of a method."""
+        call = self._calls.pop(traced, None)
+        if call is None:
             return
-        if call.function.code is code:
-            self._finish(frame, call, 0)
-            is_method = code.co_varnames[:1] == ("self",)  # a plain function is usually a helper, whose result shows no state
-            if is_method and call.statement is not None and call.statement.returns and not call.raised:
-                self._decide(frame, call, call.statement, result)
-            if call.in_loop is not None and call.in_loop.error.time == self._world.now:
-                call.in_loop.ends_loop = len(self._locate(frame)[-1]) == 1 and not call.raised
-        del self._calls[id(frame)]
+        self._finish(frame, call, 0)
+        is_method = call.function.parameters[:1] == ("self",)  # a plain function is usually a helper, whose result shows no state
+        if is_method and call.statement is not None and call.statement.returns and not raised:
+            self._decide(frame, call, call.statement, result)
 
-    def _sight(self, frame: FrameType, call: _Call, error: BaseException, link: TracebackType | None) -> None:
-        """Record an exception that has reached a frame."""
-        world, statement = self._world, call.statement
-        sighting = sight_exception(error, link, world.running.name, world.event_log.index, world.now) if self._decisions else None
-        if sighting is None:
+    def fail(self, frame: FrameType, traced: Call, error: BaseException, link: TracebackType | None) -> None:
+        """Record the variables of a failed `assert`."""
+        call = self._calls.get(traced)
+        if call is None:
             return
-        self._recording.sightings.append(sighting)
-        self._copier.work += _FRAME_WORK * len(sighting.error.stack)
-        if statement is not None and statement.function.has_loop:
-            call.in_loop = sighting
-        if statement is not None and sighting.error.kind == "AssertionError" and len(sighting.error.stack) == 1:
+        call.raised, statement = True, call.statement
+        if statement is not None and type(error) is AssertionError and link is not None and link.tb_next is None:
             known = [(name, value) for name, value in self._copy_operands(frame, call, statement, 2) if value != MISSING]
             texts = (describe_change(name, MISSING, value) for name, value in known if not is_opaque(value))
-            self._recording.asserted[world.running.name] = ", ".join(texts)
+            self._recording.asserted[traced.host] = ", ".join(texts)
 
     def _copy_operands(self, frame: FrameType, call: _Call, statement: Statement, depth: int) -> tuple[tuple[str, object], ...]:
         return tuple((".".join(path), self._copier.copy(call.function.scope.find(frame, path).value, depth)) for path in statement.operands)
@@ -462,15 +327,11 @@ class ChangeRecorder(Observer):
                 self._decide(frame, call, statement, place.value, unchanged=".".join(path))
             return
         if place.kind == "attribute":
-            variable = f"{self._layouts.find(type(place.owner)).name}.{place.name}"
             initial = code.co_name in ("__init__", "__post_init__")
         else:
-            variable = f"{place.name} in {code.co_name}" if place.kind == "local" else place.name
             is_own = place.kind != "global" and place.name in statement.function.lasting and place.name not in code.co_freevars
-            if is_own and self._recording.skipped:  # the call may have begun unseen
-                is_own = statement in statement.function.outside_loops
             initial = old == MISSING or (is_own and call.began == self._world.now)
-        self.on_change(Change(*self._locate(frame, statement.line), ".".join(path), variable, old, new, initial), place)
+        self.on_change(Change(*self._locate(frame, statement.line), ".".join(path), place.describe(code), old, new, initial), place)
 
     def _decide(self, frame: FrameType, call: _Call, statement: Statement, outcome: object, unchanged: str = "") -> None:
         if not self._decisions:
@@ -488,16 +349,10 @@ class ChangeRecorder(Observer):
 
     def _locate(self, frame: FrameType | None, line: int = 0) -> tuple[float, int, str, int, int, tuple[SourceLine, ...]]:
         """Return the fields of an `Effect`.  `line` replaces the line of the innermost frame."""
-        stack, task = [], 0
-        while frame is not None and frame.f_globals.get("__name__") != World.__module__:
-            call = self._calls.get(id(frame))
-            if call is not None and (code := frame.f_code) is call.function.code:
-                stack.append(SourceLine(code.co_filename, line or frame.f_lineno, code.co_name))
-                task = call.number
-            frame, line = frame.f_back, 0
+        stack, calls = self._tracer.list_stack(frame, line)
         self._copier.work += _VARIABLE_WORK + _FRAME_WORK * len(stack)
         world = self._world
-        return world.now, world.event_log.index, world.running.name, world.running.incarnation, task, tuple(stack)
+        return world.now, world.event_log.index, world.running.name, world.running.incarnation, calls[-1].number if calls else 0, stack
 
 
 def record_changes(

@@ -17,7 +17,7 @@ from ....sim.state import FROZEN_DICTS
 from .places import Layouts
 from .standard_types import BUFFERS, QUEUES, WRAPPERS, format_standard, read_content
 
-__all__ = ["DRIVERS", "MISSING", "Copier", "Node", "describe_change", "format_snapshot", "is_opaque", "list_leaves"]
+__all__ = ["MISSING", "RUNTIME", "Copier", "Node", "describe_change", "format_snapshot", "is_opaque", "list_leaves"]
 
 MAX_ITEMS = 300
 """The most items of a container that `Copier.copy` copies.  Of a longer one, only the length is kept."""
@@ -34,9 +34,10 @@ _DEPTH = 5
 _LONGEST_TEXT = 4096
 _SCALARS = frozenset(map(id, (type(None), bool, int, float, str, bytes)))
 _CONTAINERS: tuple[Any, ...] = dict, list, tuple, set, frozenset, deque, *FROZEN_DICTS
-DRIVERS = "redis|valkey|psycopg|psycopg2|asyncpg|pg8000|celery|kombu|vine|httpx|httpcore|h11|requests|urllib3"
+_DRIVERS = {"redis", "valkey", "psycopg", "psycopg2", "asyncpg", "pg8000", "celery", "kombu", "vine"}
+_DRIVERS |= {"httpx", "httpcore", "h11", "requests", "urllib3"}
 """The packages whose traffic is decoded.  Their variables add only buffers, handshakes and passwords."""
-_RUNTIME = sys.stdlib_module_names - {"types", "argparse"} | {"trio", "anyio", "killpoint"}
+RUNTIME = sys.stdlib_module_names - {"types", "argparse"} | {"trio", "anyio", "killpoint"}
 _BRACKETS = {"list": "[]", "deque": "[]", "tuple": "()", "object": "()", "error": "()"}
 
 
@@ -77,6 +78,7 @@ class Copier:
         self._layouts = layouts
         self._most_items: float = MAX_ITEMS
         self._most_work = math.inf
+        self._opaque = RUNTIME | _DRIVERS
 
     def is_container(self, value: object) -> bool:
         """Return True for an instance of one of the standard library's containers."""
@@ -125,7 +127,7 @@ class Copier:
         origin = layout.ancestry[0]
         if origin in WRAPPERS and depth >= 0:
             return self.copy(self._layouts.read(value, WRAPPERS[origin]), depth - 1)
-        if origin not in QUEUES and _is_runtime(layout.module):
+        if origin not in QUEUES and _is_runtime(layout.module, self._opaque):
             return Node("opaque", layout.name)
         if depth <= 1:
             self.omitted += 1
@@ -179,11 +181,11 @@ def _rank(snapshot: object) -> tuple[Any, ...]:
     return type(snapshot).__name__, snapshot
 
 
-def _is_runtime(module: object) -> bool:
+def _is_runtime(module: object, packages: frozenset[str]) -> bool:
     """Return True for the module of objects such as locks and sockets, whose attributes are not the program's state."""
     if type(module) is not str:
         return True
-    return module.partition(".")[0] in _RUNTIME and not module.startswith("killpoint.model.")
+    return module.partition(".")[0] in packages and not module.startswith("killpoint.model.")
 
 
 def is_opaque(snapshot: object) -> bool:

@@ -37,6 +37,11 @@ __all__ = ["Call", "Function", "Listener", "Tracer"]
 _WORLD = vars(sys.modules[World.__module__])
 
 
+def _is_call(code: CodeType) -> bool:
+    """Return False for comprehensions, lambdas and class bodies, which belong to the statement around them."""
+    return code.co_name == "<module>" or (code.co_name[0] != "<" and bool(code.co_flags & inspect.CO_OPTIMIZED))
+
+
 class Function:
     """A traced function, or the code of a module."""
 
@@ -81,16 +86,19 @@ class Call:
 class Listener:
     """The receiver of a tracer's events.  It must not keep frames or values, or run the program's code."""
 
-    def enter(self, frame: FrameType, call: Call) -> None:
+    def begin(self, world: World) -> None:
+        """Prepare for the run."""
+
+    def enter(self, frame: FrameType, call: Call, /) -> None:
         """Look at a call that starts."""
 
-    def step(self, frame: FrameType, call: Call) -> None:
+    def step(self, frame: FrameType, call: Call, /) -> None:
         """Look at a line before it runs."""
 
-    def fail(self, frame: FrameType, call: Call, error: BaseException, link: TracebackType | None) -> None:
+    def fail(self, frame: FrameType, call: Call, error: BaseException, link: TracebackType | None, /) -> None:
         """Look at an exception that has reached a call."""
 
-    def leave(self, frame: FrameType, call: Call, result: object, *, raised: bool) -> None:
+    def leave(self, frame: FrameType, call: Call, result: object, /, *, raised: bool) -> None:
         """Look at a call that ends."""
 
     def event(self, event: TraceEvent) -> None:
@@ -142,6 +150,7 @@ class Tracer(Observer):
     def begin(self, world: World) -> None:
         """Start tracing."""
         self.world = world
+        self._listener.begin(world)
         world.trace_processes = self._listener.trace_processes
 
     def end(self, world: World) -> None:
@@ -152,7 +161,8 @@ class Tracer(Observer):
 
     def event(self, _world: World, event: TraceEvent) -> None:
         """Pass an event on, and forget the calls of a host that has died."""
-        self._listener.event(event)
+        if self._probes or not self._has_ended:
+            self._listener.event(event)
         if event.kind in DEATHS:
             self.calls = {address: call for address, call in self.calls.items() if call.host != event.host}
 
@@ -164,15 +174,17 @@ class Tracer(Observer):
         machine = world.running
         return machine is not None and machine.alive and machine.processes is None
 
-    def list_stack(self, frame: FrameType | None, line: int = 0) -> list[tuple[Call, SourceLine]]:
-        """Return the traced calls on a stack, innermost first.  `line` replaces the line of the innermost frame."""
-        stack = []
+    def list_stack(self, frame: FrameType | None, line: int = 0) -> tuple[tuple[SourceLine, ...], list[Call]]:
+        """Return the program's lines and the traced calls on a stack, innermost first.  `line` replaces the innermost line."""
+        lines, calls = [], []
         while frame is not None and frame.f_globals is not _WORLD:
-            call = self.calls.get(id(frame))
-            if call is not None and call.function.code is frame.f_code:
-                stack.append((call, call.function.locate(line or frame.f_lineno)))
+            code, call = frame.f_code, self.calls.get(id(frame))
+            if is_observed(code.co_filename) and _is_call(code):
+                lines.append(SourceLine(code.co_filename, line or frame.f_lineno, code.co_name))
+            if call is not None and call.function.code is code:
+                calls.append(call)
             frame, line = frame.f_back, 0
-        return stack
+        return tuple(lines), calls
 
     def _give_up(self, error: Exception) -> None:
         """Stop tracing.  Raised in a trace function, the error would be a crash of the host."""
@@ -183,7 +195,7 @@ class Tracer(Observer):
             self._error = error
 
     def _is_traced(self, file: str) -> bool:
-        return is_observed(file) and (self._packages or not is_installed(file))
+        return is_observed(file) and (self._packages or not is_installed(file) or "/killpoint/model/" in file)
 
     def _enter(self, frame: FrameType) -> Any:
         code = frame.f_code
@@ -199,8 +211,7 @@ class Tracer(Observer):
                 sys.settrace(None)  # the probes and their control run can take far longer than the run
             return None
         if function is None:
-            # Comprehensions, lambdas and class bodies belong to the statement around them.
-            if code.co_name != "<module>" and (code.co_name[0] == "<" or not code.co_flags & inspect.CO_OPTIMIZED):
+            if not _is_call(code):
                 return None
             function = self.functions[id(code)] = Function(code, self.layouts)
         call = self.calls.get(id(frame))

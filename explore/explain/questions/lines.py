@@ -62,6 +62,7 @@ class _Lines(CallInquiry):
             call.wants_lines = True
 
     def step(self, frame: FrameType, call: Call) -> None:
+        super().step(frame, call)
         listing = call.state
         statement = call.function.statements.get(frame.f_lineno)
         number = statement.line if statement else frame.f_lineno

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from types import FrameType, TracebackType
@@ -96,10 +97,7 @@ class CallInquiry(Inquiry):
     def is_subject(self, call: Call) -> bool:
         """Return True if the question names this call or its function."""
         self._last = max(self._last, call.number)
-        if isinstance(self.subject, str):
-            matches = f".{call.function.name}".endswith(f".{self.subject}")
-        else:
-            matches = call.number == self.subject
+        matches = call.number == self.subject or f".{call.function.name}".endswith(f".{self.subject}")
         self._is_found |= matches
         return matches
 
@@ -130,6 +128,12 @@ class CallInquiry(Inquiry):
         """Keep the exception, in case it ends the call."""
         if isinstance(call.state, SeenCall):
             call.state.result = call.state.errors[frame.f_lasti] = self.values.take(error)
+            call.wants_lines = True
+
+    def step(self, _frame: FrameType, call: Call) -> None:
+        """Keep the handled exception, because a bare `raise` has no event."""
+        if call.state.errors and sys.exception() is not None:
+            call.state.result = self.values.take(sys.exception())
 
     def leave(self, frame: FrameType, call: Call, result: object, *, raised: bool) -> None:
         """Keep the outcome of a chosen call."""

@@ -10,7 +10,7 @@ from typing import Any
 
 from ....properties._secrets.masking import LONGEST_SECRET, mask, mask_bytes
 from ....report.formatting import short
-from ..changes.snapshots import Copier, Node, format_snapshot
+from ..changes.snapshots import RUNTIME, Copier, Node, format_snapshot
 from ..changes.tracer import Call, Tracer
 from ..recording import get_type_name
 
@@ -36,6 +36,7 @@ class Values(Copier):
         self._identities = tracer.identities
         self._is_whole = full or compares
         self._full = full
+        self._opaque = RUNTIME
         self._most_items = math.inf
         self._levels = 2 if self._is_whole else 1
         self._open: set[int] = set()

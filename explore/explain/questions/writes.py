@@ -124,9 +124,9 @@ class _Writes(Inquiry):
         if len(self.rows) >= self.limit:
             self.omitted += 1
             return None
-        stack = self.tracer.list_stack(frame, line)
-        number = stack[0][0].number if stack else None
-        self.rows.append(WriteRow(world.now, host, name, "", None, tuple(each for _, each in stack), number, index=world.event_log.index))
+        stack, calls = self.tracer.list_stack(frame, line)
+        number = calls[0].number if calls else None
+        self.rows.append(WriteRow(world.now, host, name, "", None, stack, number, index=world.event_log.index))
         return self.rows[-1]
 
     def event(self, event: TraceEvent) -> None:
@@ -141,7 +141,7 @@ class _Writes(Inquiry):
             return
         self.is_found = True
         frame = sys._getframe(1) if self.tracer.is_live() and self.tracer.world.running.name == event.host else None
-        if self.question.only and not any(self.includes(call.function) for call, _ in self.tracer.list_stack(frame)):
+        if self.question.only and not any(self.includes(call.function) for call in self.tracer.list_stack(frame)[1]):
             return
         if row := self._add(event.host, matches[0], frame):
             row.change = event_text(event)

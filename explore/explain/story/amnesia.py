@@ -11,7 +11,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from math import inf
-from types import CodeType
+from types import FrameType
 from typing import NamedTuple
 
 from ....properties.verdict import Status
@@ -20,10 +20,10 @@ from ....report.segments import carries_data
 from ....sim.record import Record
 from ....sim.recording.trace import TraceEvent
 from ....sim.scenario import Scenario
-from ....sim.world import World
 from ..changes.places import Place
 from ..changes.recorder import Change, ChangeRecorder, Decision, Recording
 from ..changes.snapshots import MISSING, format_snapshot, is_opaque, list_leaves
+from ..changes.tracer import Call
 from .selection import Context
 
 __all__ = ["Forgotten", "find_amnesia"]
@@ -62,15 +62,15 @@ class _Restorer(ChangeRecorder):
         self._value: object = MISSING
         self._place: Place | None = None
 
-    def event(self, _world: World, event: TraceEvent) -> None:
+    def event(self, event: TraceEvent) -> None:
         # The rest of the recovery may assign the same wrong value again, which was not a change in the failing run.
         if event.index > self._forgotten.recovered or event.time > self._forgotten.restart.time + _RECOVERY:
             self._place = None
         if self._place is not None:
             self._place.assign(self._value)
 
-    def watches(self, code: CodeType) -> bool:
-        return code.co_name in self._names
+    def enter(self, _frame: FrameType, call: Call) -> None:
+        call.wants_lines = call.function.code.co_name in self._names
 
     def on_change(self, change: Change, place: Place) -> None:
         if _identify(change) == _identify(self._forgotten.written):

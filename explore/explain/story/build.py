@@ -6,16 +6,14 @@ from collections.abc import Callable, Iterable
 
 from msgspec.structs import replace
 
-from ....report.failures.exceptions import select_exceptions
 from ....report.failures.story import Story
 from ....report.failures.story_connections import drop_wake_ups
 from ....report.run_secrets import note_run_secrets
 from ....sim.record import Record
-from ....sim.recovery import is_stall
 from ....sim.rerun import Observer
 from ....sim.scenario import Scenario
-from ..annotate import find_hung_call
 from ..changes.recorder import ChangeRecorder, Recording, record_changes
+from ..questions.errors import list_first_errors
 from ..recording import observe_run
 from .amnesia import find_amnesia
 from .events import propose_calls, propose_connections, propose_events, propose_faults, propose_messages
@@ -60,7 +58,7 @@ def build_story(record: Record, scenario: type[Scenario], stop: Callable[[], boo
     """Return the story of a failing run in at most `limit` rows, or with every row for None.
 
     `scenario` is the class without the mutant.  No variables are recorded once `stop` returns True.  Cost: `record_changes`, a run for
-    small integers, and one for each variable that a restart forgot, with `_EVENTS` events in all.
+    exceptions, one for small integers, and one for each variable that a restart forgot, with `_EVENTS` events in all.
     """
     if record.failure is None or not record.digest:
         return Story()
@@ -90,10 +88,9 @@ def build_story(record: Record, scenario: type[Scenario], stop: Callable[[], boo
     rows = select_rows(candidates if limit is None else fold_hosts(fold_starts(context, candidates)), limit)
     story = Story(tuple(rows), tuple(facts), tuple(notes), len(record.trace), list_shown_values(context))
     if recording is not None and trace[-1].detail.get("error") == "AssertionError":
-        return replace(story, asserted=recording.asserted.get(trace[-1].host, ""))
-    if recording is not None and (is_stall(record) or find_hung_call(record) is not None):
-        since = min((strike.index for strike in record.strikes if strike.struck), default=0)
-        return replace(story, exceptions=select_exceptions(recording.sightings, since, end))
+        story = replace(story, asserted=recording.asserted.get(trace[-1].host, ""))
+    if recording is not None and not stop():
+        story = replace(story, exceptions=list_first_errors(record, scenario, trace[-1].time if end in named else record.ended))
     return story
 
 
