@@ -1,26 +1,26 @@
-"""Weigh and describe single effects.  An effect weighs more if it is rare, or moves one of the violation's items."""
+"""Weigh and describe single effects.  An effect weighs more if it is rare, or is the last one that touched a lost item."""
 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Hashable, Mapping, Sequence
+from collections.abc import Hashable, Iterator, Sequence
+from itertools import takewhile
 from typing import NamedTuple
+
+from msgspec.structs import replace
 
 from ....report.failures.story_connections import describe_message
 from ....report.formatting import event_text, short, value_text
 from ....report.segments import is_bare, segment_of
-from ....sim.base.frames import is_installed
+from ....sim.base.frames import is_installed, strip_site_packages
 from ....sim.recording.trace import ServerSegment, TraceEvent
 from ..changes.recorder import Change, Decision, Effect, Output, Recording
 from ..changes.snapshots import MISSING, Node, describe_change, format_snapshot, is_opaque, list_leaves
-from .libraries import hide_connection_objects
 from .locks import find_lock_files
 from .selection import ESSENTIAL, FAULT, ITEM, LAST_TOUCH, RARE, Context
 
 __all__ = ["Detail", "describe_effect", "weigh_effects"]
 
-_MINOR = 0.3
-"""The factor for timers, file metadata, observations other than roles, and conditions that only dispatch."""
 _READS = frozenset({"exists", "read", "list", "stat", "size", "open"})
 _LONGEST_OPERAND = 24
 
@@ -42,7 +42,7 @@ def weigh_effects(context: Context, recording: Recording) -> list[Detail]:
     requests = {(request.sent.host, index) for request in context.requests for index in request.events}  # they have their own rows
     requests |= {(row.host, row.index) for rows in context.connections for _, row, _ in rows if row.host in context.clients}
     details = []
-    for effect in hide_connection_objects(recording.effects):
+    for effect in _hide_connection_objects(recording.effects):
         if effect.index >= last.index and last.kind in ("complete", "crash"):
             break
         kind = _classify(effect, roles) if effect.stack else ""
@@ -52,7 +52,6 @@ def weigh_effects(context: Context, recording: Recording) -> list[Detail]:
         topic = effect.key if isinstance(effect, Decision) else (kind, effect.stack[:3], subject)
         details.append(Detail(effect, kind, topic, 0.0))
     counts = Counter(detail.topic for detail in details)
-    moved: Counter[Hashable] = Counter()
     unsynced = _find_unsynced(context.trace)
     touches = {_find_last_touch(context, details, item) for item in context.items.lost}
     locks = {event.index for event in find_lock_files(context.trace)}
@@ -67,11 +66,32 @@ def weigh_effects(context: Context, recording: Recording) -> list[Detail]:
         elif place in touches:
             details[place] = detail._replace(kind="item", topic=LAST_TOUCH, weight=FAULT)
         elif isinstance(effect, Output) and detail.kind and effect.index in unsynced:
-            details[place] = detail._replace(kind="unsynced", topic="unsynced", weight=2 * ITEM)
+            details[place] = detail._replace(kind="file", topic="unsynced", weight=2 * ITEM)
         elif detail.kind:
-            count = recording.decided[effect.key] if isinstance(effect, Decision) else counts[detail.topic]
-            details[place] = _weigh(detail, count, context.items.moves.get(place, {}), moved, context)
+            details[place] = detail._replace(weight=RARE / counts[detail.topic] ** 0.5)
     return details
+
+
+def _hide_connection_objects(effects: Sequence[Effect]) -> Iterator[Effect]:
+    """Yield the effects, with class names in place of the objects of the installed modules that send messages."""
+    stacks = {effect.stack for effect in effects if isinstance(effect, Output) and effect.event.kind == "send"}
+    files = {file for stack in stacks for file in takewhile(is_installed, (line.file for line in stack))}
+    modules = {strip_site_packages(file).removesuffix(".py").removesuffix("/__init__").replace("/", ".") for file in files}
+
+    def hide(value: object) -> object:
+        if not isinstance(value, Node):
+            return tuple(map(hide, value)) if isinstance(value, tuple) else value
+        if value.module in modules:
+            return Node("constant", f"<{value.name}>")
+        return value._replace(items=tuple(map(hide, value.items)))
+
+    for effect in effects:
+        if modules and isinstance(effect, Change):
+            yield replace(effect, old=hide(effect.old), new=hide(effect.new))
+        elif modules and isinstance(effect, Decision):
+            yield replace(effect, outcome=hide(effect.outcome))
+        else:
+            yield effect
 
 
 def _find_last_touch(context: Context, details: Sequence[Detail], item: int | str) -> int | None:
@@ -82,7 +102,7 @@ def _find_last_touch(context: Context, details: Sequence[Detail], item: int | st
         is_moved = item in context.items.moves.get(place, ())
         if kind == "change" and is_moved:
             last = place
-        elif kind in ("file", "metadata") and isinstance(effect, Output):
+        elif kind == "file" and isinstance(effect, Output):
             operation, path = effect.event.detail["operation"], str(effect.event.detail["path"])
             names = [(effect.host, name) for name in path.split(" -> ")]
             is_stored = is_moved or item in context.items.find_in(path)
@@ -111,23 +131,6 @@ def _find_unsynced(trace: Sequence[TraceEvent]) -> set[int]:
     return found
 
 
-def _weigh(detail: Detail, count: int, moves: Mapping[int | str, int], moved: Counter[Hashable], context: Context) -> Detail:
-    effect, kind, topic, _ = detail
-    is_dispatch = isinstance(effect, Decision) and bool(effect.key[0].body) and not effect.key[0].compares
-    weight = RARE * (_MINOR if is_dispatch or kind in ("time", "metadata", "report") else 1.0) / count**0.5
-    if isinstance(effect, Output) and "failed" in effect.event.detail:
-        weight += ITEM
-    bonus = 0.0
-    for item, change in moves.items():
-        if item in context.items.values:
-            kind, topic = "item", (detail.topic, item, change > 0)
-            moved[effect.host, topic] += 1
-            share = 0.5 if isinstance(effect, Output) else 1.0  # an output only carries the value
-            bonus = max(bonus, share * ITEM / moved[effect.host, topic] ** 0.5)
-    weight += bonus
-    return Detail(effect, kind, topic, weight)
-
-
 def _classify(effect: Effect, roles: dict[tuple[str, int], object]) -> str:
     """Return the kind of an effect, or "" for an effect that is not worth showing."""
     if is_installed(effect.stack[0].file) and not isinstance(effect, Output):
@@ -135,7 +138,7 @@ def _classify(effect: Effect, roles: dict[tuple[str, int], object]) -> str:
     if isinstance(effect, Change):
         if effect.initial or effect.old == effect.new or _is_plumbing(effect.old) or _is_plumbing(effect.new):
             return ""
-        return "time" if isinstance(effect.new, float) else "change"
+        return "change"
     if isinstance(effect, Decision):
         return "" if effect.outcome is None or _is_plumbing(effect.outcome) else "decision"
     assert isinstance(effect, Output)
@@ -144,12 +147,10 @@ def _classify(effect: Effect, roles: dict[tuple[str, int], object]) -> str:
         segment = segment_of(detail)
         return "" if segment is not None and (is_bare(segment) or isinstance(segment, ServerSegment)) else "message"
     if effect.event.kind == "disk":
-        if "failed" in detail or effect.data:
-            return "file"
-        return "" if detail["operation"] in _READS else "metadata"
+        return "" if detail["operation"] in _READS and "failed" not in detail else "file"
     process = effect.host, effect.incarnation
     if "role" not in detail or roles.setdefault(process, detail["role"]) == detail["role"]:
-        return "report"
+        return "change"
     roles[process] = detail["role"]
     return "role"
 

@@ -15,8 +15,6 @@ from msgspec.structs import replace
 
 from ....properties.history import Operation, Value
 from ....properties.verdict import flatten_items
-from ....report.formatting import value_text
-from ....report.segments import segment_of
 from ....sim.record import Record
 from ....sim.scenario import Scenario
 from ....sim.scenario.unique_values import map_unique
@@ -202,8 +200,7 @@ def _count_moves(effect: Effect, items: list[int] | list[int | str]) -> dict[int
     if isinstance(effect, Change):
         before, after = _join_leaves(effect.old), _join_leaves(effect.new)
     elif isinstance(effect, Output):
-        segment = segment_of(effect.event.detail)
-        before, after = "", _join_leaves(segment.data if segment else effect.data or value_text(effect.event.detail.get("body", "")))
+        before, after = "", _join_leaves(effect.data)
     else:
         return {}
     return {item: count for item in items if (count := count_words(item, after) - count_words(item, before))}

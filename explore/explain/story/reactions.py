@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from ....report.failures.story import StoryRow
@@ -13,21 +13,20 @@ from ....report.formatting import value_text
 from ....report.messages import Arrow
 from ....report.segments import carries_data, segment_of
 from ....sim.recording.trace import TraceEvent
-from ..changes.recorder import Change, Decision, Effect, Output
+from ..changes.recorder import Change, Effect, Output
 from .details import Detail, describe_effect, weigh_effects
-from .selection import ESSENTIAL, ITEM, Candidate, Context
+from .selection import ESSENTIAL, Candidate, Context
 
 __all__ = ["propose_reactions"]
 
-_DETAILS, _DECISIONS = 4, 2
-"""The most effects in a row, and the most decisions among them."""
+_DETAILS = 4
+"""The most effects in a row."""
 _INSTANT = 1e-6
 _DISK_WAIT = 0.02
 """The longest wait for the disk within one reaction, in virtual seconds."""
 _BACKGROUND = 0.3
 """The factor for reactions of clients whose connections work, and for reactions before the first fault or call."""
 _TRIGGERS = {"start": "at its start", "restart": "at its restart", "resume": "on resuming"}
-_KINDS = {"time": "change", "report": "change", "metadata": "file", "unsynced": "file"}
 
 
 @dataclass
@@ -45,7 +44,6 @@ def propose_reactions(context: Context) -> Iterator[Candidate]:
     trace = context.trace
     flights = {trace[flight.start].index: flight for flight in context.flights}
     flights.update({trace[flight.end].index: flight for flight in context.flights if flight.end is not None})
-    answer = _find_answer(trace)
     has_servers = any(effect.host not in context.clients for effect in context.recording.effects)
     callers = context.clients - {rows[0].row.host for rows in context.connections} if has_servers else frozenset()
     for reaction in _group_reactions(context, weigh_effects(context, context.recording)):
@@ -54,17 +52,7 @@ def propose_reactions(context: Context) -> Iterator[Candidate]:
             continue
         row = _make_row(reaction, shown, flights)
         factor = _BACKGROUND if row.index < context.first_action or row.host in callers else 1.0
-        topics = {detail.topic: detail.weight * factor for detail in shown}
-        if answer in row.events:
-            topics["answer"] = 2 * ITEM
-        if reaction.trigger is not None and reaction.trigger.kind == "restart":
-            topics["recovery"] = ITEM
-        yield Candidate(row, topics)
-
-
-def _find_answer(trace: Sequence[TraceEvent]) -> int | None:
-    """Return the send of the last message that reached the host of the violation."""
-    return next((event.cause for event in reversed(trace) if event.host == trace[-1].host and _is_trigger(event)), None)
+        yield Candidate(row, {detail.topic: detail.weight * factor for detail in shown})
 
 
 def _is_trigger(event: TraceEvent) -> bool:
@@ -104,7 +92,6 @@ def _continues(previous: Effect, effect: Effect, trigger: TraceEvent | None) -> 
 def _choose_details(details: list[Detail]) -> list[Detail]:
     """Return the heaviest details with distinct topics, in their order."""
     chosen: dict[object, int] = {}
-    decisions = 0
     roles = [effect.event.detail["role"] for effect, kind, _, _ in details if kind == "role" and isinstance(effect, Output)]
     for place, detail in sorted(enumerate(details), key=lambda entry: (-entry[1].weight, -entry[0])):
         if not detail.weight or len(chosen) >= _DETAILS:
@@ -112,10 +99,6 @@ def _choose_details(details: list[Detail]) -> list[Detail]:
         topic = place if detail.weight == ESSENTIAL else detail.topic
         if topic in chosen or (isinstance(detail.effect, Change) and detail.effect.new in roles):
             continue
-        if isinstance(detail.effect, Decision):
-            decisions += 1
-            if decisions > _DECISIONS:
-                continue
         chosen[topic] = place
     return [details[place] for place in sorted(chosen.values())]
 
@@ -137,8 +120,7 @@ def _make_row(reaction: _Reaction, shown: list[Detail], flights: dict[int, Arrow
     if reaction.trigger is not None:
         events.insert(0, reaction.trigger.index)
         cause = _describe_trigger(reaction.trigger, flights, is_alone=reaction.is_alone)
-    effect = main.effect
-    kind = _KINDS.get(main.kind, main.kind)
+    effect, kind, _, _ = main
     return StoryRow(effect.time, effect.index, effect.host, kind, cause, "; ".join(texts), effect.stack, tuple(events), summary=summary)
 
 

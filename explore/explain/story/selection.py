@@ -35,8 +35,6 @@ LAST_TOUCH = "last touch"
 """The topic of the last statement or write that touched a lost item."""
 _FLOOR = 0.4
 """The weight below which a row is left out even if there is room."""
-_NEXT_TOPIC = 0.5
-"""The factor by which each further topic of a row counts less."""
 _QUOTAS = {"fault": 2, "call": 1, "event": 4, "item": 2, "message": 2, "connection": 5}
 """How many rows of a kind rank before the rare reactions, among which the bug usually is.  The schedule and the evidence have the others."""
 _MANY_HOSTS = 3
@@ -121,7 +119,6 @@ def select_rows(candidates: Sequence[Candidate], limit: int | None) -> list[Stor
     """Return at most `limit` rows in the order of time, or all for None.  A row is left out if chosen rows have all of its events."""
     uses: Counter[Hashable] = Counter()
     shown: set[int] = set()
-    said: set[tuple[str, str]] = set()
     chosen: list[int] = []
     heap = [(-_weigh(candidate, uses), -place) for place, candidate in enumerate(candidates)]
     heapq.heapify(heap)
@@ -132,14 +129,13 @@ def select_rows(candidates: Sequence[Candidate], limit: int | None) -> list[Stor
             continue
         if limit is not None:
             weight = _weigh(candidates[place], uses)
-            if weight < _FLOOR or (row.kind == "decision" and (row.host, row.text) in said):
+            if weight < _FLOOR:
                 continue
             if heap and (-weight, -place) > heap[0]:  # of equal rows, the latest is chosen
                 heapq.heappush(heap, (-weight, -place))
                 continue
         chosen.append(place)
         shown.update(row.events)
-        said.add((row.host, row.text))
         uses.update(topics.keys())
     ranks = {place: rank for rank, place in enumerate(_rank_rows(chosen, candidates))}
     rows = [replace(candidates[place].row, rank=ranks[place]) for place in sorted(chosen)]
@@ -213,5 +209,4 @@ def _merge(group: Sequence[Candidate]) -> Candidate:
 
 
 def _weigh(candidate: Candidate, uses: Counter[Hashable]) -> float:
-    weights = sorted((weight / (1 + uses[topic]) for topic, weight in candidate.topics.items()), reverse=True)
-    return sum(weight * _NEXT_TOPIC**rank for rank, weight in enumerate(weights))
+    return sum(weight / (1 + uses[topic]) for topic, weight in candidate.topics.items())
