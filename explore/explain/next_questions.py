@@ -43,7 +43,7 @@ def choose_questions(record: Record, scenario: type[Scenario], story: Story | No
             stalled = [name for name in record.asked[max(record.asked)] if name in readable]
         host, time = _choose_moment(story, stalled or readable or hosts or record.hosts)
     # The time is rounded down, so that the period includes the moment.
-    since = ("--since", str(floor(time * 1000) / 1000)) if time > 0 else ()
+    since = ("--since", str(floor(time * 1000) / 1000)) if time >= 0.001 else ()
     if host in opaque:
         return first, ("traffic", host, *since)
     return first, ("calls", "--host", host, *since)
