@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import linecache
 from collections.abc import Sequence
 
 from ...properties._support.phrases import escape_unprintable
 from ..failures.story import SourceLine
-from ..formatting import format_count
+from ..formatting import format_count, short
 from .rows import AnswerRow, CallRow, ErrorRow, LineRow, TrafficRow, WriteRow
 
 __all__ = ["describe_call", "describe_handlers", "describe_outcome", "format_rows", "format_values"]
@@ -49,7 +50,7 @@ def _format_row(row: AnswerRow, room: int | None) -> list[str]:
             return _format_write(row, room)
         case ErrorRow():
             text = f"{row.kind}: {row.message}" if row.message else row.kind
-            origin = [f"raised at {_locate(row.origin, row.call)}"] if row.origin else []
+            origin = [f"raised at {_quote(row.origin, row.call)}"] if row.origin else []
             return [_cut(text, room) + _note_count(row.count), *origin, *describe_handlers(row)]
         case TrafficRow():
             return _format_traffic(row, room)
@@ -69,6 +70,12 @@ def _note_count(count: int) -> str:
 
 def _locate(source: SourceLine | None, call: int | None) -> str:
     return f"{source or ''}{'' if call is None else f' #{call}'}".strip()
+
+
+def _quote(source: SourceLine | None, call: int | None) -> str:
+    """Return a place with the masked text of its line, for a reader without the source."""
+    text = linecache.getline(source.file, source.line).strip() if source else ""
+    return _locate(source, call) + (f"  | {short(text, _WIDTH // 2)}" if text else "")
 
 
 def format_values(values: Sequence[tuple[str, str]], room: int | None = None) -> str:
@@ -96,7 +103,7 @@ def describe_outcome(row: CallRow) -> str:
 
 def describe_handlers(row: ErrorRow) -> list[str]:
     """Return a phrase for each place that an exception reached."""
-    return [f"{each.action} {_locate(each.source, each.call)}".rstrip() for each in row.handlers]
+    return [f"{each.action} {_quote(each.source, each.call)}".rstrip() for each in row.handlers]
 
 
 def _format_call(row: CallRow, room: int | None) -> str:

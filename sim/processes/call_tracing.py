@@ -56,6 +56,11 @@ class TracedHost:
         """The number of outermost calls that were not sent, because their level was closed."""
         return self._words[OMITTED]
 
+    @property
+    def has_calls(self) -> bool:
+        """True if a process has run Python code that is traced."""
+        return self._words[CALLS] % _CALLS_PER_HOST > 0
+
     def close_level(self, level: int) -> None:
         """Let the processes only count the further calls on a level of the call tree."""
         self._words[FULL_LEVELS] |= 1 << min(level, LAST_LEVEL)

@@ -3,11 +3,12 @@
 import pytest
 from process_runs import declare
 
-from killpoint import Schedule
+from killpoint import Inject, Schedule, faults
 from killpoint.explore.explain.questions.calls import answer_calls
-from killpoint.explore.explain.questions.errors import answer_errors
+from killpoint.explore.explain.questions.errors import answer_errors, list_first_errors
 from killpoint.explore.explain.questions.lines import answer_lines
 from killpoint.explore.explain.questions.question import Question, QuestionError
+from killpoint.report.answers.text import format_rows
 from killpoint.sim.session import run
 
 pytestmark = pytest.mark.slow
@@ -46,9 +47,9 @@ STARTS = {
 }
 
 
-def prepare(hosts):
+def prepare(hosts, *actions):
     """Return a function that answers a question, and checks that asking has changed nothing."""
-    schedule, scenario = Schedule("hosts", 0, ()), declare(hosts)
+    schedule, scenario = Schedule("hosts", 0, actions, budget="unlimited"), declare(hosts)
     plain = run(schedule, scenario)
     assert plain.status == "valid", plain.verdicts
 
@@ -69,6 +70,7 @@ def test_three_questions_lead_to_a_swallowed_error(script, start):
     (error,) = ask("errors").rows
     assert (error.kind, error.message, error.origin.line) == ("ValueError", "only 5", 8)
     assert [(each.action, each.source.line) for each in error.handlers] == [("not matched at", 13), ("caught at", 15)]
+    assert format_rows([error], full=False)[0][-1].endswith("| except ValueError:")
     pay, created, take = ask("calls", error.handlers[-1].call).rows
     assert (pay.arguments, pay.result) == ((("amount", "9"),), "'paid'")
     assert (take.number, take.outcome, take.result) == (error.call, "raised", "ValueError('only 5')")
@@ -82,7 +84,7 @@ def test_three_questions_lead_to_a_swallowed_error(script, start):
 
 def test_both_kinds_of_host_share_one_answer(script):
     async def pay(host):
-        await host.sleep(0.1)
+        pass
 
     program = script(f"{BANK}    pay(1)")
     ask = prepare({"a": program, "b": program, "c": pay})
@@ -92,6 +94,22 @@ def test_both_kinds_of_host_share_one_answer(script):
     assert numbers["a"] in [row.number for row in ask("calls", since=0.9, until=1.5).rows]
     with pytest.raises(QuestionError, match="'take'"):
         ask("calls", "tace")
+
+
+def test_numbers_continue_after_a_kill(script):
+    ask = prepare({"a": script(f"{BANK}    asyncio.run(pay_later(1))")}, Inject(1.2, faults.Kill("a", duration=0.1)))
+    killed, finished = ask("calls", "pay_later", depth=1).rows
+    assert (killed.outcome, finished.outcome) == ("unfinished", "returned")
+    assert killed.number < finished.number
+
+
+def test_the_exceptions_of_a_report_include_processes(script):
+    scenario = declare({"a": script(f"{BANK}    pay(9)")})
+    assert [error.kind for error in list_first_errors(run(Schedule("hosts", 0, ()), scenario), scenario, 5)] == ["ValueError"]
+
+
+def test_a_program_without_python_is_named(script):
+    assert "a ran no Python" in prepare({"a": script("echo hello", "main.sh")})("errors").notes[0]
 
 
 def test_a_cancellation_ends_the_call_that_waits(script):

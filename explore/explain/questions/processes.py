@@ -47,6 +47,10 @@ def _create_error_class(name: str, base: str) -> type:
     return type(name, (getattr(builtins, base, Exception),), {})
 
 
+def _is_dropped(call: Call | None) -> bool:
+    return call is not None and getattr(call.state, "is_dropped", False)
+
+
 class ProcessEvents:
     """The events of one process host.  `sites` has the calling statements of each root of a tree, by its number."""
 
@@ -59,6 +63,18 @@ class ProcessEvents:
         fields = {"kind": question.kind, "subject": subject, "only": question.only, "full": question.full}
         self.host = TracedHost(machine, fields, self._is_open, self._receive)
         self.sites: dict[int, list[str]] = {}
+        self._is_incomplete = False
+
+    def list_notes(self) -> list[str]:
+        """Return what the answer lacks of this host."""
+        question, name = self._inquiry.question, self._machine.name
+        if self.is_asked and not self.host.has_calls:
+            return [f"{name} ran no Python code that can be traced. Ask for its `traffic`."]
+        if self._is_incomplete:
+            return [f"Rows of {name} may be missing: a process set its own trace function, or exceeded a limit of the tracer."]
+        if self.is_asked and question.kind == "calls" and question.since and not question.subjects:
+            return ["In a process host, a call that began before the period is shown only if you name its function."]
+        return []
 
     def _is_open(self) -> bool:
         return bool(self._inquiry.question.covers(self._machine.name, self._machine.world.now))
@@ -75,9 +91,7 @@ class ProcessEvents:
         elif event == "secret":
             note_variable(*fields)
         elif event == "untraced":
-            note = f"Rows of {self._machine.name} may be missing: a process set its own trace function, or exceeded a limit of the tracer."
-            if note not in self._inquiry.notes:
-                self._inquiry.notes.append(note)
+            self._is_incomplete = True
         elif (call := self._find_call(*fields[:2])) is not None:
             self._continue(event, fields[0], call, _Frame(*fields[2:5]), fields[5:])
 
@@ -104,7 +118,7 @@ class ProcessEvents:
         call.function.code.co_lines = partial(zip, lines, lines, lines)
         self._tracer.calls[pid, number] = call
         self._inquiry.enter(_Frame(0, 0, arguments), call)
-        if getattr(call.state, "is_dropped", False):
+        if _is_dropped(call) and not _is_dropped(parent):
             self.host.close_level(level)
         if sites and call.state is not None and len(self.sites) < self._inquiry.limit:
             self.sites[number] = [f"{at} #{outer}: {short(linecache.getline(at.file, at.line).strip(), 90)}" for at, outer in sites]
@@ -119,8 +133,8 @@ class ProcessEvents:
             inquiry.meet(frame, call, space + address, _create_error_class(name, base), lambda: message, has_passed=has_passed)
         elif event == "leave":
             result, raised, hidden = fields
-            if hasattr(call.state, "dropped"):
-                call.state.dropped += hidden
+            if hidden and (branch := getattr(call.state, "branch", call.state)) is not None:
+                branch.dropped += hidden
             inquiry.leave(frame, call, Formatted(result), raised=raised)
             del self._tracer.calls[pid, call.number]
         elif call.wants_lines and inquiry.question.kind == "errors":

@@ -46,6 +46,7 @@ class Inquiry(Listener):
         if record is None:
             raise QuestionError("the scenario's own code failed in the traced replay; `killpoint determinism FILE` compares two runs")
         note_run_secrets(record)
+        self.notes += dict.fromkeys(note for events in self.processes.values() for note in events.list_notes())
         if self.tracer.overflowed_at is not None:
             self.notes.append(f"Tracing ended at {seconds(self.tracer.overflowed_at)}, where the program neared the recursion limit.")
         only = self.question.only
