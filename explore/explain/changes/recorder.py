@@ -74,7 +74,7 @@ class Change(Effect, frozen=True):
 
 
 class Decision(Effect, frozen=True):
-    """The outcome of a condition, or the result of a method if `condition` is empty.  `key` is its key in `Recording.decided`."""
+    """The outcome of a condition, or the result of a method if `condition` is empty.  `key` is equal among its repeats."""
 
     condition: str
     outcome: object
@@ -96,7 +96,6 @@ class Recording:
     """A traced run and its effects in order.
 
     Attributes:
-        decided: How often each decision was made.  Only some of the repeats are among the effects.
         work: The cost, in the units of `MAX_WORK`.
         stopped_at: The virtual time at which the limit ended the recording, or None.
         skipped: The events after which the code was not recorded, or only in part.
@@ -105,7 +104,6 @@ class Recording:
 
     record: Record = field(init=False)
     effects: list[Effect] = field(default_factory=list)
-    decided: Counter[tuple[object, ...]] = field(default_factory=Counter)
     work: int = 0
     stopped_at: float | None = None
     skipped: set[int] = field(default_factory=set)
@@ -122,7 +120,6 @@ class Recording:
         effects = [each for each in self.effects if each.index not in better] + [each for each in other.effects if each.index in better]
         self.effects = sorted(effects, key=lambda each: each.index)
         self.asserted |= other.asserted
-        self.decided += other.decided
         self.work += other.work
         self.skipped -= better
         if other.stopped_at is None:
@@ -337,7 +334,6 @@ class ChangeRecorder(Listener):
         if not self._decisions:
             return
         key = statement, outcome if type(outcome) is bool else None
-        self._recording.decided[key] += 1
         recent = key, self._world.running.name
         self._recent[recent] += 1
         if self._recent[recent] > _REPEATS:

@@ -78,12 +78,6 @@ class Statement:
         found.pop((), None)
         return found
 
-    @cached_property
-    def compares(self) -> bool:
-        """Whether it compares two computed values.  A test against a constant usually only dispatches."""
-        comparisons = [node for node in ast.walk(self._node) if isinstance(node, ast.Compare)]
-        return any(not isinstance(node.comparators[0], ast.Constant) for node in comparisons)
-
     def find_holders(self, attribute: str) -> list[Path]:
         """Return the containers in whose items it mentions an attribute, such as `peers` for `peers[name].term`."""
         paths = [_find_path(node) for node in ast.walk(self._node) if isinstance(node, ast.Attribute) and node.attr == attribute]
