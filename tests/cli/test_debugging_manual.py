@@ -1,4 +1,4 @@
-"""The commands and the Python sessions of docs/how-to/debug-a-failure.md print what the page shows."""
+"""The commands and the Python sessions of docs/how-to/examine-a-replay.md print what the page shows."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from cli_runs import Killpoint
 
-PAGE = (Path(__file__).resolve().parents[2] / "docs" / "how-to" / "debug-a-failure.md").read_text(encoding="utf-8")
+PAGE = (Path(__file__).resolve().parents[2] / "docs" / "how-to" / "examine-a-replay.md").read_text(encoding="utf-8")
 FLAGS = doctest.ELLIPSIS | doctest.NORMALIZE_WHITESPACE
 
 

@@ -5,8 +5,10 @@ import json
 import os
 import re
 import shlex
+import shutil
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 from project_files import ROOT
@@ -152,6 +154,32 @@ def test_the_database_of_the_sqlite_page_loses_a_table_in_a_power_loss(paste, sh
     assert "the table is lost" in shell("killpoint crashes items.py").stdout
     paste("docs/reference/sqlite.md", "synchronous = normal", "synchronous = full")
     assert shell("killpoint crashes items.py").returncode == 0
+
+
+@pytest.mark.smoke
+@pytest.mark.slow
+def test_the_questions_of_the_guide_lead_to_the_line_whose_fix_works(paste, shell, tmp_path, monkeypatch):
+    if "KILLPOINT_OLD_PACKAGES" not in os.environ:
+        pytest.skip("set KILLPOINT_OLD_PACKAGES to the folder of `pip install --target DIR -r examples/bugs/requirements.txt`")
+    page = "docs/how-to/debug-a-failure.md"
+    paste(page)
+    shutil.copy(ROOT / "examples/bugs/redis_cancellation.py", tmp_path)
+    for package in ("redis", "async_timeout"):
+        shutil.copytree(Path(os.environ["KILLPOINT_OLD_PACKAGES"], package), tmp_path / "site-packages" / package)
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path / "site-packages"))
+    red, *questions = blocks(page, "console")
+    check_transcript(shell, red, 1)
+    (saved,) = tmp_path.glob(".killpoint/*.json")
+    for question in questions:
+        command, _, shown = question.removeprefix("$ ").partition("\n")
+        answer = shell(command.replace("FILE", shlex.quote(str(saved)))).stdout
+        assert doctest.OutputChecker().check_output(shown, answer, doctest.ELLIPSIS | doctest.NORMALIZE_WHITESPACE), answer
+    module = tmp_path / "site-packages/redis/asyncio/connection.py"
+    lines = module.read_text(encoding="utf-8").splitlines(keepends=True)
+    lines.insert(853, "            await self.disconnect(nowait=True)\n")
+    module.write_text("".join(lines), encoding="utf-8")
+    fixed = shell("pytest --killpoint-seed=1 --killpoint-examples=40")
+    assert fixed.returncode == 0, fixed.stdout
 
 
 def test_the_index_links_to_every_page():
