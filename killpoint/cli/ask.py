@@ -45,6 +45,10 @@ def run(options: Namespace) -> int:
 
     options.heartbeat.begin("replaying the schedule")
     request = Request(**{each.name: getattr(options, each.name) for each in fields(Request)})
+    if request.question in ("calls", "lines", "writes", "errors") and request.row is None:
+        # The first run of a process fills the caches of libraries.  Those calls would make the numbers differ from those of `Run.ask`.
+        with ignoring_breakpoints():
+            simulate(schedule, scenario)
     request, answer = ask(request, schedule, scenario, tell)
     if options.json:
         print_json(_document(request, answer, filed.failure))
@@ -97,7 +101,7 @@ def _suggest_scopes(request: Request, rows: Sequence[AnswerRow], omitted: int) -
         yield "Narrower", replace(request, host=hosts.most_common(1)[0][0])
     elif len(links) > 1:
         yield "Narrower", replace(request, host=None, subjects=links.most_common(1)[0][0])
-    times = [f"{row.time:.6f}" for row in rows if not isinstance(row, LineRow)]
+    times = [f"{row.time:.6f}" for row in rows if not isinstance(row, LineRow | ErrorRow)]  # a period would add routine errors
     if times and times[-1] not in (times[0], request.since, request.until):
         yield "Later", replace(request, since=times[-1])
     yield "All rows", replace(request, limit=0)

@@ -115,6 +115,9 @@ def test_calls_and_objects_keep_their_numbers_across_suspensions_and_filters(pro
     assert late[outer.number].result == "'done'"
     assert late[second.number].arguments == ask("lines", second.number)[0].arguments == second.arguments
     assert outer.number in [row.number for row in ask("calls", since=0.3, until=0.31)]
+    end = ask.record.ended - 0.001
+    assert [row.outcome for row in ask("calls", host="db", since=end)] == ["unfinished"]
+    assert "sleep(999)" in ask("lines", program.__name__, since=end)[-2].text
     write = ask("writes", "turns", since=0.4)[-1]
     assert (write.call, write.owner, write.change) == (second.number, "<Waiter 2>", "self.turns gains [2]")
 

@@ -10,7 +10,8 @@ import inspect
 import linecache
 import sys
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
-from functools import cached_property
+from collections.abc import Callable
+from functools import cache, cached_property
 from types import CodeType, FrameType, TracebackType
 from typing import Any
 
@@ -42,10 +43,16 @@ def _is_call(code: CodeType) -> bool:
     return code.co_name == "<module>" or (code.co_name[0] != "<" and bool(code.co_flags & inspect.CO_OPTIMIZED))
 
 
+def _index_file(file: str) -> dict[int, Statement]:
+    linecache.checkcache(file)
+    return index_statements("".join(linecache.getlines(file)))
+
+
 class Function:
     """A traced function, or the code of a module."""
 
-    def __init__(self, code: CodeType, layouts: Layouts) -> None:
+    def __init__(self, code: CodeType, layouts: Layouts, index: Callable[[str], dict[int, Statement]]) -> None:
+        self._index = index
         self.code = code
         self.name = code.co_qualname.replace(".<locals>", "")
         self.scope = Scope(code, layouts)
@@ -59,8 +66,7 @@ class Function:
     @cached_property
     def statements(self) -> dict[int, Statement]:
         """The statement on each line of the file."""
-        linecache.checkcache(self.code.co_filename)
-        return index_statements("".join(linecache.getlines(self.code.co_filename)))
+        return self._index(self.code.co_filename)
 
     def locate(self, line: int) -> SourceLine:
         """Return one of the function's lines."""
@@ -123,6 +129,7 @@ class Tracer(Observer):
         self._probes = probes
         self._has_ended = False
         self._count = 0
+        self._index = cache(_index_file)
         self._skipped: set[object] = set()
         self._error: Exception | None = None
 
@@ -213,7 +220,7 @@ class Tracer(Observer):
         if function is None:
             if not _is_call(code):
                 return None
-            function = self.functions[id(code)] = Function(code, self.layouts)
+            function = self.functions[id(code)] = Function(code, self.layouts, self._index)
         call = self.calls.get(id(frame))
         if call is None or call.function is not function or frame.f_lasti <= function.start:
             call = self._add_call(frame, function)
@@ -249,7 +256,7 @@ class Tracer(Observer):
         call = self.calls.get(id(frame))
         try:
             if call is None or call.function.is_import or not self.is_live():
-                if event == "return":
+                if event == "return" and not self.is_over and not self.world.stopped:  # teardown does not end a call
                     self.calls.pop(id(frame), None)
             elif event == "line":
                 if call.thrown:

@@ -40,6 +40,7 @@ class _Listing(SeenCall):
     lines: dict[int, _Line] = field(default_factory=dict)
     current: int = 0
     """The first line of the running statement."""
+    reached: float = 0.0
     entries: dict[int, int] = field(default_factory=dict)
     """The offset at which each statement was first entered."""
 
@@ -69,7 +70,7 @@ class _Lines(CallInquiry):
         if number == listing.current:
             return
         self._finish(frame, listing)
-        listing.current = number
+        listing.current, listing.reached = number, self.tracer.world.now
         if statement is not None and statement.is_with and listing.entries.setdefault(number, frame.f_lasti) != frame.f_lasti:
             listing.current = -number  # the block ends, which is not another turn
         elif (line := self._find_line(listing, count=0)) is not None:
@@ -172,7 +173,10 @@ def answer_lines(question: Question, schedule: Schedule, scenario: type[Scenario
     lines = _Lines(question)
     record = lines.replay(schedule, scenario)
     lines.check_subject()
+    waiting = set(lines.tracer.calls.values())
     for listing in lines.running.values():
+        if listing.call in waiting and listing.current and question.since is not None and listing.reached < question.since:
+            listing.lines.setdefault(abs(listing.current), _Line(listing.reached, 1))
         lines.keep(listing)
     # Each path comes once before any comes with another result.
     listings = [each for turn in zip_longest(*(results.values() for results in lines.paths.values())) for each in turn if each]

@@ -10,7 +10,6 @@ from typing import Any
 
 from ....report.answers.rows import AnswerRow
 from ....report.formatting import seconds
-from ....report.run_secrets import note_run_secrets
 from ....sim.record import Record
 from ....sim.scenario import Scenario
 from ....sim.schedule import Schedule
@@ -45,7 +44,6 @@ class Inquiry(Listener):
         record = self.tracer.run(self, schedule, scenario, check_hangs=probes)
         if record is None:
             raise QuestionError("the scenario's own code failed in the traced replay; `killpoint determinism FILE` compares two runs")
-        note_run_secrets(record)
         self.notes += dict.fromkeys(note for events in self.processes.values() for note in events.list_notes())
         if self.tracer.overflowed_at is not None:
             self.notes.append(f"Tracing ended at {seconds(self.tracer.overflowed_at)}, where the program neared the recursion limit.")
