@@ -16,6 +16,7 @@ from ..explore.explain.questions.writes import answer_writes
 from ..report.answers.masking import mask_rows
 from ..report.failures.story import Story
 from ..report.run_secrets import note_run_secrets
+from ..sim.processes import find_process_hosts
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from ..sim.schedule import Schedule
@@ -66,6 +67,13 @@ def ask(request: Request, schedule: Schedule, scenario: type[Scenario], tell: Ca
         request, note = _resolve_row(request, request.row, tell(), hosts)
         notes.append(note)
         question = _check(request, hosts)
+    program = dict(find_process_hosts(variant)).get(question.host or "")
+    if program is not None and not program.is_app and question.kind != "traffic":
+        raise QuestionError(
+            f"{question.host} is a real server, which has no Python code: ask for its `traffic`, or name a host that calls it"
+        )
+    if program is not None and question.kind == "writes":
+        notes.append(f"{question.host} is a process host, whose variables are not recorded.")
     answer = _ANSWERS[question.kind](question, schedule, scenario)
     if answer.record is not None:
         note_run_secrets(answer.record)

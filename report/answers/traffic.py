@@ -193,9 +193,10 @@ def _mask_part(stream: bytearray, start: int, end: int) -> bytes:
     """Mask a part of a stream.  A secret may cross its ends, or follow a name that was sent earlier."""
     before, after = bytes(stream[max(start - LONGEST_SECRET, 0) : start]), bytes(stream[end : end + LONGEST_SECRET])
     masked = mask_bytes(before + stream[start:end] + after)
-    earlier = commonprefix([masked, mask_bytes(before)])  # noqa: RUF071  # these are not paths
+    earlier = commonprefix([masked, mask_bytes(before)]) or b""  # noqa: RUF071  # these are not paths
     masked = masked.removeprefix(_START_OF_LABEL.sub(b"", earlier))
-    return mask_bytes(masked.removesuffix(commonprefix([masked[::-1], mask_bytes(after)[::-1]])[::-1]))  # noqa: RUF071
+    later = commonprefix([masked[::-1], mask_bytes(after)[::-1]]) or b""  # noqa: RUF071
+    return mask_bytes(masked.removesuffix(later[::-1]))
 
 
 def _describe_data(data: bytes) -> str:
