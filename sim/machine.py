@@ -85,6 +85,7 @@ class MachineWorld(KernelWorld, Protocol):
     membership: Roster[Machine]
     scenario: Hooks | None
     running: Machine | None
+    trace_processes: Callable[[Machine], Any]
     unretrieved: Any
     """An `Unretrieved`, which only `interpose/` uses."""
 

@@ -760,8 +760,6 @@ class World:
             machine.dissolve()
         self.network.dissolve()
         self.fault_ends = FaultEnds()
-        self.trace_processes: Callable[[Machine], Any] = lambda _machine: None
-        """Returns the `TracedHost` of an app that starts, if a question asks about it."""
         self.event_log.world = self.targeting.world = self.membership.owner = weakref.proxy(self)
         self._on_death = lambda _machine: None
         self.trap = TaskTrap(lambda _batch: None)

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 __all__ = ["TracedHost", "list_call_numbers"]
 
 _CALLS_PER_HOST = 1_000_000_000
+_ROUNDING = 1000
 
 
 def list_call_numbers(machine: Machine) -> range:
@@ -45,6 +46,7 @@ class TracedHost:
 
     def __init__(self, machine: Machine, question: Mapping[str, object], is_open: Callable[[], bool], receive: Callable[..., None]) -> None:
         self._question = msgspec.json.encode({**question, "host": machine.name})
+        self._abort = machine.world.drive.abort
         self._is_open = is_open
         self._receive = receive
         self._words = memoryview(bytearray(8 * WORDS)).cast("q")
@@ -78,6 +80,8 @@ class TracedHost:
     def begin_slice(self) -> None:
         """Publish whether the period has begun.  To read a clock in the process would advance it."""
         self._words[IS_OPEN] = self._is_open()
+        # A few calls may depend on addresses.  Rounding up keeps those from shifting the numbers of all later slices.
+        self._words[CALLS] += -self._words[CALLS] % _ROUNDING
 
     def receive(self, text: str) -> None:
         """Decode and handle a note."""
@@ -85,4 +89,7 @@ class TracedHost:
             event, *fields = msgspec.json.decode(text)
         except msgspec.DecodeError:  # the reader has split a huge note
             event, fields = "untraced", []
-        self._receive(event, *fields)
+        try:
+            self._receive(event, *fields)
+        except Exception as error:  # noqa: BLE001  # raised here, it would be a crash of the host
+            self._abort(error)

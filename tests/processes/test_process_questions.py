@@ -56,7 +56,7 @@ def prepare(hosts, *actions):
     def ask(kind, *subjects, **options):
         function = {"calls": answer_calls, "errors": answer_errors, "lines": answer_lines}[kind]
         answer = function(Question(kind, subjects, **options), schedule, scenario)
-        assert answer.record.digest == plain.digest
+        assert answer.record.digest == plain.digest, answer.record.verdicts
         assert answer.record.logs == plain.logs
         return answer
 

@@ -210,6 +210,7 @@ def test_private_names_and_messages_of_hypothesis_are_used_in_one_module() -> No
 def test_bytecode_and_the_c_api_of_cpython_are_used_in_one_package() -> None:
     internal = re.compile(r"(?m)^\s*(import|from) (dis|opcode)\b|\.co_code\b|pythonapi\.|\(\(\"_?Py|from_address\(id\(")
     using = {name for name in modules(*LINKED, "killpoint") if internal.search((ROOT / name).read_text("utf-8"))}
+    using.remove("sim/processes/guest/killpoint_tracer.py")  # it runs in an app's interpreter, which cannot import Killpoint
     assert {name.rpartition("/")[0] for name in using} == {"sim/cpython"}
 
 
@@ -262,6 +263,7 @@ ALLOWED = {
     ("explore/safeguards/runner.py", "time"): "gives up on a worker that does not answer, and the report says so",
     ("explore/campaign/abandon.py", "threading"): "ends a run after Ctrl-C, and that run has no result",
     ("sim/processes/guest/killpoint_errors.py", "threading"): "reports the exceptions of an app's threads, and starts none",
+    ("sim/processes/guest/killpoint_tracer.py", "threading"): "traces an app's threads, and starts none",
     ("sim/processes/guest/killpoint_preloader.py", "random"): "counts the draws of imports",
     ("sim/processes/guest/zygote.py", "random"): "seeds it from the host's entropy at each start",
     ("sim/engines/driving.py", "threading"): "asks which thread is calling",

@@ -37,7 +37,8 @@ class _Function(Function):
     code: Any
     scope: Any = _Frame
 
-    def __init__(self, file: str, name: str, line: int) -> None:
+    def __init__(self, file: str, name: str, line: int, index: Any) -> None:
+        self._index = index
         self.code = SimpleNamespace(co_filename=file, co_name=name.rpartition(".")[2], co_firstlineno=line)
         self.name = name.replace(".<locals>", "")
 
@@ -60,7 +61,7 @@ class ProcessEvents:
         self.is_asked = question.kind != "writes" and question.host in (None, machine.name)
         if isinstance(subject, int) and subject not in list_call_numbers(machine):
             self.is_asked = False
-        fields = {"kind": question.kind, "subject": subject, "only": question.only, "full": question.full}
+        fields = {"kind": question.kind, "subject": subject, "only": question.only, "full": question.full, "since": question.since}
         self.host = TracedHost(machine, fields, self._is_open, self._receive)
         self.sites: dict[int, list[str]] = {}
         self._is_incomplete = False
@@ -98,7 +99,7 @@ class ProcessEvents:
     def _find_function(self, key: list[Any]) -> Any:
         place = self.host.locate(key[0]), key[1], key[2]
         if place not in self._tracer.functions:
-            self._tracer.functions[place] = _Function(*place)
+            self._tracer.functions[place] = _Function(*place, self._tracer._index)
         return self._tracer.functions[place]
 
     def _find_call(self, pid: int, number: int) -> Any:
@@ -109,7 +110,8 @@ class ProcessEvents:
 
     def _enter(self, *fields: Any) -> None:
         key, pid, number, above, level, arguments, lines, callers = fields
-        parent, sites = above and self._find_call(*above), []
+        parent = above and self._find_call(*above)
+        sites: list[tuple[Any, int]] = []
         for caller, caller_number, line in reversed(callers):
             parent = self._create_call(caller, caller_number, parent)
             sites.insert(0, (parent.function.locate(line), caller_number))

@@ -1,7 +1,7 @@
 """Trace the Python code of a process for one question, and send the events that it asks about.  `call_tracing.py` is the other side.
 
 Each event is sent at once, so a kill loses none.  Every question counts the same calls, which keeps their numbers valid.  The standard
-library is left out.  So are the imports of installed modules and garbage collections, whose times depend on caches and on the tracer.
+library is left out.  So are the imports of installed modules and finalizers, whose times depend on caches and on the tracer.
 """
 
 from __future__ import annotations
@@ -66,6 +66,8 @@ _IS_FUNCTION, _STARRED = 0b1, 0b1100
 _MAY_BE_SECRET = re.compile(r"(?i)pass|pwd|secret|token|auth|cred|cookie|(?:api|access|private|signing)_?key")
 _OUTSIDE, _DROPPED = -1, -2
 _MOST_CALLERS = 6
+_MOST_REPEATS = 20
+"""The failed look-ups that one instruction sends, unless the question wants routine exceptions."""
 _encode = json.JSONEncoder(ensure_ascii=False, check_circular=False).encode
 
 
@@ -136,13 +138,14 @@ class _Function:
         is_function = name[:1] != "<" and code.co_flags & _IS_FUNCTION
         self.is_traced = (is_installed or not file.startswith(_UNTRACED)) and not file.startswith(_HERE)
         self.is_traced &= bool(is_function) or name == "<module>"
+        self.is_finalizer = name == "__del__"
         self.is_import = is_installed and name == "<module>"
         self.is_constructor = name == "__init__" and code.co_argcount > 0
         self.is_subject = f".{code.co_qualname}".replace(".<locals>", "").endswith(f".{subject}")
         self.is_included = only in file
         self.parameters = code.co_varnames[: code.co_argcount + code.co_kwonlyargcount + (code.co_flags & _STARRED).bit_count()]
         self.secrets = list(filter(_MAY_BE_SECRET.search, self.parameters))
-        self.has_extras = self.is_import or self.is_constructor or bool(self.secrets)
+        self.has_extras = self.is_finalizer or self.is_import or self.is_constructor or bool(self.secrets)
         self.key = file, code.co_qualname, code.co_firstlineno
 
 
@@ -195,9 +198,14 @@ class _Call:
         if self.tracer.kind != "errors":
             self._send("fail", frame, self.tracer.values.format(error))
             return
-        has_passed = any(type(each.f_trace) is MethodType for each, _ in walk_tb(link and link.tb_next))
+        has_passed = _has_passed(link)
         base = next(base.__name__ for base in type(error).__mro__ if base.__module__ == "builtins")
         self._send("meet", frame, address_of(error), type(error).__name__, base, format_message(error, 25 * LONGEST), has_passed)
+
+
+def _has_passed(link: Any) -> bool:
+    """Return True if a deeper call of a traceback has sent its exception."""
+    return any(type(getattr(each.f_trace, "__self__", None)) is _Call for each, _ in walk_tb(link and link.tb_next))
 
 
 def _read_state(frame: Any) -> tuple[int, _Call | None, int]:
@@ -216,6 +224,8 @@ class _Tracer:
         self._wants_all = self.kind == "calls" and self._subject is None
         self._functions: dict[int, _Function] = {}
         self._has_roots = False
+        self._skips_routine = question["since"] is None
+        self._repeats: dict[tuple[int, int], int] = {}
         self._before_collection: Any = None
 
     def enter(self, frame: Any, _event: str, _argument: object) -> Any:
@@ -225,7 +235,7 @@ class _Tracer:
             return None
         frame.f_trace_lines = False
         if function.has_extras:
-            if function.is_import and frame.f_globals.get("__name__") != "__main__":
+            if function.is_finalizer or (function.is_import and frame.f_globals.get("__name__") != "__main__"):
                 sys.settrace(_ignore)
                 return lambda _frame, event, _argument: sys.settrace(self.enter) if event == "return" else None
             self._read_arguments(frame, function)
@@ -279,7 +289,8 @@ class _Tracer:
     def _begin(self, frame: FrameType, number: int, above: _Call | None, level: int) -> Any:
         """Send the start of a call, and return its trace function.  The root of a tree is sent with its callers."""
         function = self._functions[address_of(frame.f_code)]
-        arguments, lines, callers = {}, set(), []
+        arguments, lines = {}, set()
+        callers: list[object] = []
         if self.kind != "errors":
             variables = frame.f_locals
             arguments = {name: self.values.format(variables.get(name)) for name in function.parameters}
@@ -293,9 +304,15 @@ class _Tracer:
         return _Call(self, number, level).follow
 
     def _await_error(self, state: tuple[int, None, int], frame: Any, event: str, argument: Any) -> None:
-        if event == "exception" and argument[0] is not StopIteration:
-            frame.f_trace = self._begin(frame, state[0], None, 0)
-            frame.f_trace(frame, event, argument)
+        if event != "exception" or argument[0] is StopIteration:
+            return
+        if self._skips_routine and argument[0] in (KeyError, AttributeError, IndexError, GeneratorExit):
+            site = address_of(frame.f_code), frame.f_lasti
+            self._repeats[site] = self._repeats.get(site, 0) + 1
+            if self._repeats[site] > _MOST_REPEATS and not _has_passed(argument[2]):
+                return
+        frame.f_trace = self._begin(frame, state[0], None, 0)
+        frame.f_trace(frame, event, argument)
 
     def read_variables(self, frame: FrameType, lines: set[int]) -> dict[str, str]:
         """Return the values that some lines name.  A path ends before a method or a property."""

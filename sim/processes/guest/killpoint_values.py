@@ -80,9 +80,9 @@ class Values:
         if issubclass(kind, dict):
             entries = ((f"{self._format(key, room, depth + 1)}: ", item) for key, item in dict.items(value))
             return f"{{{self._join(entries, room, depth)}}}"
-        for base, (opening, closing) in _BRACKETS.items():
+        for base, brackets in _BRACKETS.items():
             if issubclass(kind, base):
-                return opening + self._join((("", item) for item in base.__iter__(value)), room, depth) + closing
+                return brackets[0] + self._join((("", item) for item in base.__iter__(value)), room, depth) + brackets[1]
         if issubclass(kind, BaseException):
             arguments = (("", item) for item in vars(BaseException)["args"].__get__(value))
             return f"{kind.__name__}({self._join(arguments, room, depth)})"
