@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import warnings
+
 from ..explore.explain.questions.question import Question, QuestionError, WriteRow
 from ..explore.explain.questions.writes import answer_writes
 from ..explore.explain.recording import observe_run
@@ -27,6 +29,8 @@ def change_table(record: Record, scenario: type[Scenario], name: str, host: str 
         if again is not None and again.digest == record.digest:
             raise LookupError(f"{error}.  The variables of process hosts are not recorded") from None
     else:
+        if answer.notes:
+            warnings.warn(" ".join(answer.notes), stacklevel=3)
         if answer.record is not None and answer.record.digest == record.digest:
             return Table((_list_cells(row) for row in answer.rows if isinstance(row, WriteRow)), columns=_COLUMNS)
     raise RuntimeError(f"the changes of {name!r} cannot be listed, because {NOT_REPEATED}")

@@ -275,6 +275,13 @@ def test_the_recovery_probes_can_be_asked_about():
     assert [row.result for row in ask("calls", "add_up", since=ask.record.ended)] == ["0"]
 
 
+def test_tracing_leaves_a_spin_to_the_watchdog(monkeypatch):
+    monkeypatch.setattr("killpoint.explore.explain.changes.tracer._LONGEST_SLICE", 100)
+    heading, *rows = prepare_function(lambda: add_up(1000))("lines", "add_up")
+    assert heading.outcome == "unfinished"
+    assert 10 < max(row.count for row in rows) < 100
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("question", [("calls",), ("lines", "wake"), ("writes", "turns"), ("errors",)])
 def test_memory_does_not_grow_with_the_calls(question):

@@ -174,8 +174,8 @@ class ChangeRecorder(Listener):
         self._world = None
         if record is None:
             return None
-        if self._tracer.overflowed_at is not None:
-            self._recording.stopped_at = self._tracer.overflowed_at
+        if self._tracer.cut is not None:
+            self._recording.stopped_at = self._tracer.cut[0]
         self._recording.record, self._recording.work = record, self._copier.work
         return self._recording
 

@@ -36,6 +36,8 @@ from .statements import Statement, index_statements
 __all__ = ["Call", "Function", "Listener", "Tracer"]
 
 _WORLD = vars(sys.modules[World.__module__])
+_LONGEST_SLICE = 1_000_000
+"""The most events of a host between two waits.  The watchdog does not count the time in a trace function, so it would miss a spin."""
 
 
 def _is_call(code: CodeType) -> bool:
@@ -124,7 +126,9 @@ class Tracer(Observer):
         self.calls: dict[int, Call] = {}
         self.functions: dict[int, Function] = {}
         self.is_over = False
-        self.overflowed_at: float | None = None
+        self.cut: tuple[float, str] | None = None
+        """The time and the reason, if tracing ended early."""
+        self._slice = self._steps = 0
         self._packages = packages
         self._probes = probes
         self._has_ended = False
@@ -197,9 +201,21 @@ class Tracer(Observer):
         """Stop tracing.  Raised in a trace function, the error would be a crash of the host."""
         self.is_over = True
         if isinstance(error, RecursionError):  # the program is about to reach the limit itself
-            self.overflowed_at = self.world.now
+            self.cut = self.world.now, "the program neared the recursion limit"
         else:
             self._error = error
+
+    def _is_spinning(self) -> bool:
+        if self._slice != self.world.slices:
+            self._slice, self._steps = self.world.slices, 0
+        self._steps += 1
+        if self._steps > _LONGEST_SLICE:
+            self.is_over, self.cut = True, (self.world.now, f"{self.world.running.name} took {_LONGEST_SLICE:,} steps without waiting")
+        return self.is_over
+
+    def _leave_if_over(self) -> None:
+        if (self.is_over or (self._has_ended and self.world.stopped)) and sys.gettrace() is self._start:
+            sys.settrace(None)  # the rest, such as the control run of the probes, can take far longer than the traced part
 
     def _is_traced(self, file: str) -> bool:
         return is_observed(file) and (self._packages or not is_installed(file) or "/killpoint/model/" in file)
@@ -214,8 +230,7 @@ class Tracer(Observer):
                 return None
             return self.identities.watch(frame, code) if self.is_live() else None
         if not self.is_live():
-            if self._has_ended and (self.is_over or self.world.stopped) and sys.gettrace() is self._start:
-                sys.settrace(None)  # the probes and their control run can take far longer than the run
+            self._leave_if_over()
             return None
         if function is None:
             if not _is_call(code):
@@ -255,7 +270,8 @@ class Tracer(Observer):
     def _trace(self, frame: FrameType, event: str, argument: Any) -> Any:
         call = self.calls.get(id(frame))
         try:
-            if call is None or call.function.is_import or not self.is_live():
+            if call is None or call.function.is_import or not self.is_live() or self._is_spinning():
+                self._leave_if_over()
                 if event == "return" and not self.is_over and not self.world.stopped:  # teardown does not end a call
                     self.calls.pop(id(frame), None)
             elif event == "line":

@@ -222,6 +222,8 @@ def answer_errors(question: Question, schedule: Schedule, scenario: type[Scenari
 
 def list_first_errors(record: Record, scenario: type[Scenario], until: float) -> tuple[RaisedError, ...]:
     """Return the first new exceptions of a failing run for its report.  Those that ended a loop are kept first.  Cost: one traced run."""
+    if record.failure is not None and record.failure.signature[1] == "crash:NeverYields":  # another run would wait for the watchdog
+        return ()
     errors = _Errors(Question("errors", until=until), _REPORT_CALLS)
     try:
         if errors.replay(record.schedule, scenario, probes=False).digest != record.digest:

@@ -45,8 +45,9 @@ class Inquiry(Listener):
         if record is None:
             raise QuestionError("the scenario's own code failed in the traced replay; `killpoint determinism FILE` compares two runs")
         self.notes += dict.fromkeys(note for events in self.processes.values() for note in events.list_notes())
-        if self.tracer.overflowed_at is not None:
-            self.notes.append(f"Tracing ended at {seconds(self.tracer.overflowed_at)}, where the program neared the recursion limit.")
+        if self.tracer.cut is not None:
+            time, reason = self.tracer.cut
+            self.notes.append(f"Tracing ended at {seconds(time)}, where {reason}.")
         only = self.question.only
         if only and self.tracer.functions and not any(map(self.includes, self.tracer.functions.values())):
             parts = (part for each in self.tracer.functions.values() for part in each.code.co_filename.split("/")[-3:])
@@ -102,7 +103,7 @@ class CallInquiry(Inquiry):
 
     def check_subject(self) -> None:
         """Refuse a function or a call that the run did not have."""
-        if self.subject is None or self._is_found:
+        if self.subject is None or self._is_found or self.tracer.cut is not None:
             return
         if isinstance(self.subject, int):
             raise QuestionError(f"there is no call #{self.subject}; the in-process hosts made {self._last} calls")

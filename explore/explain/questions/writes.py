@@ -153,7 +153,7 @@ def answer_writes(question: Question, schedule: Schedule, scenario: type[Scenari
     """Return the changes of the variables or files with a name, and the deaths of their hosts."""
     writes = _Writes(question)
     record = writes.replay(schedule, scenario, probes=probes)
-    if not writes.is_found:
+    if not writes.is_found and writes.tracer.cut is None:
         name = str(writes.subject)
         raise QuestionError(f"no change of a variable or file {name!r} was recorded{describe_nearest(name, writes.known - {name})}")
     return writes.answer(writes.rows, record, writes.omitted)
