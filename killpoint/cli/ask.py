@@ -1,4 +1,4 @@
-"""`killpoint ask FILE QUESTION`: replay a saved schedule once, and answer a question about it."""
+"""`killpoint ask FILE QUESTION`: replay a saved schedule, and answer a question about it."""
 
 from __future__ import annotations
 
@@ -45,11 +45,7 @@ def run(options: Namespace) -> int:
 
     options.heartbeat.begin("replaying the schedule")
     request = Request(**{each.name: getattr(options, each.name) for each in fields(Request)})
-    if request.question in ("calls", "lines", "writes", "errors") and request.row is None:
-        # The first run of a process fills the caches of libraries.  Those calls would make the numbers differ from those of `Run.ask`.
-        with ignoring_breakpoints():
-            simulate(schedule, scenario)
-    request, answer = ask(request, schedule, scenario, tell)
+    request, answer = ask(request, schedule, scenario, tell, has_run=False)
     if options.json:
         print_json(_document(request, answer, filed.failure))
     else:

@@ -16,10 +16,12 @@ from ..explore.explain.questions.writes import answer_writes
 from ..report.answers.masking import mask_rows
 from ..report.failures.story import Story
 from ..report.run_secrets import note_run_secrets
+from ..sim.engines.debugging import ignoring_breakpoints
 from ..sim.processes import find_process_hosts
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from ..sim.schedule import Schedule
+from ..sim.session import run
 from .times import parse_time
 
 __all__ = ["Request", "ask", "describe_replay"]
@@ -53,8 +55,12 @@ class Request:
     full: bool = False
 
 
-def ask(request: Request, schedule: Schedule, scenario: type[Scenario], tell: Callable[[], Story | None]) -> tuple[Request, Answer]:
+def ask(
+    request: Request, schedule: Schedule, scenario: type[Scenario], tell: Callable[[], Story | None], *, has_run: bool = True
+) -> tuple[Request, Answer]:
     """Return the request with a host and a period in place of its row, and the masked answer.  Only a row needs the story from `tell`.
+
+    `has_run` is False if this process has not run the schedule yet.
 
     Raises:
         QuestionError: The request is malformed, or names something that the run lacks.
@@ -66,6 +72,7 @@ def ask(request: Request, schedule: Schedule, scenario: type[Scenario], tell: Ca
     if request.row is not None:
         request, note = _resolve_row(request, request.row, tell(), hosts)
         notes.append(note)
+        has_run = True
         question = _check(request, hosts)
     program = dict(find_process_hosts(variant)).get(question.host or "")
     if program is not None and not program.is_app and question.kind != "traffic":
@@ -74,6 +81,10 @@ def ask(request: Request, schedule: Schedule, scenario: type[Scenario], tell: Ca
         )
     if program is not None and question.kind == "writes":
         notes.append(f"{question.host} is a process host, whose variables are not recorded.")
+    if not has_run and question.kind != "traffic":
+        # The first run of a process fills the caches of libraries.  Those calls would shift the numbers of all later ones.
+        with ignoring_breakpoints():
+            run(schedule, scenario)
     answer = _ANSWERS[question.kind](question, schedule, scenario)
     if answer.record is not None:
         note_run_secrets(answer.record)

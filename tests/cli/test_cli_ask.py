@@ -78,13 +78,13 @@ def test_an_answer_fits_a_screen_and_its_commands_work(killpoint: Killpoint, que
         assert killpoint(*shlex.split(command)).code == 0, command
 
 
-@pytest.mark.parametrize("question", ["traffic", "calls", "errors"])
-def test_a_question_takes_one_replay(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch, question: str) -> None:
+@pytest.mark.parametrize(("question", "runs"), [("traffic", 1), ("calls", 2), ("errors", 2)])
+def test_only_numbered_calls_need_a_second_run(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch, question: str, runs: int) -> None:
     finished = []
     finish = Session.finish
     monkeypatch.setattr(Session, "finish", lambda session: finished.append(1) or finish(session))
     document = killpoint("ask", FILE, question, "--json").document
-    assert (document["version"], document["identical"], document["same_failure"], finished) == (1, True, True, [1])
+    assert (document["version"], document["identical"], document["same_failure"], finished) == (1, True, True, [1] * runs)
 
 
 def test_full_traffic_has_every_byte_but_no_secret(killpoint: Killpoint) -> None:
