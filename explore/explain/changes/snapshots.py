@@ -216,13 +216,14 @@ def format_snapshot(snapshot: object, limit: int = 70) -> str:
         return short(repr(snapshot), limit)
     if snapshot.kind in _LEAVES:
         return short(f"<{snapshot.name}>" if is_opaque(snapshot) else snapshot.name, limit)
-    items = snapshot.items[: limit // 3 + 1]
+    items = list(snapshot.items[: limit // 3 + 1])
     if snapshot.kind in ("dict", "object"):
         _note_entries(items)
     if snapshot.kind == "dict":
         parts = [f"{format_snapshot(key, limit)}: {format_snapshot(value, limit)}" for key, value in items]
     elif snapshot.kind == "object":
-        parts = [f"{name}={format_snapshot(value, limit)}" for name, value in items if not is_opaque(value)]
+        items = sorted(items, key=lambda item: is_opaque(item[1]))  # a cut should take the attributes without values first
+        parts = [f"{name}={format_snapshot(value, limit)}" for name, value in items]
     else:
         parts = [format_snapshot(item, limit) for item in items]
     if snapshot.kind == "tuple" and len(parts) == 1:
