@@ -19,7 +19,8 @@ def mask_rows(rows: Sequence[AnswerRow]) -> tuple[AnswerRow, ...]:
         for key in ("arguments", "values"):
             if key in document:
                 document[key] = tuple((name, _mask_named(name, text)) for name, text in document[key])
-        if isinstance(row, WriteRow) and row.name and isinstance(row.value, str):
+        # A label in quotes would be taken for another secret.
+        if isinstance(row, WriteRow) and row.name and isinstance(row.value, str) and "***" not in row.value:
             document["value"] = mask(row.value, row.name.rpartition(".")[2])
         documents.append(document)
     return tuple(replace(row, **document) for row, document in zip(rows, mask_document(documents), strict=True))

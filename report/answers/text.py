@@ -120,10 +120,8 @@ def _format_call(row: CallRow, room: int | None) -> str:
 
 
 def _format_line(row: LineRow, room: int | None) -> str:
-    if row.line is None:
-        return f"{'':12}{row.text}"
-    mark = {0: "-", 1: ""}.get(row.count, f"{row.count}x")
-    start = f"{row.line:>5} {mark:>4}  {_cut(row.text.expandtabs(4), room):56}  "
+    mark = "" if row.line is None else {0: "-", 1: ""}.get(row.count, f"{row.count}x")
+    start = f"{row.line or '':>5} {mark:>4}  {_cut(row.text.expandtabs(4), room):56}  "
     calls = "".join(f" #{number}" for number in row.calls)
     values = format_values(row.values, None if room is None else max(room - len(start + calls), room // 3))
     return f"{start}| {(values + calls).strip()}" if values or calls else start

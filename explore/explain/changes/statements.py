@@ -10,11 +10,12 @@ from typing import Any
 
 from ..recording import MUTATORS
 
-__all__ = ["Path", "Statement", "index_statements"]
+__all__ = ["REFLECTION", "Path", "Statement", "index_statements"]
 
 Path = tuple[str, ...]
 """A name and its attributes, such as `("self", "log")`."""
 
+REFLECTION = frozenset({"setattr", "delattr", "__setattr__", "__delattr__", "__dict__", "vars"})
 _MUTATING_METHODS = MUTATORS | {"frombytes", "fromlist", "get_nowait", "put", "put_nowait", "subtract", "truncate", "write"}
 _MUTATING_FUNCTIONS = frozenset(
     {"heappop", "heappush", "heapify", "heappushpop", "heapreplace", "shuffle", "insort", "insort_left", "insort_right"}
@@ -50,6 +51,8 @@ class Statement:
             parts += [part for item in getattr(node, "items", ()) for part in ast.iter_child_nodes(item)]
             self._node = parts[0] if len(parts) == 1 else ast.Tuple(parts, ast.Load())
             self.last_line = max((part.end_lineno for part in parts), default=node.lineno)
+        self.parts: list[ast.AST] = [self._node]
+        """Its own node, after those of the earlier statements on its line."""
         self.is_plain = isinstance(node, (*_SIMPLE, ast.If))
         self.is_handler = isinstance(node, ast.ExceptHandler)
         self.is_with = isinstance(node, ast.With | ast.AsyncWith)
@@ -69,7 +72,7 @@ class Statement:
     def targets(self) -> dict[Path, bool]:
         """The variables that it may change.  The value is True for an assignment, and False for a change in place."""
         found = {}
-        for node in ast.walk(self._node):
+        for node in self._walk():
             if isinstance(node, ast.Name | ast.Attribute | ast.Subscript) and not isinstance(node.ctx, ast.Load):
                 path, is_whole = _find_path(node)
                 found[path] = is_whole
@@ -80,13 +83,29 @@ class Statement:
 
     def find_holders(self, attribute: str) -> list[Path]:
         """Return the containers in whose items it mentions an attribute, such as `peers` for `peers[name].term`."""
-        paths = [_find_path(node) for node in ast.walk(self._node) if isinstance(node, ast.Attribute) and node.attr == attribute]
+        paths = [_find_path(node) for node in self._walk() if isinstance(node, ast.Attribute) and node.attr == attribute]
         return [path for path, is_whole in paths if not is_whole and path in self.targets]
 
     @cached_property
     def operands(self) -> tuple[Path, ...]:
         """The variables that it mentions."""
-        return tuple(dict.fromkeys(_list_paths(self._node)))
+        return tuple(dict.fromkeys(path for part in self.parts for path in _list_paths(part)))
+
+    @cached_property
+    def reflected(self) -> list[Path]:
+        """The objects whose attributes it may change by name, as `setattr` does."""
+        paths = [path[:-1] for path in self.targets if path[1:] and path[-1] == "__dict__"]
+        for node in self._walk():
+            match node:
+                case ast.Call(func=ast.Name(id=name) | ast.Attribute(attr=name), args=[owner, *_]) if name in REFLECTION:
+                    path, is_whole = _find_path(owner)
+                    if is_whole:
+                        paths.append(path)
+        return paths
+
+    def _walk(self) -> Iterator[ast.AST]:
+        for part in self.parts:
+            yield from ast.walk(part)
 
 
 def _find_mutated(call: ast.Call) -> ast.expr | None:
@@ -141,7 +160,10 @@ def _add_statements(node: Any, function: _Function, index: dict[int, Statement],
         function.has_loop = in_loop = True
     if isinstance(node, ast.stmt | ast.ExceptHandler):
         statement = Statement(node, function)
-        if statement.line not in index or not index[statement.line].is_handler:
+        earlier = index.get(statement.line)
+        if earlier is not None:  # statements on one line have one event
+            statement.parts = earlier.parts = earlier.parts + statement.parts
+        if earlier is None or not earlier.is_handler:
             index.update(dict.fromkeys(range(statement.line, statement.last_line + 1), statement))
         if statement.is_plain and not in_loop:
             function.outside_loops.append(statement)

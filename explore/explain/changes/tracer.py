@@ -31,7 +31,7 @@ from ..races.instructions import trace_all_threads
 from ..recording import observe_run
 from .identities import CREATING_FILES, Identities
 from .places import Layouts, Scope
-from .statements import Statement, index_statements
+from .statements import Path, Statement, index_statements
 
 __all__ = ["Call", "Function", "Listener", "Tracer"]
 
@@ -43,6 +43,11 @@ _LONGEST_SLICE = 1_000_000
 def _is_call(code: CodeType) -> bool:
     """Return False for comprehensions, lambdas and class bodies, which belong to the statement around them."""
     return code.co_name == "<module>" or (code.co_name[0] != "<" and bool(code.co_flags & inspect.CO_OPTIMIZED))
+
+
+@cache
+def _is_secret(name: str) -> bool:
+    return bool(find_in_value(name, "any-long-text-4Zq8x7Lm2"))
 
 
 def _index_file(file: str) -> dict[int, Statement]:
@@ -62,13 +67,29 @@ class Function:
         self.is_import = code.co_name == "<module>" and is_installed(code.co_filename)
         starred = (code.co_flags & (inspect.CO_VARARGS | inspect.CO_VARKEYWORDS)).bit_count()
         self.parameters = code.co_varnames[: code.co_argcount + code.co_kwonlyargcount + starred]
-        self.secrets = [name for name in self.parameters if find_in_value(name, "any-text")]
+        self.secrets = [name for name in self.parameters if _is_secret(name)]
         self.may_meet_object = self.parameters[:1] == ("self",)
 
     @cached_property
     def statements(self) -> dict[int, Statement]:
         """The statement on each line of the file."""
         return self._index(self.code.co_filename)
+
+    @cached_property
+    def secret_paths(self) -> list[Path]:
+        """The variables and attributes with the name of a secret, which it may pass on under another name."""
+        code = self.code
+        names = {name for name in (*code.co_names, *code.co_varnames, *code.co_cellvars, *code.co_freevars) if _is_secret(name)}
+        if not names:
+            return []
+        statements = dict.fromkeys(self.statements[line] for _, _, line in code.co_lines() if line in self.statements)
+        starts = (path[:end] for each in statements for path in each.operands for end in range(1, len(path) + 1))
+        return list(dict.fromkeys(path for path in starts if path[-1] in names))
+
+    def note_secrets(self, frame: FrameType) -> None:
+        """Remember the current values of the secrets that it mentions."""
+        for path in self.secret_paths:
+            note_variable(path[-1], self.scope.find(frame, path).value)
 
     def locate(self, line: int) -> SourceLine:
         """Return one of the function's lines."""
@@ -251,6 +272,7 @@ class Tracer(Observer):
             found = self.calls.get(id(outer))
             if found is not None and found.function.code is outer.f_code:
                 parent = found
+                parent.function.note_secrets(outer)
                 break
             outer = outer.f_back
         # Only the first run of a process imports a package, so those calls would shift the numbers.
@@ -293,6 +315,7 @@ class Tracer(Observer):
         if is_yield(call.function.code, frame.f_lasti):
             call.thrown = {**(call.thrown or {}), frame.f_lasti: frame.f_lineno}
         frame.f_trace_lines = True
+        call.function.note_secrets(frame)
         self._listener.fail(frame, call, error, link)
 
     def _leave(self, frame: FrameType, call: Call, result: object) -> None:
@@ -301,5 +324,6 @@ class Tracer(Observer):
         # An exception leaves at the offset at which it came, even after a `finally`.  That looks like a suspension.
         if raised and is_yield(code, offset) and offset not in (call.thrown or ()):
             return
+        call.function.note_secrets(frame)
         self._listener.leave(frame, call, result, raised=raised)
         del self.calls[id(frame)]

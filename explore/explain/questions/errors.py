@@ -150,7 +150,8 @@ class _Errors(Inquiry):
                 return
             if visit.handler.action == _CAUGHT:
                 visit.handler.action = _AGAIN
-        visit.handler, visit.body = Handler(_UNMATCHED, call.function.locate(statement.line), call.number), statement.body
+        action = _UNMATCHED if statement.body else "passed at"  # no event shows whether a body on the same line ran
+        visit.handler, visit.body = Handler(action, call.function.locate(statement.line), call.number), statement.body
         visit.flight.handlers.append(visit.handler)
 
     def _settle(self, call: Call, visit: _Visit) -> None:
@@ -167,7 +168,11 @@ class _Errors(Inquiry):
                 flight.end = Handler("suppressed at", call.function.locate(visit.line), call.number)
         if visit.successor:
             flight.end.action, flight.is_replaced = f"replaced by {visit.successor} at", True
-        elif call.parent is None:
+            return
+        for outer in call.state:
+            if visit.line in outer.body:  # it ended inside that handler, so it replaced nothing
+                outer.successor = ""
+        if call.parent is None:
             self._caught = call, self.tracer.world.now, flight
 
     def leave(self, frame: FrameType, call: Call, _result: object, *, raised: bool) -> None:
@@ -178,8 +183,8 @@ class _Errors(Inquiry):
                 visit.handler.action = _AGAIN
             visit.flight.end = Handler("escaped from", call.function.locate(frame.f_lineno or visit.line), call.number)
             visit.flight.visits -= 1
-        for visit in call.state or ():
-            self._settle(call, visit)
+        while call.state:
+            self._settle(call, call.state.pop())
         if call.parent is None and not raised and self._caught is not None and self._caught[:2] == (call, self.tracer.world.now):
             statement = call.function.statements.get(frame.f_lineno)
             self._caught[2].ends_loop = statement is not None and statement.function.has_loop

@@ -57,6 +57,8 @@ class Values(Copier):
         limit = _UNLIMITED if self._full else width
         if isinstance(snapshot, Formatted):
             return short(mask(f"{name}={snapshot}").removeprefix(f"{name}="), 2 * limit)
+        if isinstance(snapshot, float):  # rounding would contradict the comparisons beside it
+            return repr(snapshot)
         if isinstance(snapshot, str):
             snapshot = mask(snapshot[: limit + LONGEST_SECRET], name)
         elif isinstance(snapshot, bytes):

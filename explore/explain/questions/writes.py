@@ -9,13 +9,14 @@ from types import FrameType
 from weakref import WeakValueDictionary
 
 from ....report.formatting import event_text
+from ....sim.cpython.operands import EMPTY
 from ....sim.record import DEATHS
 from ....sim.recording.trace import TRACED_BYTES, TraceEvent
 from ....sim.scenario import Scenario
 from ....sim.schedule import Schedule
 from ..changes.places import Place
 from ..changes.snapshots import MISSING, Node, describe_change
-from ..changes.statements import Path, Statement
+from ..changes.statements import REFLECTION, Path, Statement
 from ..changes.tracer import Call, Function
 from .question import Answer, Question, QuestionError, WriteRow, describe_nearest
 from .traced import Inquiry
@@ -59,7 +60,7 @@ class _Writes(Inquiry):
         code = function.code
         names = *code.co_names, *code.co_varnames, *code.co_cellvars, *code.co_freevars
         self.known.update(names)
-        if not any(name.endswith(self._name) for name in names):  # a private name is mangled
+        if REFLECTION.isdisjoint(names) and not any(name.endswith(self._name) for name in names):  # a private name is mangled
             return {}
         statements = dict.fromkeys(function.statements[line] for _, _, line in code.co_lines() if line in function.statements)
         mentioned = [path[: path.index(self._name) + 1] for each in statements for path in each.operands if self._name in path]
@@ -67,6 +68,7 @@ class _Writes(Inquiry):
         for statement in statements:
             paths = [path[: path.index(self._name) + 1] for path in statement.targets if self._name in path]
             paths += statement.find_holders(self._name)
+            paths += [(*owner, self._name) for owner in statement.reflected]
             if any(not rebinds and not path[1:] for path, rebinds in statement.targets.items()):  # the local may be an alias
                 paths += [path for path in mentioned if path[1:]]
             if paths:
@@ -82,12 +84,14 @@ class _Writes(Inquiry):
         for path in self._plans[call.function].get(statement, ()) if statement else ():
             place = call.function.scope.find(frame, path)
             variable = place.describe(call.function.code)
-            self.known.add(variable)
+            exists = place.value is not EMPTY or statement is None or path[:-1] not in statement.reflected
+            if exists:
+                self.known.add(variable)
             spellings = [self._name, variable, ".".join(path).removeprefix("self.")]
             spellings += [f"{name}.{self._name}" for _, name in self.tracer.layouts.find(type(place.owner)).ancestry]
             if self._wanted not in spellings:
                 continue
-            self.is_found = True
+            self.is_found |= exists
             if self.question.host in (None, call.host):
                 latest = self._latest.setdefault((id(place.owner), place.name), _Latest(None))
                 latest.snapshot = self.values.take(place.value)
@@ -103,6 +107,7 @@ class _Writes(Inquiry):
             old, latest.snapshot = latest.snapshot, self.values.take(place.value)
             if old is latest.snapshot or old == latest.snapshot:
                 continue
+            self.is_found = True
             if self.includes(call.function) and (row := self._add(call.host, place.describe(call.function.code), frame, statement.line)):
                 self._describe(row, ".".join(path), place, old, latest.snapshot)
 
@@ -112,7 +117,8 @@ class _Writes(Inquiry):
         is_secret = (before, after) != (self.values.format(old, width=_LONGEST), self.values.format(new, width=_LONGEST))
         if self.question.full or is_secret:
             row.change = f"{name} = {after}" if old == MISSING else f"{name} {before} -> {after}"
-        row.value = after if isinstance(new, Node) or is_secret else new
+        is_huge = isinstance(new, int) and after.startswith("<")  # Python refuses to print it
+        row.value = after if isinstance(new, Node) or is_secret or is_huge else new
         if label := self.tracer.identities.label(place.owner):
             row.owner = f"<{label}>"
 
