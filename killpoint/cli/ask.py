@@ -10,6 +10,7 @@ from dataclasses import asdict, fields, replace
 
 import msgspec
 
+from ..explore.campaign.abandon import abandon_runs
 from ..properties._support.phrases import escape_unprintable
 from ..report.answers.rows import Answer, AnswerRow, CallRow, ErrorRow, LineRow, TrafficRow, WriteRow
 from ..report.answers.text import format_rows
@@ -21,8 +22,9 @@ from ..run.asking import Request, ask, describe_replay
 from ..sim.codec import Failure
 from ..sim.engines.debugging import ignoring_breakpoints
 from ..sim.session import run as simulate
-from .arguments import VALID
+from .arguments import INTERRUPTED, VALID
 from .console import print_json, show
+from .interrupt import Interruptible
 from .replay import asks_for_variant
 
 __all__ = ["run"]
@@ -45,7 +47,10 @@ def run(options: Namespace) -> int:
 
     options.heartbeat.begin("replaying the schedule")
     request = Request(**{each.name: getattr(options, each.name) for each in fields(Request)})
-    request, answer = ask(request, schedule, scenario, tell, has_run=False)
+    with Interruptible() as interrupt, abandon_runs(interrupt):
+        request, answer = ask(request, schedule, scenario, tell, has_run=False)
+    if interrupt:
+        return INTERRUPTED
     if options.json:
         print_json(_document(request, answer, filed.failure))
     else:
