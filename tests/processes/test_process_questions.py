@@ -151,3 +151,31 @@ def test_a_secret_is_masked_under_another_name_and_no_repr_runs(script):
         text = str(ask("calls", "send", full=full).rows)
         assert "HELLO" in text
         assert "x7Gq29" not in text
+
+
+def test_the_secrets_of_a_caller_are_masked_in_positional_arguments(script):
+    source = """
+        class Client:
+            def send(self, first, second):
+                pass
+            def log_in(self):
+                self.password, api_key = "pZ4mLv92qG8y"[::-1], "rT5nKw83sH6u"[::-1]
+                self.send(self.password.encode(), api_key)
+        Client().log_in()
+    """
+    (row,) = prepare({"a": script(source)})("calls", "send").rows
+    assert str(row.arguments).count("***") == 2
+
+
+def test_an_answer_admits_that_a_call_without_an_end_has_uncounted_callees(script):
+    source = """
+        import time
+        def step():
+            time.sleep(0.001)
+        for _ in range(100):
+            step()
+        time.sleep(9999)
+    """
+    ask = prepare({"a": script(source)})
+    assert "too low" in str(ask("calls", limit=5).notes)
+    assert not ask("calls", limit=0).notes

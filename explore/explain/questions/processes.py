@@ -64,7 +64,7 @@ class ProcessEvents:
         fields = {"kind": question.kind, "subject": subject, "only": question.only, "full": question.full, "since": question.since}
         self.host = TracedHost(machine, fields, self._is_open, self._receive)
         self.sites: dict[int, list[str]] = {}
-        self._is_incomplete = False
+        self._is_incomplete = self._has_dropped = False
 
     def list_notes(self) -> list[str]:
         """Return what the answer lacks of this host."""
@@ -73,9 +73,12 @@ class ProcessEvents:
             return [f"{name} ran no Python code that can be traced. Ask for its `traffic`."]
         if self._is_incomplete:
             return [f"Rows of {name} may be missing: a process set its own trace function, or exceeded a limit of the tracer."]
+        notes = []
+        if self._has_dropped:  # a process sends that count at the end of the call
+            notes.append("In a process host, the counts inside a call that did not end may be too low. Name a function to count its calls.")
         if self.is_asked and question.kind == "calls" and question.since and not question.subjects:
-            return ["In a process host, a call that began before the period is shown only if you name its function."]
-        return []
+            notes.append("In a process host, a call that began before the period is shown only if you name its function.")
+        return notes
 
     def _is_open(self) -> bool:
         return bool(self._inquiry.question.covers(self._machine.name, self._machine.world.now))
@@ -122,6 +125,7 @@ class ProcessEvents:
         self._inquiry.enter(_Frame(0, 0, arguments), call)
         if _is_dropped(call) and not _is_dropped(parent):
             self.host.close_level(level)
+            self._has_dropped |= level > 0
         if sites and call.state is not None and len(self.sites) < self._inquiry.limit:
             self.sites[number] = [f"{at} #{outer}: {short(linecache.getline(at.file, at.line).strip(), 90)}" for at, outer in sites]
 

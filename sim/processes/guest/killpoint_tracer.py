@@ -108,6 +108,25 @@ def _list_spans(code: CodeType) -> dict[int, set[int]]:
     return spans
 
 
+@cache
+def _list_secret_paths(code: CodeType) -> list[list[str]]:
+    """Return the variables and attributes in a function whose names suggest a secret."""
+    if not any(map(_MAY_BE_SECRET.search, (*code.co_names, *code.co_varnames, *code.co_cellvars, *code.co_freevars))):
+        return []
+    paths = (path for line in _list_variables(code).values() for path in line)
+    return [path[:end] for path in paths for end, name in enumerate(path, 1) if _MAY_BE_SECRET.search(name)]
+
+
+def _send_secrets_of(frame: FrameType) -> None:
+    """Send the secrets that a call may pass on under another name."""
+    for path in _list_secret_paths(frame.f_code):
+        value: Any = frame.f_locals.get(path[0], frame.f_globals.get(path[0]))
+        for attribute in path[1:]:
+            value = list_fields(value).get(attribute)
+        if type(value) in (str, bytes):
+            _send_secret(path[-1], value[: 2 * LONGEST])
+
+
 def _find_caller(frame: FrameType) -> Any:
     caller = frame.f_back
     while caller is not None and type(caller.f_trace) is not MethodType:
@@ -289,9 +308,14 @@ class _Tracer:
     def _begin(self, frame: FrameType, number: int, above: _Call | None, level: int) -> Any:
         """Send the start of a call, and return its trace function.  The root of a tree is sent with its callers."""
         function = self._functions[address_of(frame.f_code)]
-        arguments, lines = {}, set()
+        arguments: dict[str, str] = {}
+        lines: set[int | None] = set()
         callers: list[object] = []
         if self.kind != "errors":
+            holder = frame
+            while holder is not None:
+                _send_secrets_of(holder)
+                holder = _find_caller(holder)
             variables = frame.f_locals
             arguments = {name: self.values.format(variables.get(name)) for name in function.parameters}
         if self.kind == "lines":
