@@ -250,6 +250,10 @@ class World:
         """Call `choose_keep(machine, keep)` before each power loss changes a disk, and use the `keep` that it returns."""
         self._choose_keep = choose_keep
 
+    def intercept_process_starts(self, trace: Callable[[Machine], Any]) -> None:
+        """Let `trace` return the `TracedHost` of each app that starts in real processes, or None."""
+        self.trace_processes = trace
+
     def intercept_slices(self, run: Callable[[World, Machine], None]) -> None:
         """Call `run(world, machine)` for each slice.  It must call `World.run(world, machine)`."""
         vars(self)["run"] = partial(run, self)  # shadows the method, so that other runs pay nothing

@@ -12,6 +12,7 @@ from ...report.failures.tracebacks import find_own_frame, read_crash_frames
 from ...sim.base.frames import is_program
 from ...sim.processes import find_process_hosts
 from ...sim.record import Record
+from ...sim.recovery import is_stall
 from ...sim.scenario import Scenario
 
 __all__ = ["choose_questions"]
@@ -31,7 +32,7 @@ def choose_questions(record: Record, scenario: type[Scenario], story: Story | No
     if crash is not None:
         host, time = str(crash.host), crash.time
         frames = read_crash_frames(crash.detail)
-        if frames and host not in processes:
+        if frames and host not in opaque:
             source = find_own_frame(frames).source
             if source.function.isidentifier() and is_program(source.file):
                 first = ("lines", source.function, "--host", host)
@@ -46,6 +47,8 @@ def choose_questions(record: Record, scenario: type[Scenario], story: Story | No
     since = ("--since", str(floor(time * 1000) / 1000)) if time >= 0.001 else ()
     if host in opaque:
         return first, ("traffic", host, *since)
+    if first == ("errors",) and crash is None and story is not None and not story.exceptions and not is_stall(record):
+        return (("calls", "--host", host, *since),)  # only the recovery probes could add exceptions to those in the report
     return first, ("calls", "--host", host, *since)
 
 

@@ -111,7 +111,9 @@ def _suggest_scopes(request: Request, rows: Sequence[AnswerRow], omitted: int) -
 def _suggest_details(request: Request, rows: Sequence[AnswerRow]) -> Iterator[tuple[str, Request]]:
     """Yield questions about one of the calls in the answer, as examples of their form."""
     calls = [row for row in rows if isinstance(row, CallRow)]
-    numbers = [row.call for row in rows if isinstance(row, WriteRow | ErrorRow) and row.call is not None]
+    places = [row.handlers[-1].call for row in rows if isinstance(row, ErrorRow) and row.handlers]
+    places += [row.call for row in reversed(rows) if isinstance(row, WriteRow)]
+    numbers = [number for number in places if number is not None]
     if request.question == "lines" and calls:
         yield "Calls", Request("calls", (calls[0].number,))
     elif calls:

@@ -79,8 +79,6 @@ def ask(
         raise QuestionError(
             f"{question.host} is a real server, which has no Python code: ask for its `traffic`, or name a host that calls it"
         )
-    if program is not None and question.kind == "writes":
-        notes.append(f"{question.host} is a process host, whose variables are not recorded.")
     if not has_run and question.kind != "traffic":
         # The first run of a process fills the caches of libraries.  Those calls would shift the numbers of all later ones.
         with ignoring_breakpoints():

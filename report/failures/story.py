@@ -33,7 +33,9 @@ class SourceLine(Struct, frozen=True):
     function: str
 
     def __str__(self) -> str:
-        return f"{name_cells(PurePath(self.file).name)}:{self.line} {self.function}"
+        path = PurePath(self.file)
+        name = "/".join(path.parts[-2:]) if path.name == "__init__.py" else path.name
+        return f"{name_cells(name)}:{self.line} {self.function}"
 
 
 class RaisedError(Struct, frozen=True):

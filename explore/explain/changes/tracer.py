@@ -183,7 +183,7 @@ class Tracer(Observer):
         """Start tracing."""
         self.world = world
         self._listener.begin(world)
-        world.trace_processes = self._listener.trace_processes
+        world.intercept_process_starts(self._listener.trace_processes)
 
     def end(self, world: World) -> None:
         """Stop tracing, unless the recovery probes follow and are wanted."""

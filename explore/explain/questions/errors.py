@@ -27,6 +27,8 @@ __all__ = ["answer_errors", "list_first_errors"]
 
 _SIGNALS = ("GeneratorExit", "BlockingIOError", "SSLWantReadError", "SSLWantWriteError", "WouldBlock", "Empty")
 """The exceptions that are ordinary results of generators, non-blocking calls and queues."""
+_RUNTIME = "-packages/anyio/"
+"""The path of code whose inner exceptions are control flow, as in trio and asyncio."""
 _REMEMBERED = 500
 """The most exceptions that are recognized if a future or a variable raises them again."""
 _LONGEST_PATH = 40
@@ -56,7 +58,11 @@ class _Flight:
 
     def is_ordinary(self) -> bool:
         is_look_up = issubclass(self.kind, LookupError | AttributeError | ImportError) and len(self.stack) <= 2
-        return self.row.kind in _SIGNALS or (is_look_up and self.end.action in (_CAUGHT, "suppressed at"))
+        if self.row.kind in _SIGNALS:
+            return True
+        if self.end.action in (_CAUGHT, "suppressed at"):
+            return is_look_up or all(_RUNTIME in source.file for source in self.stack)
+        return is_look_up and self.stack[-1].function in ("__getitem__", "__getattr__")  # `for` or `hasattr` ended it
 
 
 @dataclass
@@ -242,7 +248,8 @@ def list_first_errors(record: Record, scenario: type[Scenario], until: float) ->
             continue  # the story has the outcomes of calls and hosts
         if not flight.is_replaced or not issubclass(flight.kind, Exception):  # only a cancellation shows where a timeout struck
             flights.append(flight)
-    chosen = sorted(flights, key=lambda each: not each.ends_loop)[:_REPORTED]
+    firsts = {flight.row.host: flight for flight in reversed(flights)}  # one noisy host must not hide the others
+    chosen = sorted(flights, key=lambda each: (not each.ends_loop, each is not firsts[each.row.host]))[:_REPORTED]
     return tuple(_summarize(flight) for flight in flights if flight in chosen)
 
 

@@ -159,7 +159,11 @@ def answer_writes(question: Question, schedule: Schedule, scenario: type[Scenari
     """Return the changes of the variables or files with a name, and the deaths of their hosts."""
     writes = _Writes(question)
     record = writes.replay(schedule, scenario, probes=probes)
+    for host in writes.processes:
+        if question.host in (None, host):
+            writes.notes.append(f"{host} is a process host, whose variables are not recorded. `lines` shows their values.")
     if not writes.is_found and writes.tracer.cut is None:
         name = str(writes.subject)
-        raise QuestionError(f"no change of a variable or file {name!r} was recorded{describe_nearest(name, writes.known - {name})}")
+        problem = f"no change of a variable or file {name!r} was recorded{describe_nearest(name, writes.known - {name})}"
+        raise QuestionError(".  ".join([problem, *writes.notes]))
     return writes.answer(writes.rows, record, writes.omitted)

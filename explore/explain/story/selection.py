@@ -119,6 +119,7 @@ def select_rows(candidates: Sequence[Candidate], limit: int | None) -> list[Stor
     """Return at most `limit` rows in the order of time, or all for None.  A row is left out if chosen rows have all of its events."""
     uses: Counter[Hashable] = Counter()
     shown: set[int] = set()
+    said: set[tuple[str, str]] = set()
     chosen: list[int] = []
     heap = [(-_weigh(candidate, uses), -place) for place, candidate in enumerate(candidates)]
     heapq.heapify(heap)
@@ -131,11 +132,14 @@ def select_rows(candidates: Sequence[Candidate], limit: int | None) -> list[Stor
             weight = _weigh(candidates[place], uses)
             if weight < _FLOOR:
                 continue
+            if row.kind == "decision" and (row.host, row.text) in said:
+                continue
             if heap and (-weight, -place) > heap[0]:  # of equal rows, the latest is chosen
                 heapq.heappush(heap, (-weight, -place))
                 continue
         chosen.append(place)
         shown.update(row.events)
+        said.add((row.host, row.text))
         uses.update(topics.keys())
     ranks = {place: rank for rank, place in enumerate(_rank_rows(chosen, candidates))}
     rows = [replace(candidates[place].row, rank=ranks[place]) for place in sorted(chosen)]
