@@ -126,7 +126,7 @@ class Broken(Scenario):
     ("program", "expected"),
     [
         ("divide", ["lines", "calls"]),
-        ("app('broken.py', process=True)", ["errors", "calls"]),
+        ("app('broken.py', process=True)", ["lines", "calls"]),
         ("app('false', process=True)", ["errors", "traffic"]),
     ],
 )
