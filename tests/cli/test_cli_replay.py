@@ -44,7 +44,7 @@ def test_a_replay_prints_story_schedule_verdict_and_comparison(killpoint: Killpo
     assert any(re.fullmatch(r" +0\.200 s  kill n1 +for 0\.1 s +injected on n1, at \w+\.py:\d+ in \w+", line) for line in lines)
     assert "Undecided: NoCrash.  The violation ended the run." in lines
     assert any(line.startswith("Linearizable(Register) fails: a read returned None") for line in lines)
-    assert re.fullmatch(r"Fails; digest [0-9a-f]{32}\.", lines[-3])
+    assert re.fullmatch(r"Fails; digest [0-9a-f]{32}\.", [line for line in lines if not line.startswith("Ask:")][-1])
 
 
 @pytest.mark.smoke
