@@ -26,11 +26,17 @@ class Kind(StrEnum):
     COMPARISON = "comparison"
     DUPLICATE = "duplicate"
 
+    def guards_block(self) -> bool:
+        """Return True for a lock or a transaction.  Only a fault or an overlap can show that a test covers it."""
+        return self in (Kind.LOCK, Kind.TRANSACTION)
+
 
 class Outcome(StrEnum):
     """The test's reaction to the removal of a safeguard."""
 
     NOTICED = "noticed"
+    BROKEN = "broken"
+    UNREMOVABLE = "unremovable"
     WARNED = "warned"
     UNNOTICED = "unnoticed"
     UNNEEDED = "unneeded"
@@ -60,6 +66,12 @@ class Entry(msgspec.Struct, frozen=True):
     runs: int
     detail: str
     remedy: str
+
+    def is_gap(self) -> bool:
+        """Return True unless the test is known to cover the safeguard, or need not."""
+        if self.outcome is Outcome.BROKEN:
+            return self.kind.guards_block()
+        return self.outcome not in (Outcome.NOTICED, Outcome.REDUNDANT)
 
 
 class Report(msgspec.Struct, frozen=True):
@@ -94,6 +106,8 @@ _HEADINGS = {
     Outcome.UNNOTICED: "Removed, and the test still passes:",
     Outcome.WARNED: "Removed, with only a warning:",
     Outcome.UNDECIDED: "Removed, without a result:",
+    Outcome.BROKEN: "Removed, and the program breaks without any fault or overlapping call:",
+    Outcome.UNREMOVABLE: "Seen, but cannot be removed:",
 }
 _DETAILS = {Outcome.NOTICED: "Removed, and the test fails:", Outcome.REDUNDANT: "Marked as redundant:", Outcome.PENDING: "Not tried yet:"}
 
@@ -124,6 +138,8 @@ def _summarize(report: Report) -> Iterator[str]:
         noticed, redundant = len(report.select(Outcome.NOTICED)), len(report.select(Outcome.REDUNDANT))
         total = format_count(len(report.safeguards) - redundant, "safeguard")
         yield f"The test failed without {noticed} of {total}.  With all of them, no property failed in {report.schedules:,} schedules."
+        if broken := report.select(Outcome.BROKEN):
+            yield f"Not counted as noticed, because the removal breaks the program: {len(broken)}."
         if redundant:
             yield f"Marked as redundant: {redundant}."
         if pending := report.select(Outcome.PENDING):

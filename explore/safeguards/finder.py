@@ -1,4 +1,4 @@
-"""Find the safeguards in source files.  Names decide what counts as one, which can only change the report and never a verdict."""
+"""Find the safeguards in source files.  Names and objects decide what counts as one, which can change the report but no verdict."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from itertools import count
 from ...report.safeguards import Kind
 from ...sim.processes import HELPERS
 from .sources import Edit, Node, Source
-from .writers import Function, Writers, is_sync, name_callee
+from .writers import Function, Writers, find_call, is_sync, name_callee
 
 __all__ = ["Need", "Program", "Safeguard", "Scope"]
 
@@ -26,11 +26,15 @@ _IS_SQL = re.compile(r"(?i:\b(select|where|begin)\b)|FOR (NO KEY )?(UPDATE|SHARE
 _LOCK_STATEMENT = re.compile(r"(?i)\bpg_advisory_(xact_)?lock\(|['\"]\s*lock table\b")
 _NOT_FAULTS = frozenset({"ImportError", "ModuleNotFoundError", "KeyboardInterrupt", "StopIteration", "StopAsyncIteration", "SystemExit"})
 _REDUNDANT = re.compile(rb"#\s*killpoint:\s*redundant\b")
-_SWITCH = f"{HELPERS}.unsynced"
+_SYNCS = f"{HELPERS}.syncs"
+_METHODS = {Kind.LOCK: ("acquire", "release"), Kind.TRANSACTION: ("commit", "rollback")}
+"""The methods by which a context manager is recognized at run time."""
+_NO_MANAGER = "__import__('contextlib').nullcontext()"
+_COMMITS = "its end also commits the changes"
 
 
 class Need(Enum):
-    """The event without which a safeguard makes no difference to a host that runs it."""
+    """The event without which a safeguard should make no difference.  It orders the replays, and chooses the advice."""
 
     POWER_LOSS = auto()
     RESTART = auto()
@@ -61,6 +65,8 @@ class Safeguard:
         mark_if_true: The mark for a comparison's other result.
         removal_if_true: The edits that make a comparison true.  `removal` makes it false.
         guess: The result that a comparison seems to have when nothing goes wrong.
+        obstacle: The reason why it cannot be removed, or "".
+        is_candidate: Whether only a run can show that it is a safeguard.  Its mark is passed only with the right kind of object.
     """
 
     kind: Kind
@@ -73,6 +79,8 @@ class Safeguard:
     mark_if_true: int = -1
     removal_if_true: list[Edit] = field(default_factory=list)
     guess: bool = False
+    obstacle: str = ""
+    is_candidate: bool = False
 
     def is_redundant(self) -> bool:
         """Return True if one of its lines has the comment `killpoint: redundant`."""
@@ -95,7 +103,7 @@ class Program:
             self.probes += scope.source.prepend(scope.node.body, f"{HELPERS}.mark({scope.mark})")
             for node in _walk_scope(scope.node):
                 if isinstance(node, ast.Expr) and is_sync(node):
-                    self._switches += scope.source.wrap(node, f"{_SWITCH}.get() or ")
+                    self._switches += scope.source.wrap(node, f"{_SYNCS}.are_off() or ")
         for scope in self.scopes:
             self._scan(scope, comparisons=comparisons)
         self.safeguards.sort(key=lambda each: (each.scope.source.path, each.node.lineno))
@@ -123,17 +131,18 @@ class Program:
         for decorator in getattr(scope.node, "decorator_list", ()):
             if kind := _classify_lock(_name_object(decorator).rpartition(".")[2]):
                 self._add(kind, Need.NOTHING, scope, decorator, source.replace(decorator, "lambda function: function"), mark=scope.mark)
+        statements = {find_call(node) for node in _walk_scope(scope.node) if isinstance(node, ast.Expr)}
         for node in _walk_scope(scope.node):
             match node:
                 case ast.Expr():
                     self._scan_statement(scope, node)
                 case ast.With() | ast.AsyncWith():
                     for item in node.items:
-                        self._scan_manager(scope, item)
+                        self._scan_item(scope, item)
                 case ast.ExceptHandler():
                     self._scan_handler(scope, node)
                 case ast.Call():
-                    self._scan_query(scope, node)
+                    self._scan_call(scope, node, is_statement=node in statements)
                 case ast.Constant(value=str()) | ast.JoinedStr():
                     self._scan_sql(scope, node)
                 case ast.If() if comparisons:
@@ -141,6 +150,7 @@ class Program:
                     self._scan_condition(scope, node.test, usual=not exits)
                 case ast.match_case(guard=ast.expr() as guard) if comparisons:
                     self._scan_condition(scope, guard, usual=True)
+        self._scan_acquires(scope)
         for parent in (scope.node, *_walk_scope(scope.node)):
             for name in ("body", "orelse", "finalbody"):
                 if isinstance(block := getattr(parent, name, None), list):
@@ -161,36 +171,85 @@ class Program:
             if self._writers.is_pure(name):
                 self._add(Kind.PERSIST, Need.RESTART, scope, node, dropped)
             elif self._writers.calls[name] > 1:  # dropping the call would drop its change in memory too, which any test notices
-                unsynced = source.wrap(node, f"{_SWITCH}.set(True); ", f"; {_SWITCH}.set(False)")
+                unsynced = _skip_syncs(source, node.value)
                 # A call may sync only rarely, as at a compaction.  Only those runs are worth replaying.
                 mark = next(self._marks)
                 self.probes += source.wrap(node, f"{HELPERS}.leave({mark}, {HELPERS}.enter({mark}) or (", "))")
                 self._add(Kind.SYNC, Need.POWER_LOSS, scope, node, unsynced + self._switches, mark=mark).text = f"the syncs in {text}"
         elif self._writers.is_library_write(node):
             self._add(Kind.PERSIST, Need.NOTHING, scope, node, dropped)
-        elif _LOCK_STATEMENT.search(text) or (name in ("flock", "lockf") and "LOCK_UN" not in text):
+        elif _takes_lock(name, text):
             self._add(Kind.LOCK, Need.NOTHING, scope, node, dropped)
-        elif name == "acquire":
-            release = _name_object(node.value).removesuffix("acquire") + "release"
-            releases = [each for each in _walk_scope(scope.node) if isinstance(each, ast.Expr) and _name_object(each.value) == release]
-            if releases:  # a release in another function would raise
-                self._add(
-                    Kind.LOCK, Need.NOTHING, scope, node, dropped + [edit for each in releases for edit in source.replace(each, "None")]
-                )
 
-    def _scan_manager(self, scope: Scope, item: ast.withitem) -> None:
+    def _scan_call(self, scope: Scope, node: ast.Call, *, is_statement: bool) -> None:
+        name = name_callee(node)
+        if not is_statement and (kind := self._classify_call(node)):
+            self._add(kind, Need.NOTHING, scope, node, []).obstacle = "the code uses its result"
+        self._scan_query(scope, node)
+        if name in ("enter_context", "enter_async_context") and node.args and not isinstance(node.args[0], ast.Starred):
+            self._scan_manager(scope, node.args[0], is_used=not is_statement)
+
+    def _classify_call(self, node: ast.Call) -> Kind | None:
+        if is_sync(ast.Expr(node)):
+            return Kind.SYNC
+        if self._writers.is_library_write(ast.Expr(node)):
+            return Kind.PERSIST
+        name = name_callee(node)
+        if name in ("flock", "lockf") and _takes_lock(name, ast.unparse(node)):
+            return Kind.LOCK
+        return None
+
+    def _scan_acquires(self, scope: Scope) -> None:
+        """Add each call of `acquire`.  Its removal includes the releases up to the next such call."""
+        source, nodes = scope.source, list(_walk_scope(scope.node))
+        managers = {find_call(node.context_expr) for node in nodes if isinstance(node, ast.withitem)}
+        awaits = {node.value: node for node in nodes if isinstance(node, ast.Await)}
+        calls = [node for node in nodes if isinstance(node, ast.Call) and node not in managers]
+        releases: dict[str, list[ast.Call]] = {}
+        for call in sorted(calls, key=source.locate, reverse=True):
+            receiver, _, method = _name_object(call).rpartition(".")
+            if method == "release":
+                releases.setdefault(receiver, []).append(call)
+            elif method in ("acquire", "acquire_nowait") and method == name_callee(call):
+                own = releases.pop(receiver, [])
+                if any(each.args for each in own) and not call.args:  # a pool takes its item back
+                    continue
+                removal = [edit for each in (call, *own) for edit in source.replace(awaits.get(each, each), "True")]
+                added = self._add(Kind.LOCK, Need.NOTHING, scope, awaits.get(call, call), removal)
+                if not own:
+                    added.obstacle = "it is released elsewhere"
+
+    def _scan_item(self, scope: Scope, item: ast.withitem) -> None:
         manager, source = item.context_expr, scope.source
-        removal = source.replace(manager, "__import__('contextlib').nullcontext()")
-        if item.optional_vars is not None:  # the block needs the object
+        if name_callee(manager) != "suppress":
+            self._scan_manager(scope, manager, is_used=_is_read(item.optional_vars, scope))
             return
-        if name_callee(manager) == "suppress":
-            mark = None
-            if source.data.startswith((b":", b","), source.locate(manager)[1]):  # otherwise parentheses may allow no second item
-                mark = next(self._marks)
-                self.probes += source.wrap(manager, "", f", {HELPERS}.watch({mark})")
-            self._add(Kind.HANDLER, Need.NOTHING, scope, manager, removal, mark=mark)
-        elif kind := _classify_lock(_name_object(manager)):
-            self._add(kind, Need.NOTHING, scope, manager, removal)
+        mark = None
+        if source.data.startswith((b":", b","), source.locate(manager)[1]):  # otherwise parentheses may allow no second item
+            mark = next(self._marks)
+            self.probes += source.wrap(manager, "", f", {HELPERS}.watch({mark})")
+        self._add(Kind.HANDLER, Need.NOTHING, scope, manager, source.replace(manager, _NO_MANAGER), mark=mark)
+
+    def _scan_manager(self, scope: Scope, manager: ast.expr, *, is_used: bool) -> None:
+        removal, callee = scope.source.replace(manager, _NO_MANAGER), name_callee(manager)
+        obstacle = "the block uses its object" if is_used else ""
+        if kind := _classify_lock(_name_object(manager)):
+            self._add(kind, Need.NOTHING, scope, manager, removal).obstacle = obstacle
+        elif callee == "acquire" and not is_used:
+            self._add(Kind.LOCK, Need.NOTHING, scope, manager, removal)
+        elif callee == "begin":
+            self._add(Kind.TRANSACTION, Need.NOTHING, scope, manager, []).obstacle = _COMMITS
+        elif callee != "open":
+            self._add_candidate(Kind.LOCK, scope, manager, removal).obstacle = obstacle
+            if callee is None:  # a new connection or session is usually there to be closed
+                self._add_candidate(Kind.TRANSACTION, scope, manager, []).obstacle = _COMMITS
+
+    def _add_candidate(self, kind: Kind, scope: Scope, manager: ast.expr, removal: list[Edit]) -> Safeguard:
+        mark = next(self._marks)
+        self.probes += scope.source.wrap(manager, f"({HELPERS}.mark_object({mark}, {_METHODS[kind]}, (", ")))")
+        added = self._add(kind, Need.NOTHING, scope, manager, removal, mark=mark)
+        added.is_candidate = True
+        return added
 
     def _scan_handler(self, scope: Scope, node: ast.ExceptHandler) -> None:
         source = scope.source
@@ -275,6 +334,28 @@ def _walk_scope(parent: ast.AST) -> Iterator[ast.AST]:
             yield node
             if type(node).__name__ not in ("JoinedStr", "TemplateStr"):
                 yield from _walk_scope(node)
+
+
+def _skip_syncs(source: Source, call: ast.expr) -> list[Edit]:
+    """Return the edits that turn syncs off during a call, but not while its arguments are evaluated."""
+    if isinstance(call, ast.Await):
+        return source.wrap(call.value, f"({_SYNCS}.skip_during(", "))")
+    assert isinstance(call, ast.Call)
+    return source.wrap(call.func, f"{_SYNCS}.skip_in(", ")")
+
+
+def _takes_lock(name: str, text: str) -> bool:
+    if name in ("flock", "lockf"):
+        return "LOCK_UN" not in text
+    return bool(_LOCK_STATEMENT.search(text))
+
+
+def _is_read(target: ast.expr | None, scope: Scope) -> bool:
+    """Return True if the target of an `as` may be read."""
+    if not isinstance(target, ast.Name):
+        return target is not None
+    names = (node for node in ast.walk(scope.node) if isinstance(node, ast.Name))
+    return any(name.id == target.id and isinstance(name.ctx, ast.Load) for name in names)
 
 
 def _name_object(node: ast.expr) -> str:

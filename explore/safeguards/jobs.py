@@ -31,6 +31,7 @@ from ..campaign.sampling_timer import sample_main_thread
 from ..catalog import find_scenario, with_faults, with_persistence
 from ..storage.schedule_files import encode_run
 from ..support.sources import LoadedSources
+from .serial import run_serially
 
 __all__ = ["Job", "Limit", "Run"]
 
@@ -49,6 +50,7 @@ class Run(msgspec.Struct, frozen=True):
         unpowered: The hosts that lost power.
         overlaps: The number of client calls that began during another one.
         tally: Its counts, if a search has made the run.
+        has_wrong_result: Whether a check of results failed, as opposed to a crash or a lack of progress.
     """
 
     number: int
@@ -63,6 +65,7 @@ class Run(msgspec.Struct, frozen=True):
     unpowered: list[str]
     overlaps: int
     tally: Tally | None
+    has_wrong_result: bool = False
 
 
 @dataclass(frozen=True)
@@ -93,6 +96,7 @@ class Job:
         replays: The earlier runs to repeat.
         numbers: The schedules to draw after the replays.  All ranges share one limit.
         known_doubts: The doubts that do not end the job, or None for all.
+        is_serial: Whether the replays make their calls one at a time, without faults.
     """
 
     campaign: Campaign
@@ -101,6 +105,7 @@ class Job:
     numbers: tuple[range, ...] = ()
     limit: Limit = Limit()
     known_doubts: frozenset[str] | None = None
+    is_serial: bool = False
 
     def execute(self, edits_path: Path, parent: Connection) -> None:
         """Send a `Run` for each run, and then None.  An empty `Batch` before and after the runs identifies the code.
@@ -141,7 +146,8 @@ class Job:
             if is_over():
                 return
             schedule = codec.decode(earlier.schedule.encode(), f"schedule {earlier.number}", scenario).schedule
-            yield _summarize(earlier.number, run(schedule, scenario), scenario, None)
+            record = run_serially(schedule, scenario) if self.is_serial else run(schedule, scenario)
+            yield _summarize(earlier.number, record, scenario, None)
 
     def _search(self, scenario: type[Scenario], parent: Connection) -> None:
         if not self.numbers:
@@ -195,7 +201,15 @@ def _summarize(number: int, record: Record, scenario: type[Scenario], tally: Tal
         unpowered=sorted(unpowered),
         overlaps=_count_overlaps(record),
         tally=tally,
+        has_wrong_result=_has_wrong_result(record),
     )
+
+
+def _has_wrong_result(record: Record) -> bool:
+    failure = record.failure
+    if failure is None:
+        return False
+    return failure.name not in ("NoCrash", "NoHang", "Progress", "Available")
 
 
 def _count_overlaps(record: Record) -> int:

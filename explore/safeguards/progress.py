@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from pathlib import Path
+from stat import S_ISREG
 from typing import Self
 
 import msgspec
 
 from ...properties._support.atomic_write import write_atomically
+from ...report.formatting import clean
 from ...report.json_text import encode_json
 from ...report.safeguards import Report, Result
 from ..campaign.results import ResultsError
@@ -16,6 +18,7 @@ from .jobs import Run
 __all__ = ["Progress"]
 
 _FORMAT = "killpoint.safeguards/1"
+_MOST_BYTES = 2**30
 
 
 class Progress(msgspec.Struct):
@@ -57,15 +60,17 @@ class Progress(msgspec.Struct):
 
     def _read(self, path: Path) -> Self:
         try:
-            stored = msgspec.json.decode(path.read_bytes(), type=type(self))
+            stored = msgspec.json.decode(_read_bytes(path), type=type(self))
         except FileNotFoundError:
             return self
         except OSError as error:
             raise ResultsError(f"{path} cannot be read: {error.strerror}; name another file") from None
-        except (msgspec.DecodeError, UnicodeDecodeError):
+        except MemoryError:
+            raise ResultsError(f"{path} does not fit into memory: name another file") from None
+        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
             raise ResultsError(f"{path} holds no results of `killpoint safeguards`: name another file") from None
         if stored.format != _FORMAT:
-            raise ResultsError(f"{path} has the format {stored.format}, but this Killpoint writes {_FORMAT}: name another file")
+            raise ResultsError(f"{path} has the format {clean(stored.format, 60)}, but this Killpoint writes {_FORMAT}: name another file")
         if stored.report is not None and stored.report.failure is not None:  # it has no removals, and the user was asked for a fix
             return self
         if stored.code != self.code:
@@ -84,3 +89,12 @@ class Progress(msgspec.Struct):
             write_atomically(path, [encode_json(self)])
         except OSError as error:
             raise ResultsError(f"{path} cannot be written: {error.strerror}; fix that and repeat the command") from None
+
+
+def _read_bytes(path: Path) -> bytes:
+    status = path.stat()
+    if not S_ISREG(status.st_mode):  # a pipe or a device may never end
+        raise ResultsError(f"{path} is not a regular file: name another file")
+    if status.st_size > _MOST_BYTES:
+        raise ResultsError(f"{path} has over 1 GiB, which is too much for results of `killpoint safeguards`: name another file")
+    return path.read_bytes()

@@ -1,7 +1,8 @@
-"""Run the passing search, and then remove each safeguard that one of its runs needed.
+"""Run the passing search, and then remove each safeguard that one of its runs used.
 
-Two controls keep a broken copy of the program from passing for a good test.  The first runs of the search are repeated on the real files,
+Three controls keep a broken copy of the program from passing for a good test.  The first runs of the search are repeated on the real files,
 and their digests are compared.  A schedule that notices a removal is repeated on a copy that is made in the same way, but is unchanged.
+Its calls are also repeated on the edited copy, one at a time and without faults.
 """
 
 from __future__ import annotations
@@ -124,8 +125,9 @@ class Study:
             progress.is_searched = not runner.stop()
             self._save_progress()
         usage = Usage(self._program, progress.runs, has_mutants=bool(self._scenario.mutants))
-        chosen = {place: each for place, each in enumerate(self._program.safeguards) if usage.is_hosts_code(each.scope)}
-        needed = [place for place, each in chosen.items() if not each.is_redundant() and usage.list_needing(each)]
+        seen = {place: each for place, each in enumerate(self._program.safeguards) if usage.is_recognized(each)}
+        chosen = {place: each for place, each in seen.items() if usage.is_hosts_code(each.scope)}
+        needed = [place for place, each in chosen.items() if _judge_untried(each, usage) is None]
         tasks = [self._try_removal(place, usage) for place in needed if place not in progress.results]
         runner.run([self._compare_with_original(), *tasks], lambda _run: tell("removing", len(progress.results), len(needed)))
         is_interrupted = stop() and self._failed is None
@@ -136,7 +138,7 @@ class Study:
             scenario=self._campaign.scenario,
             schedules=len(progress.runs),
             safeguards=[self._describe(place, each, usage) for place, each in chosen.items()] if has_entries else [],
-            left_out=len(self._program.safeguards) - len(chosen) if has_entries else 0,
+            left_out=len(seen) - len(chosen) if has_entries else 0,
             doubts=self._merge_tallies().doubts if has_entries else [],
             notes=progress.notes + self._notes,
             interrupted=is_interrupted,
@@ -197,12 +199,13 @@ class Study:
         self._save_progress()
 
     def _judge_removal(self, safeguard: Safeguard, usage: Usage) -> Generator[Job, Ending, Result]:
-        edits, needing = usage.choose_removal(safeguard), usage.list_needing(safeguard)
+        edits, replays = usage.choose_removal(safeguard), usage.list_replays(safeguard)
+        is_needed = bool(usage.list_needing(safeguard))
         job = Job(
             self._campaign,
             edit_files(self._program.sources, edits),
-            replays=tuple(needing),
-            numbers=self._choose_numbers(safeguard, usage),
+            replays=tuple(replays),
+            numbers=self._choose_numbers(safeguard, usage) if is_needed else (),
             limit=_REMOVAL if self._is_timed else Limit(),
             known_doubts=frozenset(doubt for each in usage.runs for doubt in each.doubts),
         )
@@ -211,9 +214,9 @@ class Study:
         if ending.error is not None and (runs or not isinstance(ending.error, WorkerAuthorError)):
             return Result(Outcome.UNDECIDED, runs, str(ending.error))
         if ending.error is None and not job.is_decisive(ending.runs[-1]):
-            return _judge_pass(needing, ending.runs)
+            return _judge_pass(replays, ending.runs, Outcome.UNNOTICED if is_needed else Outcome.UNNEEDED)
 
-        witness = ending.runs[-1] if runs else needing[0]
+        witness = ending.runs[-1] if runs else replays[0]
         unchanged = edit_files(self._program.sources, edits, is_unchanged=True)
         control = yield replace(job, files=unchanged, replays=(witness,), numbers=())
         if control.error is not None:
@@ -222,12 +225,35 @@ class Study:
         if same.failure:
             path = shlex.quote(self._save_failure(same))
             return Result(Outcome.UNDECIDED, runs, f"the unchanged program fails too (killpoint replay {path}): {same.failure}")
-        if ending.error is not None or witness.failure:
-            return Result(Outcome.NOTICED, runs, witness.failure or str(ending.error), witness.violated)
+        if ending.error is not None:
+            return Result(Outcome.BROKEN, runs, str(ending.error))
+        if witness.failure:
+            serial = replace(job, replays=(witness,), numbers=(), is_serial=True)
+            return (yield from self._judge_failure(safeguard, serial, replace(serial, files=unchanged), runs))
         doubts = [doubt for doubt in witness.doubts if doubt not in same.doubts]
         if not doubts:
             return Result(Outcome.UNDECIDED, runs, f"the unchanged program has the same doubts in schedule {witness.number}")
         return Result(Outcome.WARNED, runs, ", ".join(doubts))
+
+    def _judge_failure(self, safeguard: Safeguard, edited: Job, unchanged: Job, runs: int) -> Generator[Job, Ending, Result]:
+        """Distinguish a noticed removal from a broken program.  Both jobs repeat the calls of the failure one at a time."""
+        (witness,) = edited.replays
+        ending = yield edited
+        if ending.error is not None:
+            return Result(Outcome.UNDECIDED, runs, f"schedule {witness.number} fails, but cannot run without faults: {ending.error}")
+        (serial,) = ending.runs
+        if not serial.failure or serial.restarted:  # a test can inject its own faults
+            return Result(Outcome.NOTICED, runs, witness.failure, witness.violated)
+        control = yield unchanged
+        if problem := control.error or control.runs[0].failure:
+            return Result(Outcome.UNDECIDED, runs, f"the unchanged program fails schedule {witness.number} without faults: {problem}")
+        if not serial.has_wrong_result:
+            return Result(Outcome.BROKEN, runs, serial.failure, serial.violated)
+        if serial.overlaps or not self._scenario.operations():  # final calls and a test's own threads cannot be kept apart
+            return Result(Outcome.NOTICED, runs, witness.failure, witness.violated)
+        if safeguard.kind.guards_block():
+            return Result(Outcome.BROKEN, runs, serial.failure, serial.violated)
+        return Result(Outcome.NOTICED, runs, f"without any fault or overlapping call, {serial.failure}", serial.violated)
 
     def _choose_numbers(self, safeguard: Safeguard, usage: Usage) -> tuple[range, ...]:
         """Return the schedules to draw without a safeguard, whose removal may have spoiled the aim of the old ones."""
@@ -267,11 +293,14 @@ class Study:
         return first
 
     def _describe(self, place: int, safeguard: Safeguard, usage: Usage) -> Entry:
-        result, remedy = self._progress.results.get(place, Result(Outcome.PENDING)), ""
-        if safeguard.is_redundant():
-            result = Result(Outcome.REDUNDANT)
-        elif not usage.list_needing(safeguard):
-            result, remedy = Result(Outcome.UNNEEDED), advise_unneeded(safeguard, usage)
+        result = _judge_untried(safeguard, usage) or self._progress.results.get(place, Result(Outcome.PENDING))
+        remedy = ""
+        if result.outcome is Outcome.UNNEEDED:
+            remedy = advise_unneeded(safeguard, usage)
+        elif result.outcome is Outcome.UNREMOVABLE:
+            remedy = "Remove it by hand, and check that the test fails."
+        elif result.outcome is Outcome.BROKEN and safeguard.kind.guards_block():
+            remedy = "This does not show that the test sees a race or a partial update.  Remove it by hand, and keep the program working."
         elif result.outcome is Outcome.UNNOTICED:
             remedy = advise_survivor(safeguard, usage)
         elif result.outcome is Outcome.WARNED:
@@ -289,14 +318,25 @@ class Study:
         )
 
 
-def _judge_pass(before: list[Run], after: list[Run]) -> Result:
+def _judge_untried(safeguard: Safeguard, usage: Usage) -> Result | None:
+    """Return the result of a safeguard whose removal is not tried, or None."""
+    if safeguard.is_redundant():
+        return Result(Outcome.REDUNDANT)
+    if safeguard.obstacle:
+        return Result(Outcome.UNREMOVABLE, detail=safeguard.obstacle)
+    if not usage.list_replays(safeguard):
+        return Result(Outcome.UNNEEDED)
+    return None
+
+
+def _judge_pass(before: list[Run], after: list[Run], outcome: Outcome) -> Result:
     """Return the result of a removal whose runs all passed.  A search would still warn of an operation that no longer succeeds."""
     replayed = {each.number for each in after if each.tally is None}
     worked = {name for each in before if each.number in replayed for name in each.succeeded}
     broken = worked.difference(name for each in after for name in each.succeeded)
     if broken:
         return Result(Outcome.WARNED, len(after), f"no call of {', '.join(sorted(broken))} succeeded any more")
-    return Result(Outcome.UNNOTICED, len(after))
+    return Result(outcome, len(after))
 
 
 def _require_runs(ending: Ending) -> list[Run]:

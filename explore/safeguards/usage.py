@@ -36,6 +36,11 @@ class Usage:
         self._used_classes = {scope.owner for scope in entered}
         self._client_classes = {scope.owner for scope in program.scopes if scope.mark in self._by_clients}
         self._class_names = {scope.owner.name for scope in program.scopes if scope.owner is not None}
+        self._recognized = {_identify(each) for each in program.safeguards if self.is_passed(each.mark)}
+
+    def is_recognized(self, safeguard: Safeguard) -> bool:
+        """Return False for a candidate whose expression never gave the right kind of object, anywhere in its class or module."""
+        return not safeguard.is_candidate or _identify(safeguard) in self._recognized
 
     def is_passed(self, mark: int) -> bool:
         """Return True if a host has passed a mark in any run."""
@@ -76,6 +81,14 @@ class Usage:
                 scored.append((each.overlaps if safeguard.kind is Kind.LOCK else len(hosts), each))
         return [each for _, each in sorted(scored, key=lambda pair: -pair[0])]
 
+    def list_replays(self, safeguard: Safeguard) -> list[Run]:
+        """Return the runs that a removal may change.  Its `need` is a guess, so it only puts some of them first."""
+        needing = self.list_needing(safeguard)
+        if safeguard.need is Need.BOTH_RESULTS:
+            return needing
+        first = {each.number for each in needing}
+        return needing + [each for each in self.runs if each.number not in first and self._hosts[safeguard.mark][each.number]]
+
     def choose_removal(self, safeguard: Safeguard) -> list[Edit]:
         """Return the edits that remove a safeguard.  A comparison keeps its usual result, because the rare one is the protection."""
         if safeguard.need is Need.BOTH_RESULTS and self._is_usually_true(safeguard):
@@ -85,3 +98,7 @@ class Usage:
     def _is_usually_true(self, safeguard: Safeguard) -> bool:
         if_false, if_true = self._counts[safeguard.mark], self._counts[safeguard.mark_if_true]
         return safeguard.guess if if_false == if_true else if_true > if_false
+
+
+def _identify(safeguard: Safeguard) -> tuple[object, ...]:
+    return safeguard.scope.source, safeguard.scope.owner, safeguard.kind, safeguard.text

@@ -7,7 +7,7 @@ import re
 from collections import Counter
 from collections.abc import Mapping
 
-__all__ = ["Function", "Writers", "is_sync", "name_callee"]
+__all__ = ["Function", "Writers", "find_call", "is_sync", "name_callee"]
 
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 
@@ -22,11 +22,12 @@ _MOST_STATEMENTS = 8
 
 def name_callee(node: ast.AST) -> str | None:
     """Return the last name of the function that a statement or an expression calls, or None."""
-    call = _find_call(node)
+    call = find_call(node)
     return None if call is None else getattr(call.func, "attr", None) or getattr(call.func, "id", None)
 
 
-def _find_call(node: ast.AST) -> ast.Call | None:
+def find_call(node: ast.AST) -> ast.Call | None:
+    """Return the call that a statement or an expression consists of, or None."""
     while isinstance(node, ast.Expr | ast.Await):
         node = node.value
     return node if isinstance(node, ast.Call) else None
@@ -34,7 +35,7 @@ def _find_call(node: ast.AST) -> ast.Call | None:
 
 def is_sync(node: ast.Expr) -> bool:
     """Return True if a statement syncs a file, directly or in a worker thread."""
-    call = _find_call(node)
+    call = find_call(node)
     if call is not None and name_callee(call) in ("to_thread", "run_sync", "run_in_executor"):
         return any(getattr(argument, "attr", None) in _SYNCS for argument in call.args)
     return name_callee(node) in _SYNCS
@@ -82,7 +83,7 @@ class Writers:
 
     def is_writer_call(self, node: ast.Expr) -> bool:
         """Return True if a statement calls one of the writers."""
-        call, name = _find_call(node), name_callee(node)
+        call, name = find_call(node), name_callee(node)
         if call is None or name not in self._names:
             return False
         if not isinstance(call.func, ast.Attribute) or name not in _CONTAINER_METHODS | _FILE_METHODS:
@@ -94,7 +95,7 @@ class Writers:
 
     def is_library_write(self, node: ast.Expr) -> bool:
         """Return True for a statement such as `db.commit()`, `row.save()` or `file.flush()`."""
-        call, name = _find_call(node), name_callee(node)
+        call, name = find_call(node), name_callee(node)
         if call is None or name not in _LIBRARY_WRITES or not isinstance(call.func, ast.Attribute):
             return False
         receiver = ast.unparse(call.func.value)

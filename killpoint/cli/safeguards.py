@@ -18,7 +18,7 @@ from ..explore.generate import check_nemesis
 from ..explore.safeguards.finder import Program
 from ..explore.safeguards.sources import list_chosen_files, list_program_files, read_sources
 from ..explore.safeguards.study import Study
-from ..report.safeguards import Outcome, Report, format_report
+from ..report.safeguards import Report, format_report
 from .arguments import FAILED, INTERRUPTED, UNKNOWN, VALID, UsageError
 from .console import ProgressLog, print_json, progress_bar, show, tell
 from .cores import count_usable_cores
@@ -78,7 +78,7 @@ def _choose_exit_code(report: Report, *, strict: bool) -> int:
         return FAILED
     if report.interrupted:
         return INTERRUPTED
-    has_gaps = report.select(Outcome.NOTICED, Outcome.REDUNDANT) != report.safeguards
+    has_gaps = any(entry.is_gap() for entry in report.safeguards)
     if strict and (has_gaps or report.doubts or not report.safeguards):
         return UNKNOWN
     return VALID

@@ -10,7 +10,7 @@ import builtins
 import json
 import os
 import sys
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextvars import ContextVar
 from importlib.machinery import SourceFileLoader
 from types import CodeType, SimpleNamespace
@@ -95,8 +95,55 @@ def _create_helpers(mark: Callable[[int], None]) -> SimpleNamespace:
             if kind is not None:
                 mark(self._number)
 
-    unsynced = ContextVar("unsynced", default=False)
-    return SimpleNamespace(mark=mark, test=test, watch=Watch, enter=enter, leave=leave, mark_sync=mark_sync, unsynced=unsynced)
+    def mark_object(number: int, methods: tuple[str, ...], value: object) -> object:
+        """Pass a mark if a value has these methods.  A proxy's `__getattr__` is not asked, because it may have effects."""
+        try:
+            for name in methods:
+                object.__getattribute__(value, name)
+        except AttributeError:
+            return value
+        mark(number)
+        return value
+
+    return SimpleNamespace(
+        mark=mark, mark_object=mark_object, test=test, watch=Watch, enter=enter, leave=leave, mark_sync=mark_sync, syncs=_SyncSwitch()
+    )
+
+
+class _SyncSwitch:
+    """Turns syncs off for the length of one call.  A task that the call starts gets its syncs back when the call ends."""
+
+    def __init__(self) -> None:
+        self._calls: ContextVar[tuple[SimpleNamespace, ...]] = ContextVar("unsynced", default=())
+
+    def are_off(self) -> bool:
+        """Return True inside a call that runs without syncs."""
+        return any(call.is_open for call in self._calls.get())
+
+    def skip_in(self, function: Callable[..., object]) -> Callable[..., object]:
+        """Return a function that calls `function` without syncs."""
+
+        def call_unsynced(*arguments: object, **keywords: object) -> object:
+            call = self._open_call()
+            try:
+                return function(*arguments, **keywords)
+            finally:
+                call.is_open = False
+
+        return call_unsynced
+
+    async def skip_during(self, awaitable: Awaitable[object]) -> object:
+        """Await a call without syncs."""
+        call = self._open_call()
+        try:
+            return await awaitable
+        finally:
+            call.is_open = False
+
+    def _open_call(self) -> SimpleNamespace:
+        call = SimpleNamespace(is_open=True)
+        self._calls.set((call, *(outer for outer in self._calls.get() if outer.is_open)))
+        return call
 
 
 def install_in_guest(note: Callable[[str, str], None]) -> None:
