@@ -11,6 +11,7 @@ from math import inf
 from typing import TYPE_CHECKING, NoReturn
 
 from .errors import INT_MAX, raise_errno, refuse
+from .tcp_timers import KeepAlive, TcpTimers
 
 if TYPE_CHECKING:
     from .tcp import TcpConnection
@@ -202,12 +203,23 @@ class SocketOptions:
         self._values = others._values.copy()
         self._linger = others._linger
 
-    def apply(self, connection: TcpConnection) -> None:
-        """Apply the keepalive and user timeout options to a connection."""
-        connection.idle = None
+    def apply(self, connection: TcpConnection, changed: str | None = None) -> None:
+        """Apply keep-alive and the user timeout to a new connection, or to an older one after the option `changed` was set."""
+        if connection.timers is None:
+            if not self._values["SO_KEEPALIVE"] and not self._values["TCP_USER_TIMEOUT"]:
+                return
+            connection.timers = TcpTimers(connection)
+        timers = connection.timers
+        was_off = timers.keep_alive is None
+        timers.keep_alive = None
         if self._values["SO_KEEPALIVE"]:
-            connection.idle = self["TCP_KEEPIDLE"], self["TCP_KEEPINTVL"], self["TCP_KEEPCNT"]
-        connection.user_timeout = self._values["TCP_USER_TIMEOUT"] / 1000 or inf
+            timers.keep_alive = KeepAlive(self["TCP_KEEPIDLE"], self["TCP_KEEPINTVL"], self["TCP_KEEPCNT"])
+        if changed in (None, "TCP_KEEPIDLE"):
+            timers.restart_keep_alive(connection.heard)
+        elif was_off:
+            timers.restart_keep_alive(connection.stack.world.now)
+        timers.user_timeout = self._values["TCP_USER_TIMEOUT"] / 1000 or inf
+        timers.watch_progress()
 
     def timeout(self, name: str) -> float | None:
         """Return SO_RCVTIMEO or SO_SNDTIMEO in seconds, or None for no limit."""

@@ -107,7 +107,7 @@ class SimSocket(Description):
         name = self.options.find(level, option)
         if name == "IPV6_V6ONLY" and self.bound is not None:
             raise_errno(EINVAL)
-        if name in UNOBSERVABLE and not self.options["SO_KEEPALIVE"]:  # any option renews the keepalive timer
+        if name in UNOBSERVABLE:
             self.options.set(name, value)
         else:
             self._change_option(name, value)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
-from errno import EADDRINUSE, EADDRNOTAVAIL, ECONNREFUSED, ECONNRESET, ENETUNREACH, ETIMEDOUT
+from errno import EADDRINUSE, EADDRNOTAVAIL, ECONNREFUSED, ENETUNREACH
 from functools import partial
 from socket import getdefaulttimeout
 from typing import TYPE_CHECKING, Any
@@ -325,34 +325,6 @@ class NetworkStack:
     def _later(self, call: Callable[[], None]) -> None:
         if self.powered:
             call()
-
-    # -- keep-alive -------------------------------------------------------------------------------
-
-    def keep_alive(self, connection: TcpConnection) -> None:
-        """Schedule the next keepalive probe, if the connection has keepalive enabled."""
-        if connection.idle is not None and not connection.reset:
-            connection.watch += 1
-            watch = connection.watch
-            wait = max(connection.heard + connection.idle[0] - self.world.now, 0.001)
-            self.later(wait, lambda: self._probe_keepalive(connection, watch, 0))
-
-    def _probe_keepalive(self, connection: TcpConnection, watch: int, unanswered: int) -> None:
-        if connection.reset or connection.closed or connection.idle is None or connection.watch != watch:
-            return
-        after, every, most = connection.idle
-        other = connection.other
-        if self.world.now - connection.heard < after and not unanswered:
-            self.keep_alive(connection)
-        elif other is not None and connection.reaches(other):
-            if not other.stack.powered or other.reset:
-                connection.give_up(ECONNRESET)
-                return
-            connection.heard = self.world.now
-            self.keep_alive(connection)
-        elif unanswered >= most:
-            connection.give_up(ETIMEDOUT)
-        else:
-            self.later(every, lambda: self._probe_keepalive(connection, watch, unanswered + 1))
 
     # -- datagrams --------------------------------------------------------------------------------
 

@@ -74,12 +74,10 @@ class StreamSocket(SimSocket):
         connection = self._connection
         if connection is None:
             return
-        options.apply(connection)
+        options.apply(connection, name)
         connection.capacity += options["SO_SNDBUF"] // 2 - sending // 2
         if connection.other is not None:
             connection.other.capacity += options["SO_RCVBUF"] // 2 - receiving // 2
-        if connection.opened:
-            self.stack.keep_alive(connection)
 
     def take_error(self) -> int:
         """Return and clear the pending errno, or return 0."""
@@ -121,8 +119,6 @@ class StreamSocket(SimSocket):
         accepted.options.update(self.options)
         accepted.options.apply(connection)
         accepted.apply_timeouts()
-        if connection.idle is not None:
-            self.stack.keep_alive(connection)
         return accepted, format_endpoint(connection.remote, self.family)
 
     def _take_connection(self) -> TcpConnection:

@@ -37,6 +37,7 @@ if TYPE_CHECKING:
     from .interface import KernelHost
     from .socket import SimSocket
     from .stack import NetworkStack
+    from .tcp_timers import TcpTimers
 
 __all__ = ["CAPACITY", "TcpConnection", "TcpListener", "would_block"]
 
@@ -73,12 +74,13 @@ class TcpConnection:
         is_dropped: Whether a fault makes all segments of the connection vanish.
         deaf: Whether the program has shut down reading.
         heard: When this end last heard from its peer.
+        timers: Keep-alive and the user timeout, once the program has set either.
     """
 
     __slots__ = (
-        "_ahead", "_blocked", "_held", "_known", "_target", "buffer", "capacity", "closed", "consumed", "deaf", "ended", "error",
-        "expected", "finished", "heard", "idle", "is_broken", "is_caller", "is_cut", "is_dropped", "listener", "local", "opened", "other",
-        "remote", "reset", "secret", "sent", "socket", "stack", "user_timeout", "watch",
+        "_acknowledged", "_ahead", "_blocked", "_blocked_at", "_held", "_known", "_progress_at", "_target", "buffer", "capacity", "closed",
+        "consumed", "deaf", "ended", "error", "expected", "finished", "heard", "is_broken", "is_caller", "is_cut", "is_dropped", "listener",
+        "local", "opened", "other", "remote", "reset", "secret", "sent", "socket", "stack", "timers",
     )  # fmt: skip
 
     def __init__(self, stack: NetworkStack, local: Endpoint, remote: Endpoint, target: KernelHost) -> None:
@@ -106,14 +108,15 @@ class TcpConnection:
         self.consumed = 0
         self.buffer = bytearray()
         self.heard = stack.world.now
-        self.idle: tuple[float, float, int] | None = None
-        self.user_timeout = inf
-        self.watch = 0
+        self.timers: TcpTimers | None = None
+        self._acknowledged = 0  # a FIN counts as one byte
+        self._progress_at = stack.world.now  # when the wait for the next acknowledgement began
         self._ahead: dict[int, Segment] = {}
         self._held: Segment | None = None  # written data that noise holds back
         self._known = 0
         self._target = target
         self._blocked = False
+        self._blocked_at = 0.0
 
     # -- called by sockets ------------------------------------------------------------------------
 
@@ -189,6 +192,7 @@ class TcpConnection:
         """Send `data` as one segment, unless noise splits it or merges it with other writes."""
         sequence = self.sent
         self.sent += len(data)
+        self._expect_acknowledgement(sequence)
         if self._held is not None:
             self._held.data += data
             return
@@ -234,6 +238,7 @@ class TcpConnection:
         """Send a FIN, unless one was sent or the connection was reset."""
         if not self.finished and not self.reset:
             self.finished = True
+            self._expect_acknowledgement(self.sent)
             self.is_cut |= self.stack.machine.stopping is not None
             self._transmit(self._segment(FIN, self.sent))
             self._forget_if_over()
@@ -262,8 +267,12 @@ class TcpConnection:
             self._send_held()
             self.reset = self.closed = True
             self.stack.forget(self)
-            if self.other is not None:
-                self._transmit(self._segment(RST))
+            self.send_reset()
+
+    def send_reset(self) -> None:
+        """Send a reset to the peer, if there is one."""
+        if self.other is not None:
+            self._transmit(self._segment(RST))
 
     def raise_error(self) -> None:
         """Raise and clear the pending error, if there is one."""
@@ -326,8 +335,19 @@ class TcpConnection:
                 self._transmit(self._segment(ACK))
             elif kind in (DATA, FIN):
                 self._take(segment)
-                if not self.reset and not segment.stack.hears(self.stack):  # the acknowledgement is lost
-                    self.stack.lost(segment)
+                if not self.reset:
+                    self._acknowledge(segment)
+
+    def _acknowledge(self, segment: Segment) -> None:
+        """Exchange acknowledgements with the sender of a data or FIN segment."""
+        sender = segment.origin
+        assert sender is not None
+        if self._acknowledged < sender.expected:  # the segment repeats an acknowledgement that was lost
+            self._on_acknowledgement(sender)
+        if segment.stack.hears(self.stack):
+            sender._on_acknowledgement(self)
+        else:
+            self.stack.lost(segment)
 
     def _on_syn_reply(self, segment: Segment) -> None:
         """Handle a segment that arrives while this end waits for the answer to its SYN."""
@@ -341,7 +361,8 @@ class TcpConnection:
             self.opened = True
             self.stack.connected += 1
             self._transmit(self._segment(ACK))
-            self.stack.keep_alive(self)
+            if self.timers is not None:
+                self.timers.restart_keep_alive(self.heard)
             self._wake()
         else:
             # The peer still has a connection from before this machine rebooted.  Reset it, then retry.
@@ -352,7 +373,6 @@ class TcpConnection:
         """Mark the passive handshake as complete."""
         self.listener = None
         self.opened = True
-        self.stack.keep_alive(self)
 
     def _take(self, segment: Segment) -> None:
         """Receive a data or FIN segment, which may be out of order or a duplicate."""
@@ -410,6 +430,35 @@ class TcpConnection:
 
     # -- retransmission ---------------------------------------------------------------------------
 
+    @property
+    def stalls_at(self) -> float:
+        """The time from which the user timeout counts, or infinity if this end has nothing to deliver.
+
+        It is the time of the first SYN, retransmission or window probe since the last progress.
+        """
+        if self.reset:
+            return inf
+        if self.attempting:
+            return self._progress_at
+        if self._acknowledged < self.sent + self.finished:
+            return self._progress_at + RTO
+        if self._blocked:
+            return self._blocked_at + RTO
+        return inf
+
+    def _expect_acknowledgement(self, sequence: int) -> None:
+        if sequence == self._acknowledged:
+            self._progress_at = self.stack.world.now
+            if self.timers is not None:
+                self.timers.watch_progress()
+
+    def _on_acknowledgement(self, other: TcpConnection) -> None:
+        self.heard = self.stack.world.now
+        received = other.expected + other.ended
+        if received > self._acknowledged:
+            self._acknowledged = received
+            self._progress_at = self.heard
+
     def lost(self, segment: Segment) -> None:
         """Schedule the retransmission of a lost segment."""
         if segment.kind == RST:
@@ -422,7 +471,7 @@ class TcpConnection:
             return
         handshake = segment.kind in (SYN, ACK)
         attempt = segment.attempt
-        wait = SYN_RTO * 2**attempt if handshake else min(RTO * 2**attempt, LONGEST_RTO)
+        wait = SYN_RTO * 2**attempt if handshake else min(RTO * 2 ** min(attempt, RETRIES), LONGEST_RTO)
         copy = Segment(
             *(segment.kind, segment.source, segment.target, segment.stack, segment.sequence, segment.data, attempt + 1, segment.secret),
             origin=self,
@@ -433,16 +482,27 @@ class TcpConnection:
 
     def _retransmit(self, segment: Segment, *, handshake: bool) -> None:
         other = self.other
-        if self.reset or (other is not None and other.has(segment) and self._hears(other)):
+        if self.reset:
+            return
+        if not handshake and segment.sequence < self._acknowledged:
+            return
+        if other is not None and other.has(segment) and self._hears(other):
+            self._on_acknowledgement(other)
             return
         if segment.kind == SYN and not self.attempting:
             return
-        most = SYN_RETRIES if handshake else ORPHAN_RETRIES if self.closed else RETRIES
-        if segment.attempt > most or self.stack.world.now - self.heard > self.user_timeout:
+        if segment.attempt > self._count_allowed_retries(handshake=handshake):
             if segment.kind != ACK:  # this end already counts as connected
                 self.give_up(ETIMEDOUT)
         else:
             self._transmit(segment)
+
+    def _count_allowed_retries(self, *, handshake: bool) -> float:
+        if handshake:
+            return SYN_RETRIES
+        if self.timers is not None and self.timers.user_timeout < inf:
+            return inf
+        return ORPHAN_RETRIES if self.closed else RETRIES
 
     # -- waiting ----------------------------------------------------------------------------------
 
@@ -450,7 +510,10 @@ class TcpConnection:
         """Mark the sender as blocked, and start window probes in case the window update is lost."""
         if not self._blocked and self.opened:
             self._blocked = True
+            self._blocked_at = self.stack.world.now
             self._probe_later(RTO)
+            if self.timers is not None:
+                self.timers.watch_progress()
 
     def _on_window_update(self) -> None:
         """Unblock the sender after the peer has read data, if the window update can get through."""
@@ -470,7 +533,7 @@ class TcpConnection:
         if self.room() > 0:
             self._blocked = False
             self._wake()
-        elif self.stack.world.now - self.heard > min(self.user_timeout, SILENCE):
+        elif self._acknowledged >= self.sent and self.stack.world.now - self.heard > SILENCE:  # otherwise retransmission decides
             self.give_up(ETIMEDOUT)
         elif (other.reset or not other.stack.powered) and self.reaches(other):
             self.give_up(ECONNRESET)
