@@ -1,4 +1,4 @@
-"""Load the scenario of a marked test from a reference such as `tests/test_pool.py::test_reuse`.
+"""Load the scenario of a marked test or a `machine()` from a reference such as `tests/test_pool.py::test_reuse`.
 
 Only pytest can import a test with its `conftest.py` files and set up the fixtures that outlive a run.  So a pytest session runs up to the
 test, and stays suspended there in a greenlet.  It ends, with the teardown of those fixtures, when the process exits.
@@ -18,12 +18,12 @@ from greenlet import getcurrent, greenlet
 
 from ...sim.scenario import Scenario
 
-__all__ = ["PLUGIN_NAME", "load_test"]
+__all__ = ["PLUGIN_NAME", "load_test", "read_machine_options"]
 
 PLUGIN_NAME = "killpoint-loader"
 """The name under which the marker finds the `_Loader` of its session."""
 
-_loaded: dict[tuple[str, str], type[Scenario]] = {}
+_loaded: dict[tuple[str, str], _Loader] = {}
 
 
 class _Loader:
@@ -33,6 +33,7 @@ class _Loader:
 
     def __init__(self) -> None:
         self.scenario: type[Scenario] | None = None
+        self.options: dict[str, object] = {}
         self.problem = "pytest found no such test"
 
     def receive(self, scenario: type[Scenario]) -> None:
@@ -54,6 +55,20 @@ class _Loader:
             self.problem = f"it names {len(session.items)} tests: name one, such as {session.items[0].nodeid}"
             session.items.clear()
 
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_runtest_call(self, item: pytest.Item) -> None:
+        """Take the scenario and the options of a machine, whose own search must not run."""
+        machine = getattr(getattr(item, "cls", None), "killpoint_machine", None)
+        if machine is None:
+            return
+        if machine.is_stateful():
+            pytest.skip(f"only pytest runs the rules and invariants of this machine; to do without them, name {machine.reference}")
+        for name in ("mutant", "budget", "nemesis", "examples"):
+            if getattr(machine, name) is not None:
+                self.options[name] = getattr(machine, name)
+        self.receive(machine.scenario)
+        pytest.skip("only its scenario was needed")
+
     def pytest_exception_interact(self, call: pytest.CallInfo[Any]) -> None:
         """Keep the error of the test's module or of a fixture."""
         if call.excinfo is not None:
@@ -71,6 +86,17 @@ def load_test(reference: str) -> type[Scenario]:
     Raises:
         LookupError: pytest did not reach the test.
     """
+    scenario = _load(reference).scenario
+    assert scenario is not None
+    return scenario
+
+
+def read_machine_options(reference: str) -> dict[str, object]:
+    """Return the arguments of a loaded test's `machine()` that change its search.  Other tests have none."""
+    return _load(reference).options
+
+
+def _load(reference: str) -> _Loader:
     file, _, name = reference.partition("::")
     key = os.path.abspath(file), name  # noqa: PTH100
     if key not in _loaded:
@@ -81,5 +107,5 @@ def load_test(reference: str) -> type[Scenario]:
         if loader.scenario is None:
             raise LookupError(loader.problem)
         atexit.register(session.switch)
-        _loaded[key] = loader.scenario
+        _loaded[key] = loader
     return _loaded[key]

@@ -35,6 +35,9 @@ from .serial import run_serially
 
 __all__ = ["Job", "Limit", "Run"]
 
+_ASSERTIONS = ("crash:AssertionError", "crash:Failed")
+"""The kinds of evidence for `assert` and `pytest.fail`, which check results although they count as crashes."""
+
 
 class Run(msgspec.Struct, frozen=True):
     """The facts about one run that decide whether it needed a safeguard, and whether it noticed a removal.
@@ -209,6 +212,8 @@ def _has_wrong_result(record: Record) -> bool:
     failure = record.failure
     if failure is None:
         return False
+    if failure.evidence is not None and failure.evidence.kind in _ASSERTIONS:
+        return True
     return failure.name not in ("NoCrash", "NoHang", "Progress", "Available")
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import cycle, islice
 
 from msgspec.structs import replace
@@ -41,9 +41,13 @@ def run_serially(schedule: Schedule, scenario: type[Scenario]) -> Record:
 def _list_calls(schedule: Schedule) -> Iterator[Call]:
     for action in schedule.actions:
         if isinstance(action, Load):
-            for call in islice(cycle(action.pattern), min(action.count, _MOST_TURNS)):
-                yield Load.repeat(action.at, [call], 1, _STEP)  # only a load gets new `unique` values
+            yield from _renew_values(action.at, islice(cycle(action.pattern), min(action.count, _MOST_TURNS)))
         elif isinstance(action, Call):
             yield action
         elif isinstance(action.boundary, Trigger):
-            yield from action.boundary.calls
+            yield from _renew_values(action.at, action.boundary.calls)
+
+
+def _renew_values(at: float, calls: Iterable[Call]) -> list[Load]:
+    """Return each call as a load of one turn, which gets new `unique` values."""
+    return [Load.repeat(at, [call], 1, _STEP) for call in calls]

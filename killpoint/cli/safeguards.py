@@ -24,17 +24,19 @@ from .console import ProgressLog, print_json, progress_bar, show, tell
 from .cores import count_usable_cores
 from .explore import refuse_unwritable_folder
 from .interrupt import Interruptible
-from .scenarios import load_valid_scenario
+from .scenarios import find_test_options, load_valid_scenario
 
 __all__ = ["run"]
 
 
 def run(options: Namespace) -> int:
     """Run the command, print its report, and return the exit code."""
+    _adopt_test_options(options)
     if options.examples is not None and options.start >= options.examples:
         raise UsageError(f"--examples {options.examples} leaves nothing to run: give a number above {options.start}")
     refuse_unwritable_folder(options.out / "safeguards")
-    scenario = with_persistence(with_faults(load_valid_scenario(options.scenario, options.mutant), options.faults), options.persistence)
+    scenario = load_valid_scenario(options.scenario, options.mutant, uses_test_options=True)
+    scenario = with_persistence(with_faults(scenario, options.faults), options.persistence)
     check_nemesis(scenario, options.nemesis, mutant=options.mutant)
     files = list_chosen_files(options.files) if options.files else list_program_files(scenario.mutant(options.mutant))
     sources, problems = read_sources(files)
@@ -57,6 +59,16 @@ def run(options: Namespace) -> int:
     else:
         show(format_report(report, verbose=options.verbose), fitted=True)
     return _choose_exit_code(report, strict=options.strict)
+
+
+def _adopt_test_options(options: Namespace) -> None:
+    """Use the arguments of a test's `machine()` for the options that the command line leaves out."""
+    for name, value in find_test_options(options.scenario).items():
+        if getattr(options, name) is not None:
+            continue
+        if not isinstance(value, str | int):
+            raise UsageError(f"the {name} of this machine() is an object: set it in the scenario instead, or give --{name}")
+        setattr(options, name, value)
 
 
 def _run_study(study: Study, workers: int | Pool, options: Namespace) -> Report:

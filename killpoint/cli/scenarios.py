@@ -9,9 +9,9 @@ from ..sim.scenario import Scenario, ScenarioError
 from ..sim.scenario.hash_seed import require_hash_seed
 from ..sim.scenario.validation import first_scenario_problem
 from .arguments import VALID
-from .console import print_json, show
+from .console import print_json, show, tell
 
-__all__ = ["about", "installed", "load_valid_scenario", "run"]
+__all__ = ["about", "find_test_options", "installed", "load_valid_scenario", "run"]
 
 
 def run(options: Namespace) -> int:
@@ -60,7 +60,17 @@ def installed() -> tuple[dict[str, type[Scenario]], dict[str, str]]:
     return found, missing
 
 
-def load_valid_scenario(reference: str, mutant: str | None) -> type[Scenario]:
+def find_test_options(reference: str) -> dict[str, object]:
+    """Return the arguments of `machine()` that change the search, if the reference is the id of such a test."""
+    if ".py::" not in reference:
+        return {}
+    find_scenario(reference)  # it explains a test that cannot be loaded
+    from ..explore.marked.loading import read_machine_options  # noqa: PLC0415  # it needs pytest
+
+    return read_machine_options(reference)
+
+
+def load_valid_scenario(reference: str, mutant: str | None, *, uses_test_options: bool = False) -> type[Scenario]:
     """Find a scenario and validate it with `mutant` applied.  Return the scenario without the mutant.
 
     Raises:
@@ -68,6 +78,8 @@ def load_valid_scenario(reference: str, mutant: str | None) -> type[Scenario]:
         ScenarioError: The scenario has no such mutant, or is invalid.
     """
     scenario = find_scenario(reference)
+    if not uses_test_options and (unused := find_test_options(reference)):
+        tell(f"This command takes only the test's scenario.  Repeat these arguments of machine() as options: {', '.join(unused)}.")
     problem = first_scenario_problem(scenario.mutant(mutant))
     if problem is not None:
         raise ScenarioError(problem)

@@ -131,7 +131,7 @@ def list_outcomes(output):
 @pytest.mark.smoke
 def test_a_scenario_without_power_losses_is_told_to_add_them(project):
     output = run("scenario.py:Weak", "--examples", "10", "--strict", code=2)
-    assert 'storage.py:7  sync  await disk.fsync("log")\n    -> No power loss struck' in output
+    assert 'storage.py:7  sync  await disk.fsync("log")  (10 runs)\n    -> No power loss struck' in output
     assert "KeyError" not in output  # a client's handler
     assert "Marked as redundant: 1." in output
     assert (project / "storage.py").read_text(encoding="utf-8") == STORAGE
@@ -197,7 +197,7 @@ def test_apps_of_both_kinds_are_edited(project, process):
     (project / "service.py").write_text(APP, encoding="utf-8")
     (project / "apps.py").write_text(APP_SCENARIO.format(process), encoding="utf-8")
     output = run("apps.py:Service", "--examples", "2", "--json")
-    assert list_outcomes(output) == {("service.py", "handler", "noticed"), ("service.py", "sync", "unneeded")}
+    assert list_outcomes(output) == {("service.py", "handler", "broken"), ("service.py", "sync", "unneeded")}
     assert "No run called never_called()" in output
     assert json.loads(output)["notes"] == []
 
@@ -205,6 +205,25 @@ def test_apps_of_both_kinds_are_edited(project, process):
 def test_a_marked_test_notices_its_lock(project):
     (project / "test_count.py").write_text(TEST, encoding="utf-8")
     assert list_outcomes(run("test_count.py::test_count", "--examples", "20", "--json")) == {("test_count.py", "lock", "noticed")}
+
+
+def test_a_machine_is_found_by_its_id_and_gives_its_options(project):
+    text = """
+from hypothesis.stateful import invariant
+from killpoint import machine
+from scenario import Weak
+
+class Own(machine(Weak)):
+    @invariant()
+    def holds(self):
+        pass
+
+TestPlain, TestOwn = machine(Weak, examples=2).TestCase, Own.TestCase
+"""
+    (project / "test_store.py").write_text(text, encoding="utf-8")
+    output = run("test_store.py::TestPlain::runTest", "--files", "storage.py", "--json")
+    assert (json.loads(output)["schedules"], list_outcomes(output)) == (2, {("storage.py", "sync", "unneeded")})
+    assert "name scenario.py:Weak" in refuse("test_store.py::TestOwn")
 
 
 def test_a_results_file_is_kept_and_reused(project):

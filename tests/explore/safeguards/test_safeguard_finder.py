@@ -1,10 +1,11 @@
 """Each safeguard is found, and its removal changes exactly what it should."""
 
 import asyncio
-from contextvars import ContextVar
+import sqlite3
+import threading
+from contextlib import closing, nullcontext
 from pathlib import Path
 from textwrap import dedent
-from types import SimpleNamespace
 from unittest.mock import AsyncMock, MagicMock
 
 import pytest
@@ -12,6 +13,7 @@ import pytest
 from killpoint.explore.safeguards.finder import Program
 from killpoint.explore.safeguards.sources import Source, edit_files, list_chosen_files, read_sources
 from killpoint.sim.base.user_errors import AuthorError
+from killpoint.sim.processes.guest.killpoint_edits import _create_helpers
 
 
 @pytest.fixture
@@ -26,7 +28,7 @@ def scan(tmp_path):
 def load(program, edits, marks=None):
     ((_, original, edited),) = edit_files(program.sources, edits)
     assert edited.count("\n") == original.count("\n")
-    names = {"__killpoint__": SimpleNamespace(mark=getattr(marks, "append", None), unsynced=ContextVar("unsynced", default=False))}
+    names = {"__killpoint__": _create_helpers(getattr(marks, "append", None))}
     exec(edited, names)
     return names
 
@@ -38,6 +40,8 @@ def load(program, edits, marks=None):
         ("x.add(); x.commit()", "persist", ["add()"]),
         ("with x.write_lock: x.add()", "lock", ["add()"]),
         ("x.lock.acquire(); x.add(); x.lock.release()", "lock", ["add()"]),
+        ("if x.a.acquire(timeout=1): x.add(); x.a.release()", "lock", ["add()"]),
+        ("with x.atomic() as unused: x.add()", "transaction", ["add()"]),
         ("with x.atomic(): x.add()", "transaction", ["add()"]),
         ("x.select_for_update(\nnowait=True).get()", "lock", ["all()", "all().get()"]),
         ("x.run(f'SELECT {1} FOR UPDATE SKIP LOCKED')", "lock", ["run('SELECT 1 ')"]),
@@ -56,7 +60,49 @@ def test_a_removal_leaves_the_other_calls(scan, body, kind, calls):
     "body", ["with x.clock, x.block: pass", "sys.stdout.flush()", "log('waiting for update')", "'SELECT 1 FOR UPDATE'"]
 )
 def test_lookalikes_are_not_safeguards(scan, body):
-    assert scan(f"def f(x):\n    {body}\n").safeguards == []
+    assert all(each.is_candidate for each in scan(f"def f(x):\n    {body}\n").safeguards)
+
+
+@pytest.mark.parametrize("body", ["with x: pass", "with(x)as y: pass", "with ExitStack() as stack: stack.enter_context(x)"])
+def test_the_object_decides_the_kind_of_a_block(scan, body):
+    program = scan(f"from contextlib import ExitStack\ndef f(x):\n    {body}\n")
+    with closing(sqlite3.connect(":memory:")) as connection:
+        expected = {threading.RLock(): ["lock"], threading.Condition(): ["lock"], connection: ["transaction"], nullcontext(): []}
+        for manager, kinds in expected.items():
+            marks = []
+            load(program, program.probes, marks)["f"](manager)
+            assert [each.kind for each in program.safeguards if each.mark in marks] == kinds
+
+
+@pytest.mark.parametrize("body", ["with x.transaction() as t: t.add()", "x.acquire()", "return x.fsync()", "with x.begin(): pass"])
+def test_a_safeguard_that_cannot_be_removed_has_a_reason(scan, body):
+    (safeguard,) = scan(f"def f(x):\n    {body}\n").safeguards
+    assert safeguard.obstacle
+
+
+def test_an_acquire_takes_only_its_own_release_with_it(scan):
+    program = scan("def f(x):\n" + "    x.acquire()\n    x.release()\n" * 2)
+    for safeguard in program.safeguards:
+        x = MagicMock()
+        load(program, safeguard.removal)["f"](x)
+        assert [name for name, _, _ in x.mock_calls] == ["acquire", "release"]
+
+
+@pytest.mark.parametrize(("keyword", "wait"), [("def", ""), ("async def", "await ")])
+def test_syncs_return_after_an_exception(scan, keyword, wait):
+    program = scan(f"""
+        {keyword} add(x, items):
+            x.fsync(len(items))
+            items.pop()
+        async def f(x):
+            try:
+                {wait}add(x, [])
+            except IndexError:
+                {wait}add(x, [1])
+    """)
+    x = MagicMock()
+    asyncio.run(load(program, program.safeguards[1].removal)["f"](x))
+    x.fsync.assert_called_once_with(1)
 
 
 @pytest.mark.parametrize("body", ["try: x()\n    except KeyError: pass", "try: x()\n    except: pass", "with suppress(KeyError): x()"])
