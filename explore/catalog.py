@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any
 from ..sim.base.frames import innermost_user_frame
 from ..sim.fault import FaultMix
 from ..sim.faults import chosen
+from ..sim.interpose import escapes
 from ..sim.scenario import Scenario
 from .crashes.script import FUNCTIONS, is_script, load_script
 from .states import StateSpace
@@ -61,6 +62,7 @@ def find_scenario(reference: str) -> type[Scenario]:
     Raises:
         UnknownScenarioError: There is no such scenario, or its module cannot be imported.
     """
+    escapes.watch()  # from now on, the files that modules read at import are recorded
     found = _load_or_explain("scenario", reference, _load)
     if not (isinstance(found, type) and issubclass(found, Scenario)):
         raise UnknownScenarioError(f"{reference!r} is not a Scenario class but {found!r}")

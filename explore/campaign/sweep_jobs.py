@@ -18,6 +18,7 @@ from ..crash_points.points import KINDS, Crash, CrashOutcome
 from ..crashes.sweep import BoundaryCount, CrashSweep, make_crash_outcome, sample_crashes, schedule_with
 from ..crashes.workload import workload
 from ..storage.schedule_files import encode_run
+from ..storage.unchanged import note_inputs
 from ..support.sources import LoadedSources, ModuleSource
 
 __all__ = ["CrashFinished", "SweepRequest", "SweepStarted", "rerun", "run_sweep"]
@@ -101,5 +102,5 @@ def rerun(workload: Schedule, number: int, crashes: Sequence[Crash], calls: int,
     """Run a workload with these crashes as `killpoint replay` would, and send `CrashFinished`."""
     scenario = find_scenario(workload.scenario)
     record = run(schedule_with(workload, crashes, calls), scenario)
-    replay_file = "" if record.failure is None else encode_run(record, scenario)
+    replay_file = "" if record.failure is None else encode_run(record, scenario, note_inputs(record, scenario))
     parent.send(CrashFinished((make_crash_outcome(number, crashes, calls, record),), replay_file))

@@ -13,6 +13,7 @@ from pathlib import Path
 from ...report.formatting import clean, format_count
 from ...report.text import conditions_text
 from ...sim import codec
+from ...sim.base.doubts import Doubt
 from ...sim.engines.debugging import ignoring_breakpoints
 from ...sim.record import Record
 from ...sim.scenario import Scenario
@@ -22,6 +23,7 @@ from ..catalog import refers_to
 from ..explain.failure import FailureReport, command_lines
 from ..storage.schedule_files import FIRST, ORIGINALS, UNSHRUNK, sanitize_name, save
 from ..storage.stale import describe_moves, stale_warning
+from ..storage.unchanged import list_replay_doubts
 from .finding import explain_in_time
 from .nearby import list_nearby
 
@@ -70,6 +72,11 @@ class SavedFailure:
     def stale(self) -> str | None:
         """The result of `stale_warning`."""
         return stale_warning(self.filed, self.record, self._scenario)
+
+    @cached_property
+    def doubts(self) -> list[Doubt]:
+        """The result of `list_replay_doubts`."""
+        return list_replay_doubts(self.filed, self.record, self._scenario, clean(str(self.path), 1000))
 
     def try_nearby(self, folder: Path, name: str, stop: Callable[[], bool]) -> None:
         """Try nearby timings if the saved failure passes.  One that violates the same property is saved, and becomes `record` and `path`.

@@ -19,6 +19,7 @@ from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ..support.import_path import note_import_path
 from .stale import strike_notes
+from .unchanged import note_inputs
 
 __all__ = ["FIRST", "ORIGINALS", "STEP", "UNSHRUNK", "encode_run", "file_name", "next_step", "sanitize_name", "save", "write_failure"]
 __all__ += ["SaveAttempt", "prepare_folder"]
@@ -123,7 +124,7 @@ def encode_run(record: Record, scenario: type[Scenario], notes: Mapping[str, str
 def write_failure(path: Path, record: Record, scenario: type[Scenario], notes: Mapping[str, str] = MappingProxyType({})) -> None:
     """Write a schedule file, and sync its folder so that the file survives a power loss."""
     assert record.failure is not None, "only a failing run is worth keeping"
-    write_atomically(path, [encode_run(record, scenario, notes).encode()])
+    write_atomically(path, [encode_run(record, scenario, {**notes, **note_inputs(record, scenario)}).encode()])
     with suppress(OSError):  # some file systems cannot sync folders
         folder = os.open(path.parent, os.O_RDONLY)
         try:

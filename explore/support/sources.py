@@ -1,7 +1,7 @@
 """Identify the code that a process runs, so that results of different code are never mixed.
 
-A process that runs schedules reports a digest of every module that it has loaded, including modules that a host imports late.  The
-receiver compares each digest with its own copy of the module, which it locates without importing it.  Data files are not covered.
+A process that runs schedules reports a digest of every module and data file in its record (see `sim/trials/inputs.py`).  The
+receiver compares each digest with its own copy, which it locates without importing anything.
 """
 
 from __future__ import annotations
@@ -9,21 +9,26 @@ from __future__ import annotations
 import os
 import sys
 import sysconfig
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping, Sequence
 from functools import cache
-from hashlib import sha256
+from hashlib import file_digest, sha256
+from io import BytesIO
 from pathlib import Path
 
 import msgspec
 
 from ...sim.base.frames import is_installed
+from ...sim.trials.inputs import is_program_file, list_module_files, list_opened_files, list_roots
 
 __all__ = ["KILLPOINT", "LoadedSources", "LocalSources", "ModuleSource", "edited_since", "is_user_module", "killpoint_digest"]
+__all__ += ["digest_file", "locate_file", "name_file"]
 
 KILLPOINT = "Killpoint"
 """The entry that covers all of Killpoint except the bundled systems, which count as a scenario's modules."""
 
 _PACKAGE = __name__.partition(".")[0]
+_FILE = "the file "
+"""The start of the name of an entry that is not a module of this process."""
 _SYSTEMS = "model"
 _STANDARD = tuple(f"{sysconfig.get_path(name)}{os.sep}" for name in ("stdlib", "platstdlib"))
 
@@ -43,14 +48,14 @@ def killpoint_digest() -> str:
     for folder, folders, files in os.walk(root, followlinks=True):
         folders[:] = sorted(name for name in folders if Path(folder, name) != root / _SYSTEMS)
         for path in (Path(folder, name) for name in sorted(files) if name.endswith(".py")):
-            digest.update(f"{path.relative_to(root).as_posix()}\0{_file_digest(path)}\0".encode())
+            digest.update(f"{path.relative_to(root).as_posix()}\0{digest_file(path)}\0".encode())
     return digest.hexdigest()[:16]
 
 
 def edited_since(timestamp: float) -> str | None:
     """Describe the first loaded module of the user's whose file is newer than `timestamp`, or return None.  Libraries are ignored."""
     for name, source in LoadedSources().update().items():
-        if name != KILLPOINT and is_user_module(name, source.path) and Path(source.path).stat().st_mtime > timestamp:
+        if name in sys.modules and is_user_module(name, source.path) and Path(source.path).stat().st_mtime > timestamp:
             return f"the module {name} ({source.path})"
     return None
 
@@ -61,28 +66,32 @@ def is_user_module(name: str, path: str) -> bool:
 
 
 class LoadedSources:
-    """The modules that this process has loaded.  Create it before the scenario is loaded.
+    """The modules that this process has loaded, and the files that its program has opened.  Create it before the scenario is loaded.
 
     It leaves out the standard library, and installed packages that were loaded earlier: those are Killpoint's own dependencies.
     """
 
     def __init__(self) -> None:
-        self._seen = {name for name, path in _module_files() if is_installed(path) and not name.startswith(f"{_PACKAGE}.")}
+        self._seen = {name for name, path in list_module_files() if is_installed(path) and not name.startswith(f"{_PACKAGE}.")}
         self._count = 0
         self._sources = {KILLPOINT: ModuleSource("", killpoint_digest())}
 
     def update(self) -> dict[str, ModuleSource]:
-        """Hash the modules that were imported since the last call, and return all entries by module name.
+        """Hash the modules and files that are new since the last call, and return all entries by name.
 
         Call it soon after each import.  A file that is edited between its import and this call gets the wrong digest.
         """
         if len(sys.modules) != self._count:
             self._count = len(sys.modules)
-            for name, path in _module_files():
+            for name, path in list_module_files():
                 if name not in self._seen:
                     self._seen.add(name)
-                    if _belongs_to_scenario(name, path) and (digest := _file_digest(Path(path))):
+                    if _belongs_to_scenario(name, path) and (digest := digest_file(Path(path))):
                         self._sources[name] = ModuleSource(path, digest)
+        roots = list_roots()
+        known = {source.path for source in self._sources.values()}
+        for path in sorted(filter(is_program_file, list_opened_files() - known)):
+            self._sources[_FILE + name_file(path, roots)] = ModuleSource(path, digest_file(Path(path)))
         return dict(self._sources)
 
 
@@ -100,18 +109,23 @@ class LocalSources:
         for name, theirs in sources.items():
             if name not in self._sources:
                 path = _locate(name) or theirs.path
-                self._sources[name] = ModuleSource(path, _file_digest(Path(path)))
+                self._sources[name] = ModuleSource(path, digest_file(Path(path)))
             ours = self._sources[name]
             if ours.digest != theirs.digest and (ours.digest or not is_installed(theirs.path)):
-                return name if name == KILLPOINT else f"the module {name} ({ours.path})"
+                is_module = name != KILLPOINT and not name.startswith(_FILE)
+                return f"the module {name} ({ours.path})" if is_module else name
         return None
 
 
-def _module_files() -> Iterator[tuple[str, str]]:
-    for name, module in list(sys.modules.items()):
-        path = getattr(module, "__dict__", {}).get("__file__")  # getattr would load a lazy module
-        if isinstance(path, str):
-            yield name, path
+def name_file(path: str, roots: Sequence[str]) -> str:
+    """Return the shortest name by which `locate_file` finds a file."""
+    names = [path.removeprefix(f"{root}/") for root in roots]
+    return min((name for name in names if locate_file(name, roots) in (path, None)), key=len, default=path)
+
+
+def locate_file(name: str, roots: Sequence[str]) -> str | None:
+    """Return the path of a file in the first of `roots` that has it."""
+    return next(filter(os.path.isfile, (str(Path(root, name)) for root in roots)), None)
 
 
 def _belongs_to_scenario(name: str, path: str) -> bool:
@@ -123,6 +137,8 @@ def _belongs_to_scenario(name: str, path: str) -> bool:
 
 def _locate(name: str) -> str | None:
     """Return the file that importing `name` would load, without importing it or its parent packages."""
+    if name.startswith(_FILE):
+        return locate_file(name.removeprefix(_FILE), list_roots())
     parts = name.split(".")
     path, folders = None, None
     for length in range(1, len(parts) + 1):
@@ -143,9 +159,13 @@ def _locate(name: str) -> str | None:
     return path
 
 
-def _file_digest(path: Path) -> str:
+def digest_file(path: Path) -> str:
     """Return the digest of a file, or an empty string if it cannot be read."""
     try:
-        return sha256(path.read_bytes()).hexdigest()[:16]
+        if not path.is_file():  # a pipe or a device may never end
+            return ""
+        with path.open("rb") as file:
+            content = file if path.stat().st_size else BytesIO()  # so may a file in /proc, whose size is 0
+            return file_digest(content, "sha256").hexdigest()[:16]
     except OSError:
         return ""

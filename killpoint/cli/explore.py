@@ -297,11 +297,12 @@ class _Campaign:
                     self._progress.console.print(saved.notice, soft_wrap=True, markup=False)
                 # A pass shows a fix only if the schedule still tests the failure, and every property was decided.
                 problem = saved.stale or _describe_undecided(saved.record)
-                if problem is None:
-                    self.fixed += 1
-                else:
+                self.tally.given_doubts += saved.doubts
+                if problem is not None:
                     self.stale.append(f"{saved.path}: {problem}")
                     self.tally.given_doubts.append(make_stale_doubt(self.stale[-1]))
+                elif not saved.doubts:
+                    self.fixed += 1
         return None
 
     def shrink(self, record: Record, interrupt: Interruptible) -> Finding:

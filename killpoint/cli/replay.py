@@ -9,10 +9,13 @@ from pathlib import Path
 from ..debugging.debugger import NoStopError, host_breakpoints
 from ..explore.campaign.abandon import abandon_runs
 from ..explore.explain.failure import FailureReport, ask_lines, explain_failure
+from ..explore.storage.unchanged import list_replay_doubts
+from ..report.doubts import format_doubt
 from ..report.failures.fitting import wrap_lines
 from ..report.formatting import instant
 from ..report.text import conditions_text, run_lines, state_lines, states_at, timeline_lines, verdict_summary_lines
 from ..run import Run, end_of, parse_time, read, reference_from
+from ..sim.base.doubts import Doubt
 from ..sim.engines.debugging import DebuggerQuit, ignoring_breakpoints
 from ..sim.session import run as simulate
 from .arguments import UsageError
@@ -125,6 +128,7 @@ def _format_report(replayed: Run, report: FailureReport, asked: float | None, op
     record = report.record
     heading = f"Schedule ({conditions_text(record)})"
     ending = [_describe_comparison(replayed, variant=asks_for_variant(options)), *filter(None, [replayed.stale])]
+    ending += map(format_doubt, _list_doubts(replayed))
     if replayed._filed is not None and "hypothesis steps" in replayed._filed.made_by and record.failure is None:
         ending.append("A state machine saved this schedule.  Its own rules and invariants were not checked: use pytest --killpoint-replay.")
     if report.is_short(verbose=options.verbose or options.all or asked is not None):
@@ -139,6 +143,12 @@ def _format_report(replayed: Run, report: FailureReport, asked: float | None, op
     if lines:
         lines.append("")
     return [*lines, f"{heading}:", *run_lines(record), "", *verdict_summary_lines(record), *report.lines(None, verbose=True), *ending]
+
+
+def _list_doubts(replayed: Run) -> list[Doubt]:
+    if replayed._filed is None:
+        return []
+    return list_replay_doubts(replayed._filed, replayed.record, replayed.scenario)
 
 
 def _describe_comparison(replayed: Run, *, variant: bool) -> str:
@@ -162,6 +172,7 @@ def _document(replayed: Run, report: FailureReport) -> dict[str, object]:
         "identical": replayed.identical,
         "changes": replayed.changes,
         "stale": replayed.stale,
+        "doubts": _list_doubts(replayed),
         "digest": replayed.digest,
         "ended": replayed.record.ended,
         "failure": None if failure is None else verdict_to_dict(failure),

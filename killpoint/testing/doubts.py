@@ -26,6 +26,7 @@ _ERRORS: dict[str, type[AssertionError]] = {
 _PROPERTIES = {
     "shared-state": "shared",
     "stale-schedule": "stale",
+    "passes-unchanged": "stale",
     **dict.fromkeys(UNDECIDED, "unknown"),
     **dict.fromkeys(("not-preempted", "process-host", "uvloop-replaced"), "threads"),
 }

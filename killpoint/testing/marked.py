@@ -238,6 +238,10 @@ class MarkedSearch:
         failed = self._replay(saved)
         if failed is None and saved.stale is not None:
             note_doubts(self._options, [make_stale_doubt(f"{path}: {saved.stale}")])
+        if failing := list_failing(saved.doubts, self._options):
+            raise make_doubt_error(failing, place="marker")
+        note_doubts(self._options, saved.doubts)
+        if failed is None and "stale" in self._options.notes:
             raise unittest.SkipTest(self._options.notes["stale"])
         return failed
 
@@ -259,6 +263,7 @@ class MarkedSearch:
         if saved.notice:
             self._options.tell(saved.notice)
         if saved.record.failure is None:
+            self._tally.given_doubts += saved.doubts
             return None
         if saved.shrunk:
             return self._reporter.report_saved(saved, evidence=self.error is None)

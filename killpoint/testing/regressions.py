@@ -11,13 +11,14 @@ from hypothesis import Phase
 
 from ..explore.catalog import refers_to
 from ..explore.findings.regressions import SavedFailure, saved_failures
+from ..explore.storage.unchanged import list_replay_doubts
 from ..report.doubts import make_stale_doubt
 from ..sim import codec
 from ..sim.base.doubts import Doubt, Severity, list_waived
 from ..sim.schedule import EXT4
 from ..sim.session import run
 from .config import Config
-from .doubts import note_doubts
+from .doubts import list_failing, make_doubt_error, note_doubts
 from .errors import PropertyFailedError
 from .reports import Reporter
 from .stateful import STEPS, StepsFailure, replay_steps
@@ -57,7 +58,10 @@ class Regressions:
         if not (schedule.scenario in (kind.reference, kind.scenario.label()) or same_class) or schedule.mutant != kind.mutant:
             wanted = f"{kind.scenario.label()} with {kind.mutant}" if kind.mutant else kind.scenario.label()
             raise codec.ScheduleError(f"{path} is not a schedule of {wanted}, which {self._config.name} explores")
-        failed = self._replay(SavedFailure(path, kind.scenario))
+        saved = SavedFailure(path, kind.scenario)
+        failed = self._replay(saved)
+        if failed is None and (failing := list_failing(saved.doubts, self._options)):
+            return make_doubt_error(failing)
         if failed is None and "stale" in self._options.notes:
             raise unittest.SkipTest(self._options.notes["stale"])
         return failed
@@ -115,7 +119,8 @@ class Regressions:
             stale = stale or saved.stale
             if stale is not None and "stale-schedule" not in list_waived(self._kind.scenario.waive):
                 self.doubts.append(make_stale_doubt(f"{saved.path}: {stale}"))
-                note_doubts(self._options, self.doubts)
+            self.doubts += saved.doubts
+            note_doubts(self._options, self.doubts)
             return None
         if saved.shrunk or not self._config.has_phase(Phase.shrink):
             return self._reporter.report_saved(saved)
@@ -136,10 +141,13 @@ class Regressions:
             return None
         for entry in sorted(database.fetch(self._key)):
             with suppress(codec.ScheduleError):
-                schedule = codec.decode(entry, "the example database", kind.scenario).schedule
-                record = run(schedule.replace(scenario=kind.reference), kind.scenario)
+                filed = codec.decode(entry, "the example database", kind.scenario)
+                record = run(filed.schedule.replace(scenario=kind.reference), kind.scenario)
                 self.replayed += 1
                 if record.failure is not None:
                     return self._reporter.report_unshrunk(record, "Found in Hypothesis's example database")
+                if not self.doubts:  # a file in the folder usually has the same schedule
+                    self.doubts += list_replay_doubts(filed, record, kind.scenario, "A schedule in Hypothesis's example database")
+                    note_doubts(self._options, self.doubts)
             database.delete(self._key, entry)
         return None

@@ -23,6 +23,7 @@ from types import CodeType, ModuleType, SimpleNamespace
 from typing import Any
 
 from ..base.frames import part_of_importlib
+from ..base.opened_files import note_host_file
 from ..base.read_log import active_read_log
 from ..cpython.lazy_imports import PendingSubmodules
 from ..interpose import current as running
@@ -179,6 +180,8 @@ class HostModules:
             return self._found.pop(name)
         with self._outside():
             spec = _find_spec(name, *args)
+            for location in _locations(spec):
+                note_host_file(location)
         if (log := active_read_log()) is not None:
             folders = (args[0] if args else None) or sys.path
             log.paths.update({(str(folder), True): None for folder in folders})

@@ -21,7 +21,9 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from ..base.decisions import CodeUse
+from ..base.opened_files import note_host_file
 from ..base.read_log import active_read_log
+from ..interpose.filesystem.project_files import is_hidden
 from ..processes import ProcessProgram
 from ..processes.engine import LockstepEngine
 from ..processes.file_states import read_inputs
@@ -193,10 +195,9 @@ class ProcessApp(ProcessProgram):
         zygote, log = self._zygotes[machine.name](machine.world.config.repeatable_ids), active_read_log()
         if zygote.unshared:
             machine.world.noise.threaded_code.add((CodeUse.UNSHARED_IMPORT, zygote.unshared))
-        if log is None:
-            self._launch(machine, engine, zygote, Flag.HAS_SCHEDULING_POINTS)
-        else:
-            self._launch(machine, engine, zygote, Flag.HAS_SCHEDULING_POINTS | Flag.NOTES_READS).notes = log.notes.setdefault(self, {})
+        instance = self._launch(machine, engine, zygote, Flag.HAS_SCHEDULING_POINTS | Flag.NOTES_READS)
+        if log is not None:
+            instance.notes = log.notes.setdefault(self, {})
 
     def _launch(self, machine: Machine, engine: LockstepEngine, zygote: ForkServer, flags: Flag | None) -> Instance:
         command = self.command
@@ -218,7 +219,13 @@ class ProcessApp(ProcessProgram):
             shadow.load()
         engine.launch(zygote, instance, flags)
         engine.notes.list_real_paths = command.list_real_paths
+        engine.notes.on_read = self._note_read
         return instance
+
+    def _note_read(self, path: str) -> None:
+        if not is_hidden(path, self.command.hide):
+            for real in self.command.list_real_paths(path):
+                note_host_file(real)
 
     def _install(self, folder: DataFolder) -> None:
         install_files(self.command, folder)

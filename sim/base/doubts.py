@@ -26,7 +26,7 @@ CODES = (
     *("recovery-unconfirmed", "no-recovery", "stuck-operation"),
     # The search
     *("fault-never-injected", "fault-ineffective", "fault-over-budget", "nemesis-unused", "rule-never-ran", "few-schedules"),
-    *("stale-schedule", "crash-not-reached", "no-crashes", "main-unfinished"),
+    *("stale-schedule", "passes-unchanged", "crash-not-reached", "no-crashes", "main-unfinished"),
     # Hosts
     *("host-unreached", "host-exited", "server-unused", "shared-state", "write-tail", "restart-without-fault"),
     # The limits of the simulation

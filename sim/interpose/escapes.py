@@ -18,6 +18,7 @@ import traceback
 from typing import TYPE_CHECKING, Any
 
 from ..base.frames import is_installed, is_program, locate_own_code, locate_program, walk_host_frames
+from ..base.opened_files import OPENED
 from ..engines import debugging
 from ..recording.outcomes import Handling
 from . import current as running
@@ -93,9 +94,10 @@ class EscapeError(RuntimeError):
 
 
 def watch() -> None:
-    """Install the audit hook once per process.  It cannot be removed, but it ignores calls from outside hosts."""
+    """Install the audit hook once per process.  It cannot be removed.  Outside hosts, it only records the files that are opened."""
     if not _installed:
         _installed.append(True)
+        OPENED.begin()
         sys.addaudithook(_audit)
 
 
@@ -111,6 +113,8 @@ def _audit(event: str, arguments: tuple[Any, ...], watched: frozenset[str] = _WA
             handler(number, frame)
             return
         machine = running.machine(own_callbacks=1)
+        if event == "open" and len(arguments) == 3:  # a second hook would slow down every `id()` and frame access
+            OPENED.note_open(arguments[0], arguments[2], sys._getframe().f_back, in_host=machine is not None)
         if machine is not None and not _is_harmless(machine, event, arguments):
             if not machine.alive:
                 raise OSError(errno.EIO, "the program that does this is dead")  # cleanup code that a real kill would not have run
@@ -190,6 +194,8 @@ def crash_host(machine: Machine, function: str, argument: str, advice: str, call
     error = EscapeError(_explain(machine, f"{function}({repr(argument)[:200] if argument else ''})", f"; {advice}"))
     with running.outside():
         lines = traceback.StackSummary.extract((frame, frame.f_lineno) for frame in reversed(frames)).format()
+    if machine.alive:
+        machine.world.errors.note_fatal_refusal(machine, str(error), where)
     machine.world.crash_now(machine, "EscapeError", str(error), where, [*map(str.rstrip, lines), f"EscapeError: {error}"])
     return error
 

@@ -37,6 +37,7 @@ class Notes:
         failures: The exceptions of the processes.
         list_real_paths: Returns the real paths that a path of the host may stand for.
         on_dump: Receives the stacks that a process writes when it is killed at a scheduling point.
+        on_read: Receives each path that a process has looked for.
         tracer: Receives the events that a question asks about.
     """
 
@@ -44,6 +45,7 @@ class Notes:
         self.failures = Failures(machine, first_pid, self.locate)
         self.list_real_paths: Callable[[str], Iterable[str]] = lambda _path: ()
         self.on_dump: Callable[[str], None] = lambda _dump: None
+        self.on_read: Callable[[str], None] = lambda _path: None
         self.tracer: TracedHost | None = None
         self._machine = machine
         self._instance = instance
@@ -55,6 +57,8 @@ class Notes:
         world = self._machine.world
         if kind == "write" and any(part in text for part in _OPTIONAL):
             return
+        if kind in ("path", "program"):
+            self.on_read(text)
         if kind == "traced" and self.tracer is not None:
             self.tracer.receive(text)
         elif kind == "write":

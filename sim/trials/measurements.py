@@ -3,7 +3,7 @@
 A stored measurement decides which schedules a seed gives, so any doubt counts as a change:
 
 - The key has the scenario as it is in memory (`identity.py`), the starts of its process hosts, the environment and the import path.
-- The inputs are the files of this process's modules, the files that the hosts have read, and the inputs of the other stored results in use,
+- The inputs are the record of `inputs.py`, the paths that the hosts have looked for, and the inputs of the other stored results in use,
   such as the imports of a zygote.
 - No entry is read or written if an input is newer than this process, which may then run older code than the disk has.
 """
@@ -32,13 +32,13 @@ from ..processes.tracing import is_trace_complete
 from ..scenario import Scenario
 from ..scenario.validation import first_scenario_problem
 from ..servers import ServerProgram
-from ..state.holders import globals_of
 from .identity import digest_value
-from .learning import list_sources, prepare_hosts
+from .inputs import list_inputs
+from .learning import prepare_hosts
 
 __all__ = ["MeasurementCache"]
 
-_FORMAT = "measurements/1"
+_FORMAT = "measurements/2"
 _BOOKKEEPING = ("_", "OLDPWD", "SHLVL", "PYTEST_XDIST_TESTRUNUID", "PYTEST_XDIST_WORKER")
 """The environment variables that differ between equal commands.  The name of the current test counts, because its fixtures may patch."""
 
@@ -134,12 +134,9 @@ class MeasurementCache:
                 yield from program.command.list_dependencies(notes)
         for folder in sys.path:  # a new name may be a module, or another version of a package
             yield str(Path(folder).absolute()), True
-        for module in list(sys.modules.values()):
-            if isinstance(file := globals_of(module).get("__file__"), str):
-                yield file, False
         for kind in self._list_scenarios():
-            for path in list_sources(kind):
-                yield str(path), False
+            for path in list_inputs(kind):
+                yield path, False
             for _, server in find_process_hosts(kind):
                 if isinstance(server, ServerProgram):
                     yield str(server.find_executable()), False

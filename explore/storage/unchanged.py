@@ -1,0 +1,211 @@
+"""Doubt a saved failure that passes although its code is unchanged, and name the circumstances that differ.
+
+The code is the record of `sim/trials/inputs.py`: the program's modules, its data files and its installed packages.  A change to any of them
+may be a fix.  A change of the circumstances, such as Python or an environment variable, only hides the failure.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import platform
+import re
+import sys
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
+from functools import cache
+from hashlib import sha256
+from importlib.machinery import PathFinder
+from pathlib import Path
+
+import msgspec
+
+from ...properties.verdict import Status
+from ...report.formatting import clean
+from ...sim import codec
+from ...sim.base.doubts import Doubt, Severity, list_waived
+from ...sim.base.frames import is_installed, strip_site_packages
+from ...sim.base.opened_files import OPENED
+from ...sim.record import Record
+from ...sim.scenario import Scenario
+from ...sim.state.packages import is_library
+from ...sim.trials.inputs import is_program_file, list_inputs, list_roots
+from ..support.sources import digest_file, locate_file, name_file
+from .stale import list_server_changes
+
+__all__ = ["list_changed_inputs", "list_replay_doubts", "note_inputs"]
+
+_NOTE = "inputs"
+"""The key of the note in a schedule file.  It is stored, and cannot change."""
+_CODE = "passes-unchanged"
+_TOOLS = frozenset({"rich", "pygments", "markdown_it", "mdurl", "networkx", "idna", "iniconfig", "packaging", "_distutils_hack", "py"})
+_TOOLS |= {"greenlet", "jinja2", "markupsafe", "zstandard", "rfc8785"}
+"""The packages that Killpoint and pytest load for themselves.  They are code only if the program imports them."""
+_BOOKKEEPING = re.compile(r"_|(OLD)?PWD|SHLVL|PYTEST_.*|COLUMNS|LINES")
+_LISTED = 12
+
+
+class _Inputs(msgspec.Struct):
+    """The note.  `files` and `packages` have the digests of the code, and the later fields have the circumstances."""
+
+    scenario: str
+    files: dict[str, str]
+    packages: dict[str, str]
+    tools: dict[str, str]
+    platform: str
+    schedule: str
+    variables: dict[str, str]
+
+
+def note_inputs(record: Record, scenario: type[Scenario]) -> dict[str, str]:
+    """Return the note for the file of a failure.  Return no note if the files on disk may not be the code that ran."""
+    if record.failure is None or not hasattr(sys.modules.get(scenario.__module__), "__file__"):
+        return {}
+    try:
+        paths = list_inputs(scenario.mutant(record.schedule.mutant))
+        files = sorted(filter(is_program_file, paths))
+        modules = [path for path in map(Path, files) if path.suffix == ".py" and path.is_file()]
+        if any(path.stat().st_ctime > OPENED.loaded_at for path in modules):
+            return {}
+        tools = _TOOLS - _list_imported(modules)
+        roots = list_roots()
+    except OSError:  # a file has gone, and the failure must be saved all the same
+        return {}
+    tops = {re.split("[/.]", strip_site_packages(path))[0] for path in paths if is_installed(path)}
+    installed = sorted(filter(str.isidentifier, tops))
+    packages = {name: _digest_package(name) for name in installed if is_library(name) and name not in tools}
+    inputs = _Inputs(
+        scenario=scenario.label(),
+        files={name_file(path, roots): digest_file(Path(path)) for path in files},
+        packages={name: digest for name, digest in packages.items() if digest},
+        tools={name: _find_version(name) for name in installed if name not in packages and name not in codec.versions()},
+        platform=_describe_platform(),
+        schedule=_digest_schedule(record),
+        variables=_digest_variables(),
+    )
+    return {_NOTE: json.dumps(msgspec.to_builtins(inputs), separators=(",", ":"))}
+
+
+def list_changed_inputs(filed: codec.Filed) -> list[str]:
+    """Return the recorded files and packages whose content differs now."""
+    then = _read_note(filed)
+    if then is None:
+        return []
+    roots = list_roots()
+    changed = []
+    for name, digest in then.files.items():
+        now = digest_file(Path(locate_file(name, roots) or name))
+        is_of_other_machine = not now and name.startswith("/")
+        if now != digest and not is_of_other_machine:
+            changed.append(name)
+    changed += [f"the package {name}" for name, digest in then.packages.items() if _digest_package(name) not in ("", digest)]
+    return [clean(name, 100) for name in changed]
+
+
+def list_replay_doubts(filed: codec.Filed, record: Record, scenario: type[Scenario], subject: str = "This schedule") -> list[Doubt]:
+    """Return the doubt `passes-unchanged`, if it applies to `record`, the run of the file's schedule."""
+    then = _read_note(filed)
+    if then is None or filed.failure is None or record.status is not Status.VALID:
+        return []
+    if _CODE in list_waived(scenario.waive):
+        return []
+    if then.scenario != scenario.label() or record.schedule.mutant != filed.schedule.mutant:
+        return []
+    if filed.code != scenario.mutant(filed.schedule.mutant).code_digest() or list_changed_inputs(filed):
+        return []
+    message = f"{subject} failed when it was saved, and passes although its code is unchanged."
+    differences = "; ".join(_list_differences(then, filed, record))
+    if differences:
+        message += f" Differences: {differences}."
+        remedy = "The bug may still be there. Replay without these differences, or explore again. If one is the fix, delete the file."
+    else:
+        message += " No recorded circumstance differs."
+        remedy = "The bug may still be there. Run `killpoint determinism` to look for a dependence on the real machine."
+    return [Doubt(_CODE, Severity.WARNING, message, remedy)]
+
+
+def _read_note(filed: codec.Filed) -> _Inputs | None:
+    with suppress(KeyError, ValueError, RecursionError, msgspec.ValidationError):
+        return msgspec.convert(json.loads(filed.made_by[_NOTE]), _Inputs)
+    return None
+
+
+def _list_differences(then: _Inputs, filed: codec.Filed, record: Record) -> Iterator[str]:
+    if then.schedule != _digest_schedule(record):
+        yield "the schedule in the file"
+    yield from _compare(filed.made_by, codec.versions())
+    yield from list_server_changes(filed, record)
+    yield from _compare({"platform": then.platform}, {"platform": _describe_platform()})
+    variables = _digest_variables()
+    names = {name for name, _ in then.variables.items() ^ variables.items()}
+    if names:
+        yield f"environment variables ({_list_variables(names, then.files)})"
+    yield from _compare(then.tools, {name: _find_version(name) for name in then.tools})
+    yield from (f"the package {clean(name, 40)} is missing" for name in then.packages if not _digest_package(name))
+
+
+def _compare(then: Mapping[str, str], now: Mapping[str, str]) -> Iterator[str]:
+    for name, value in now.items():
+        if then.get(name, value) != value:
+            yield f"{clean(name, 40)} {clean(then[name], 80) or 'missing'} then, {value or 'missing'} now"
+
+
+def _list_variables(names: set[str], files: Iterable[str]) -> str:
+    """List first the variables that the program mentions, because two machines differ in dozens."""
+    mentioned: set[str] = set()
+    roots = list_roots()
+    for file in files:
+        if file.endswith((".py", ".sh")) and (path := locate_file(file, roots)):
+            with suppress(OSError):
+                mentioned.update(re.findall(r"\w+", Path(path).read_text(errors="replace")))
+    ordered = sorted(names, key=lambda name: (name not in mentioned, name))
+    listed = ", ".join(clean(name, 60) for name in ordered[:_LISTED])
+    return listed if len(names) <= _LISTED else f"{listed} and {len(names) - _LISTED} more"
+
+
+def _digest_variables() -> dict[str, str]:
+    """Return one byte of each variable's hash.  That shows nearly every change, and is too little to recover a password."""
+    return {name: _hash(f"{name}={value}")[:2] for name, value in sorted(os.environ.items()) if not _BOOKKEEPING.fullmatch(name)}
+
+
+def _digest_schedule(record: Record) -> str:
+    document = json.loads(codec.encode(record.schedule.replace(scenario="")), parse_int=float)  # reading turns a time of 1 into 1.0
+    del document["made_by"]
+    return _hash(json.dumps(document, sort_keys=True))
+
+
+def _describe_platform() -> str:
+    system = os.uname()
+    return " ".join([system.sysname, system.release, system.machine, *platform.libc_ver()]).strip()
+
+
+def _list_imported(modules: Iterable[Path]) -> set[str]:
+    return {name for path in modules for name in re.findall(r"(?m)^[ \t]*(?:from|import) (\w+)", path.read_text(errors="replace"))}
+
+
+@cache
+def _digest_package(name: str) -> str:
+    """Return a digest of a package's version and files, or "" if it is missing.  Leave out a platform's compiled files."""
+    spec = PathFinder.find_spec(name) if name.isidentifier() else None
+    if spec is None:
+        return ""
+    files = [Path(spec.origin)] if spec.origin else []
+    for place in spec.submodule_search_locations or ():
+        for folder, folders, names in os.walk(place):
+            folders[:] = sorted(set(folders) - {"__pycache__", "tests", "locale"})
+            files += [Path(folder, file) for file in sorted(names)]
+    digests = [digest_file(path) for path in files if path.suffix not in (".so", ".dylib", ".a", ".pyc")]
+    return _hash(f"{_find_version(name)} {digests}")
+
+
+@cache
+def _find_version(package: str) -> str:
+    from importlib.metadata import PackageNotFoundError, version  # noqa: PLC0415  # slow to import
+
+    with suppress(PackageNotFoundError, ValueError):
+        return version(package)
+    return ""
+
+
+def _hash(text: str) -> str:
+    return sha256(ascii(text).encode()).hexdigest()[:16]

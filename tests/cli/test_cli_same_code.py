@@ -1,0 +1,114 @@
+"""One record of modules and files decides whether stored results are current, and whether a saved failure that passes was fixed."""
+
+import json
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+pytestmark = pytest.mark.slow
+
+JOB = """
+import importlib, os, pathlib
+import early, vendor
+
+def check():
+    late = importlib.import_module("la" + "te")
+    data = (pathlib.Path(__file__).parent / ("limit" + ".txt")).read_text()
+    assert "good" in (early.VALUE, late.VALUE, vendor.VALUE, data) or os.environ.get("SHOP_MODE"), "bad"
+
+async def node(host):
+    late = importlib.import_module("la" + "te")
+    assert "good" in (early.VALUE, late.VALUE, vendor.VALUE) or os.environ.get("SHOP_MODE"), "bad"
+
+if __name__ == "__main__":
+    check()
+"""
+SCENARIO = """
+import os
+{imports}
+from killpoint import Scenario, app
+
+ENV = dict(SHOP_MODE=os.environ.get("SHOP_MODE", ""))
+
+class One(Scenario):
+    hosts = {{"a": {host}}}
+    run_for = 0.1
+"""
+HOSTS = {
+    "function": "job.node",
+    "app": "app('job.py', env=ENV)",
+    "process": "app('job.py', process=True, env=ENV)",
+}
+FIXABLE = {"early.txt": "bad", "late.py": "VALUE = 'bad'", "site-packages/vendor.py": "VALUE = 'bad'", "limit.txt": "bad"}
+SEARCH = "killpoint explore shop.py:One --examples 1 --jobs 1"
+SECRET = "hunter2-hunter2"
+
+
+def make_project(folder: Path, kind: str) -> Path:
+    (folder / "site-packages").mkdir(parents=True)
+    early = "import pathlib\nVALUE = pathlib.Path(__file__).with_name('early.txt').read_text()"
+    scenario = SCENARIO.format(host=HOSTS[kind], imports="import job" if kind == "function" else "")
+    for name, text in {**FIXABLE, "job.py": JOB, "early.py": early, "shop.py": scenario, "notes.txt": ""}.items():
+        (folder / name).write_text(text)
+    return folder
+
+
+def execute(folder: Path, command: str, **variables: str) -> subprocess.CompletedProcess[str]:
+    env = os.environ | {"PYTHONPATH": str(folder / "site-packages"), "KILLPOINT_SHRINKING": "2"} | variables
+    return subprocess.run(
+        [sys.executable, "-m", *command.split()], cwd=folder, env=env, capture_output=True, text=True, timeout=200, check=False
+    )
+
+
+@pytest.mark.smoke("app")
+@pytest.mark.parametrize("kind", HOSTS)
+def test_a_pass_is_doubted_in_another_checkout_unless_a_file_has_the_fix(tmp_path, kind):
+    found = execute(make_project(tmp_path / "mine", kind), SEARCH, SHOP_TOKEN=SECRET)
+    assert found.returncode == 1, found.stdout + found.stderr
+    folder = (tmp_path / "mine").rename(tmp_path / "theirs")
+    (saved,) = folder.glob(".killpoint/One-*.json")
+    assert SECRET not in saved.read_text()
+    replay = f"killpoint replay .killpoint/{saved.name} --json"
+    (folder / "notes.txt").write_text("no run reads this")
+    (doubt,) = json.loads(execute(folder, replay, SHOP_MODE=SECRET).stdout)["doubts"]
+    assert doubt["code"] == "passes-unchanged"
+    assert doubt["message"].endswith("Differences: environment variables (SHOP_MODE, PYTHONPATH, SHOP_TOKEN).")
+    for name, text in FIXABLE.items():
+        if (kind, name) == ("function", "limit.txt"):
+            continue
+        (folder / name).write_text(text.replace("bad", "good"))
+        result = json.loads(execute(folder, replay).stdout)
+        assert (result["comparison"], result["doubts"]) == ("passes now", []), name
+        (folder / name).write_text(text)
+
+
+TESTS = {
+    "machine": "from shop import One\nfrom killpoint import machine\nTestOne = machine(One).TestCase",
+    "marked": "import job, pytest\n@pytest.mark.killpoint\ndef test_job():\n    job.check()",
+}
+
+
+@pytest.mark.parametrize("kind", TESTS)
+def test_pytest_doubts_a_pass_unless_a_file_that_was_read_at_collection_has_the_fix(tmp_path, kind):
+    make_project(tmp_path, "function")
+    (tmp_path / "test_shop.py").write_text(TESTS[kind])
+    command = "pytest -q --killpoint-examples=2"
+    assert execute(tmp_path, command).returncode == 1
+    assert "[passes-unchanged]" in execute(tmp_path, command, SHOP_MODE="1").stdout
+    saved = next(tmp_path.glob(".killpoint/*.json"))
+    strict = f"{command} --killpoint-strict --killpoint-replay={saved}"
+    assert execute(tmp_path, strict, SHOP_MODE="1").returncode == 1
+    (tmp_path / "early.txt").write_text("good")
+    assert "1 passed" in execute(tmp_path, strict).stdout
+
+
+@pytest.mark.parametrize("kind", ["function", "process"])
+def test_a_campaign_resumes_until_a_data_file_changes(tmp_path, kind):
+    make_project(tmp_path, kind)
+    command = f"{SEARCH} --results kept.db"
+    assert [execute(tmp_path, command).returncode for _ in range(2)] == [1, 1]
+    (tmp_path / "early.txt").write_text("good")
+    assert "the file early.txt has changed" in execute(tmp_path, command).stderr
