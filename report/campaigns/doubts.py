@@ -207,7 +207,7 @@ def _check_verdicts(counts: Counts) -> Iterator[Doubt]:
             continue
         message = f"{clean(name, 60)}: {clean(counts.reasons.get(name, 'unknown'), 600)}"
         if name == NO_REFUSAL:
-            yield Doubt("failed-after-refusal", Severity.UNKNOWN, message, "Replace the call, or tolerate it.")
+            yield Doubt("failed-after-refusal", Severity.UNKNOWN, message, "Replace the call, or catch and tolerate it.")
         elif name in counts.judged and undecided >= FEW and not verdicts.get("valid"):
             yield Doubt("never-decided", Severity.UNKNOWN, message, "Remove the cause: no run decided this property.")
         else:

@@ -55,6 +55,8 @@ class ErrorLog:
         self.tolerated = tolerated
         self.tolerated_refusals = tolerated_refusals
         self._refused: tuple[str, str] | None = None
+        self._refusal_message = ""
+        self._fatal: Verdict | None = None
         self.has_died_of_refusal = False
         self.reporting: BaseException | None = None
         self._on_report: Callable[[BaseException], None] = lambda _error: None
@@ -77,26 +79,38 @@ class ErrorLog:
 
     def count_refusal(self, handling: Handling, call: str, where: str, error: Exception) -> None:
         """Count a call that the simulator is about to answer with `error`, unless the scenario tolerates its refusal."""
-        vars(error)[REFUSAL_MARK] = True
+        vars(error)[REFUSAL_MARK] = handling, call, where
         if call in self.tolerated_refusals:
             return
         self.counts[handling, call, where] += 1
         is_possible = isinstance(error, OSError) and error.errno in _OPTIONAL
         if self._refused is None and not is_possible:
             self._refused = call, where
+            self._refusal_message = read_message(error)
+
+    def note_fatal_refusal(self, machine: EngineHost, message: str, where: str) -> None:
+        """Make the run unknown, because the crash that is about to be recorded is due to a limit of the simulator."""
+        self.has_died_of_refusal = True
+        if self._fatal is None and machine.world.event_log.verdict is None:  # an earlier violation stands
+            reason = f"{machine.name} stopped at a call that is not simulated: {message}.  The call is at {where}"
+            self._fatal = Verdict(NO_REFUSAL, Status.UNKNOWN, reason)
 
     def doubt(self, verdict: Verdict) -> Verdict:
-        """Make an invalid verdict unknown if the program has caught a refusal.  It then ran without a call that works in production."""
+        """Make an invalid verdict unknown after a refusal.  The program then ran without a call that works in production."""
+        if verdict.status is Status.INVALID and self._fatal is not None:
+            return self._fatal
         if verdict.status is not Status.INVALID or self._refused is None or self.has_died_of_refusal:
             return verdict
         call, where = self._refused
         cause = f"{call} is not simulated, and the program went on without it at {where}"
         effect = f"That may be why {verdict.name} failed: {verdict.reason.rstrip('.')}"
         remedy = "If the program works without the call, name it in `tolerated_refusals`"
-        return Verdict(NO_REFUSAL, Status.UNKNOWN, f"{cause}.  {effect}.  {remedy}")
+        return Verdict(NO_REFUSAL, Status.UNKNOWN, f"{cause}.  {effect}.  {remedy}.  The error was: {self._refusal_message}")
 
     def check_refusals(self, verdicts: list[Verdict]) -> list[Verdict]:
-        """Return the verdicts of a run after `doubt`.  If none has failed, add an unknown verdict for a caught escape."""
+        """Return the verdicts of a run after `doubt`.  If none has failed, add an unknown verdict for an escape or a fatal refusal."""
+        if self._fatal is not None:
+            return [self._fatal, *(verdict for verdict in verdicts if verdict.status is not Status.INVALID)]
         if any(verdict.status is Status.INVALID for verdict in verdicts):
             return [self.doubt(verdict) for verdict in verdicts]
         for handling, call, where in self.counts:
@@ -121,7 +135,10 @@ class ErrorLog:
             problem = SimulatorError(f"Killpoint's own code raised {crash.error}: {crash.message} at {place}{called}: {cause}")
             machine.world.drive.abort(problem)
             return
-        self.has_died_of_refusal |= REFUSAL_MARK in vars(error)
+        if (refusal := _find_refusal(error)) is not None:
+            handling, call, where = vars(refusal)[REFUSAL_MARK]
+            self.counts -= Counter([(handling, call, where)])  # the program did not go on without the call
+            self.note_fatal_refusal(machine, _format_message(refusal), where)
         self.reporting = error
         self._on_report(error)
         try:
@@ -161,6 +178,18 @@ def _format_message(error: BaseException) -> str:
     if ADVICE in vars(error):
         return f"{message} ({vars(error)[ADVICE]})"
     return f"{message}: {_NO_ASYNCIO}" if message == "no running event loop" else message
+
+
+def _find_refusal(error: BaseException) -> BaseException | None:
+    """Return the refusal that an exception is, or that it was raised `from`."""
+    seen: list[BaseException] = []
+    link: BaseException | None = error
+    while link is not None and not any(link is each for each in seen):
+        if REFUSAL_MARK in vars(link):
+            return link
+        seen.append(link)
+        link = link.__cause__
+    return None
 
 
 def _find_simulator_bug(error: BaseException) -> str:

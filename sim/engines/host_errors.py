@@ -41,10 +41,10 @@ NETWORK_ERRORS: tuple[type[BaseException] | str, ...] = (
 """The exceptions that faults normally cause.  They are given by name, because many libraries have a `ConnectionError` of their own."""
 
 NO_REFUSAL = "NoRefusal"
-"""The name of the unknown verdict that replaces a failure after a caught refusal."""
+"""The name of the unknown verdict that replaces a failure after a refusal."""
 
 REFUSAL_MARK = "_killpoint_refusal"
-"""The attribute that marks the exception of a refusal."""
+"""The attribute that marks the exception of a refusal.  It holds the handling, the call and its line."""
 
 UNREACHABLE = (errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EHOSTDOWN, errno.ENETDOWN, errno.ENOTCONN)
 """Connection errors for which Python has no subclass of `OSError`."""

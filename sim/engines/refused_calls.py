@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import sys
-from typing import TypeVar
+from typing import NoReturn, TypeVar
 
 from ..base.frames import locate_own_code
 from ..recording.outcomes import Handling
 from . import driving as running
 
-__all__ = ["note_refusal"]
+__all__ = ["note_refusal", "refuse_blocking"]
 
 _Error = TypeVar("_Error", bound=Exception)
 
@@ -20,3 +20,9 @@ def note_refusal(error: _Error, call: str) -> _Error:
     if machine is not None and machine.alive:
         machine.world.errors.count_refusal(Handling.REFUSED, call, locate_own_code(sys._getframe(1)), error)
     return error
+
+
+def refuse_blocking(call: str) -> NoReturn:
+    """Refuse a call that waits in trio's event loop.  On a real machine it would stall only its own process."""
+    advice = "run it in trio.to_thread.run_sync, or run the program with killpoint.app(..., process=True)"
+    raise note_refusal(RuntimeError(f"{call} in trio's event loop would block the whole simulation: {advice}"), call)

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, TypeAlias
 from trio.lowlevel import checkpoint
 
 from ..engines import driving as running
+from ..engines.refused_calls import refuse_blocking
 from ..threaded import blocking as threads
 from .errors import raise_errno
 from .tcp import would_block
@@ -261,7 +262,7 @@ class Description:
         """
         thread = threads.current()
         if thread is None:
-            raise RuntimeError("this socket call would block the whole simulation: use trio, or run it in trio.to_thread.run_sync")
+            refuse_blocking("waiting for a socket")
         seconds = deadline.remaining(self.machine.clock.monotonic())
         if seconds != 0.0:
             thread.wait_until(ready, (self.waiting,), seconds)

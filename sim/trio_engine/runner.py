@@ -18,6 +18,8 @@ from trio._core._instrumentation import Instruments
 from trio._core._ki import KIManager
 from trio._core._run import Runner, Task
 
+from ..engines.refused_calls import note_refusal
+
 __all__ = ["FewInstruments", "HostGenerators", "HostRunner", "IdleTasks", "NoIO", "NoKI", "ParkedWakeup"]
 
 _ENTRY_QUEUE = "<TrioToken.run_sync_soon task>"
@@ -45,7 +47,8 @@ class NoIO:
         return wait if wait is not None else self._none(f"waiting for {what!r}")
 
     def _none(self, name: str) -> Callable[[str], Awaitable[None]]:
-        raise RuntimeError(f"{name}: a simulated host has no real descriptors; it has sockets of trio, host.send, host.receive, host.disk")
+        advice = "use sockets of trio, or run the program with killpoint.app(..., process=True)"
+        raise note_refusal(RuntimeError(f"{name}: a simulated host has no real descriptors; {advice}"), "waiting for a descriptor")
 
     def __getattr__(self, name: str) -> object:
         """Reject every other operation of an I/O manager."""

@@ -40,11 +40,8 @@ def listen(_host):
 
 
 def run_with_silent_peer(program, seconds=PATIENCE + 1):
-    class Peers(Scenario):
-        hosts = {"caller": program, "answering": listen, "silent": listen}
-        preemption = False
-
-    with Cluster(Peers) as cluster:
+    hosts = {"caller": program, "answering": listen, "silent": listen}
+    with Cluster(type("Peers", (Scenario,), {"hosts": hosts, "preemption": False})) as cluster:
         cluster.advance(SILENT_FROM)
         cluster.inject(faults.Partition(target="silent", duration=seconds))
         cluster.advance(seconds)

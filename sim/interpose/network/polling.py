@@ -15,7 +15,7 @@ from operator import index
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
 from ...engines.patches import Patch, for_hosts, patch_each
-from ...engines.refused_calls import note_refusal
+from ...engines.refused_calls import note_refusal, refuse_blocking
 from ...kernel.description import Deadline, Description, Hold
 from ...kernel.errors import INT_MAX, check_int, check_seconds, raise_errno, refuse
 from ...threaded import blocking as threads
@@ -92,7 +92,7 @@ def _wait_for(machine: Machine, watched: list[Description], look: Callable[[], _
     if thread is not None:
         thread.wait_until(lambda: bool(look()), [description.waiting for description in watched], seconds)
     elif seconds is None:
-        raise RuntimeError("polling without a time-out would block the whole simulation: use trio, or run it in trio.to_thread.run_sync")
+        refuse_blocking("polling without a time-out")
     else:
         machine.clock.block(seconds)
     return look()

@@ -20,6 +20,7 @@ import trio
 from trio.lowlevel import checkpoint
 
 from ...engines.patches import Patch, Real, for_hosts, for_hosts_class, for_hosts_with_real
+from ...engines.refused_calls import refuse_blocking
 from ...threaded import blocking as threads
 from ...threaded.context import for_threads, here
 from ...threaded.locks import LOCK_METHODS, RLOCK_METHODS
@@ -85,6 +86,8 @@ class HostLock:
         thread = threads.current()
         if not isinstance(thread, threads.HostThread):
             if seconds == float("inf"):
+                if self._machine.world.finalizers.threads:  # on a real machine, one of them might release the lock
+                    refuse_blocking("waiting for a lock")
                 what = f"the event loop of {self._machine.name} waits without a time-out for a lock that is taken"
                 raise RuntimeError(f"{what}, which would deadlock: wait in trio.to_thread.run_sync, or use trio's own locks")
             self._machine.clock.block(seconds)

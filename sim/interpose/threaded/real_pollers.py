@@ -32,6 +32,8 @@ def _stop(thread: SimThread) -> None:
     advice = f'run the program with killpoint.app(..., reload=["{packages[0]}"])' if packages else "create it in the host's program"
     message = f"this event loop or selector was created outside the simulation, such as at import, so it would wait for real; {advice}"
     machine = machine_of(thread.engine)
+    if machine.alive:
+        machine.world.errors.note_fatal_refusal(machine, message, where)
     machine.world.crash_now(machine, "EscapeError", message, where, [*map(str.rstrip, summary.format()), f"EscapeError: {message}"])
     stop_if_halted()
     raise RuntimeError(message)  # cleanup code of a dead host

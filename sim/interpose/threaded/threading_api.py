@@ -15,6 +15,7 @@ from queue import SimpleQueue
 from typing import Any
 
 from ...engines.patches import Patch, patch_each
+from ...engines.refused_calls import note_refusal
 from ...threaded.context import for_threads, here
 from ...threaded.thread import SimThread
 from ...threaded.timeouts import check_timeout
@@ -110,8 +111,10 @@ def _start_raw(thread: SimThread, function: Callable[..., object], args: tuple[A
 def _join(thread: SimThread, public: Any, timeout: float | None = None) -> None:
     other: SimThread | None = getattr(public, "_simulated", None)
     if other is None:
-        real = public._started.is_set()
-        raise RuntimeError("a simulated host cannot join a real thread" if real else "cannot join thread before it is started")
+        if public._started.is_set():
+            message = "a simulated host cannot join a real thread; start the thread in the host's program"
+            raise note_refusal(RuntimeError(message), "threading.Thread.join")
+        raise RuntimeError("cannot join thread before it is started")
     if other is thread:
         raise RuntimeError("cannot join current thread")
     if timeout is not None and not other.done:

@@ -2,9 +2,12 @@
 
 import contextlib
 import os
+import select
 import socket
 import subprocess
 import sys
+import threading
+import time
 
 import pytest
 
@@ -55,9 +58,51 @@ def test_an_error_that_a_real_kernel_may_give_casts_no_doubt():
     assert Session(failing_after(lambda: os.openpty())).finish().status == "invalid"  # noqa: PLW0108
 
 
-def test_a_refusal_that_ends_the_program_is_its_crash():
-    record = Session(type("Forks", (Scenario,), {"hosts": {"a": lambda host: os.fork()}})).finish()
-    assert "it has no other processes" in str(record.failure)
+def accept():
+    with socket.create_server(("", 7000)) as server:
+        server.accept()
+
+
+def wrap_refusal():
+    try:
+        os.openpty()
+    except OSError as error:
+        raise ValueError("no terminal") from error
+
+
+def wait_for_thread():
+    done = threading.Event()
+    threading.Thread(target=lambda: (time.sleep(1), done.set()), daemon=True).start()
+    done.wait()
+
+
+def calling_under_trio(call, **members):
+    async def main(_host):
+        call()
+
+    return type("Calls", (Scenario,), {"hosts": {"a": main}, **members})
+
+
+@pytest.mark.parametrize(
+    ("call", "remedy"),
+    [
+        (CALLS["os.fork"], "process=True"),
+        (CALLS["os.putenv"], "--escapes warn"),
+        (accept, "trio.to_thread.run_sync"),
+        (lambda: select.select([], [], []), "process=True"),
+        (wait_for_thread, "process=True"),
+        (wrap_refusal, "use os.pipe"),
+    ],
+)
+def test_a_refusal_that_ends_the_program_is_unknown_and_gives_the_remedy(call, remedy):
+    (verdict,) = Session(calling_under_trio(call, tolerated_refusals=["os.fork"])).finish().verdicts
+    assert (verdict.name, verdict.status) == ("NoRefusal", "unknown")
+    assert remedy in verdict.reason
+    assert "test_caught_refusals.py:" in verdict.reason
+
+
+def test_a_wait_that_no_thread_could_end_is_the_crash_of_the_program():
+    assert Session(calling_under_trio(lambda: threading.Event().wait())).finish().status == "invalid"
 
 
 def test_such_a_failure_does_not_pass_in_a_test():
