@@ -10,6 +10,7 @@ from importlib import import_module
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from ..campaign.batch import Batch
 from ..campaign.executors import Pool, PoolError
 from ..support.workers import POLL, Worker
 from .jobs import Job, Run
@@ -24,6 +25,7 @@ class ClusterRunner:
 
     pool: Pool
     stop: Callable[[], bool]
+    on_load: Callable[[Batch], None] = lambda _batch: None
 
     def run(self, tasks: Iterable[Task], on_run: Callable[[Run], None]) -> None:
         """Run the tasks to their ends, and pass each run to `on_run`.
@@ -60,6 +62,7 @@ class ClusterRunner:
         # An edit applies only to a file with the expected text, so a worker with other code would silently keep the safeguard.
         if ending.loaded is not None and self.pool.check is not None:
             self.pool.check(ending.loaded)
+            self.on_load(ending.loaded)
         return ending
 
 

@@ -111,7 +111,7 @@ class Job:
     is_serial: bool = False
 
     def execute(self, edits_path: Path, parent: Connection) -> None:
-        """Send a `Run` for each run, and then None.  An empty `Batch` before and after the runs identifies the code.
+        """Send a `Run` for each run, and then None.  An empty `Batch` identifies the code, and follows again when more is loaded.
 
         Raises:
             AuthorError: The scenario cannot run with this code.
@@ -123,20 +123,29 @@ class Job:
         campaign, loaded = self.campaign, LoadedSources()
         scenario = with_persistence(with_faults(find_scenario(campaign.scenario), campaign.faults), campaign.persistence)
         code = scenario.mutant(campaign.mutant).code_digest()
-        parent.send(Batch(0, sources=loaded.update(), code=code))
+        known = loaded.update()
+        parent.send(Batch(0, sources=known, code=code))
+
+        def report(each: Run | None) -> None:
+            nonlocal known
+            sources = loaded.update()
+            if sources != known:  # before the run, which the parent keeps even if it is then interrupted
+                known = sources
+                parent.send(Batch(0, sources=sources, code=code))
+            parent.send(each)
+
         timer = CheckTimer(lambda _line: None, limit=check_time_limit(campaign.judging))
         try:
             with monitor_checks(timer), sample_main_thread(timer.enforce_limit, lambda *_: None):
                 for each in self._replay(scenario):
-                    parent.send(each)
+                    report(each)
                     if self.is_decisive(each):
                         break
                 else:
-                    self._search(scenario, parent)
+                    self._search(scenario, report)
         except ScenarioError as error:
             raise AuthorError(str(error)) from error  # its message then reaches the parent in full
-        parent.send(Batch(0, sources=loaded.update(), code=code))
-        parent.send(None)
+        report(None)
 
     def is_decisive(self, each: Run) -> bool:
         """Return True if a run has a failure or a new doubt."""
@@ -152,7 +161,7 @@ class Job:
             record = run_serially(schedule, scenario) if self.is_serial else run(schedule, scenario)
             yield _summarize(earlier.number, record, scenario, None)
 
-    def _search(self, scenario: type[Scenario], parent: Connection) -> None:
+    def _search(self, scenario: type[Scenario], report: Callable[[Run], None]) -> None:
         if not self.numbers:
             return
         campaign, is_over, is_decided = self.campaign, self.limit.start(), False
@@ -162,7 +171,7 @@ class Job:
             nonlocal is_decided
             each = _summarize(number, record, scenario, deepcopy(empty))
             is_decided = self.is_decisive(each)
-            parent.send(each)
+            report(each)
 
         for numbers in self.numbers:
             search(

@@ -12,7 +12,9 @@ from ...properties._support.atomic_write import write_atomically
 from ...report.formatting import clean
 from ...report.json_text import encode_json
 from ...report.safeguards import Report, Result
+from ..campaign.batch import Batch
 from ..campaign.results import ResultsError
+from ..support.sources import LocalSources, ModuleSource
 from .jobs import Run
 
 __all__ = ["Progress"]
@@ -32,6 +34,7 @@ class Progress(msgspec.Struct):
         is_searched: Whether that search is complete.
         results: The result of each removal, by the position of its safeguard.
         notes: The notes on that search.
+        sources: The modules and files that the runs have loaded.
     """
 
     format: str
@@ -42,6 +45,7 @@ class Progress(msgspec.Struct):
     is_searched: bool = False
     results: dict[int, Result] = {}
     notes: list[str] = []
+    sources: dict[str, ModuleSource] = {}
 
     @classmethod
     def load(cls, path: Path, options: str, code: str, *, may_discard: bool) -> Self:
@@ -75,9 +79,15 @@ class Progress(msgspec.Struct):
             return self
         if stored.code != self.code:
             raise ResultsError(f"{path} has results of other code, since the program or Killpoint has changed: name another file")
+        if (changed := LocalSources().first_difference(stored.sources)) is not None:
+            raise ResultsError(f"{path} has results of other code, since {clean(changed, 300)} has changed: name another file")
         if stored.options != self.options:
             raise ResultsError(f"{path} has results of another scenario or other options: name another file")
         return stored
+
+    def add_sources(self, batch: Batch) -> None:
+        """Record the code of a job.  The first digest of each file stays, so that an edit during the command outdates the results."""
+        self.sources = batch.sources | self.sources
 
     def save(self, path: Path) -> None:
         """Write the file atomically.

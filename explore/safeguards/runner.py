@@ -48,6 +48,7 @@ class Runner:
     folder: Path
     stop: Callable[[], bool]
     spawn: Callable[..., Worker] = Worker.spawn
+    on_load: Callable[[Batch], None] = lambda _batch: None
 
     def run(self, tasks: Iterable[Task], on_run: Callable[[Run], None] = lambda _run: None) -> None:
         """Run the tasks to their ends, and pass each run to `on_run`.  An exception of a task ends all others."""
@@ -102,6 +103,7 @@ class Runner:
         state.heard_at = time.monotonic()
         if isinstance(each, Batch):
             state.ending.loaded = each
+            self.on_load(each)
         else:
             state.ending.runs.append(each)
             on_run(each)

@@ -107,10 +107,10 @@ class Study:
             return stop() or self._failed is not None
 
         if isinstance(workers, Pool):
-            runner: Runner | ClusterRunner = ClusterRunner(workers, is_over)
+            runner: Runner | ClusterRunner = ClusterRunner(workers, is_over, progress.add_sources)
             jobs = workers.size
         else:
-            runner = Runner(workers, self.folder, is_over)
+            runner = Runner(workers, self.folder, is_over, on_load=progress.add_sources)
             jobs = workers
 
         def keep(each: Run) -> None:
