@@ -39,8 +39,10 @@ _NOTE = "inputs"
 """The key of the note in a schedule file.  It is stored, and cannot change."""
 _CODE = "passes-unchanged"
 _TOOLS = frozenset({"rich", "pygments", "markdown_it", "mdurl", "networkx", "idna", "iniconfig", "packaging", "_distutils_hack", "py"})
-_TOOLS |= {"greenlet", "jinja2", "markupsafe", "zstandard", "rfc8785"}
+_TOOLS |= {"cryptography", "_cffi_backend", "greenlet", "jinja2", "markupsafe", "zstandard", "rfc8785"}
 """The packages that Killpoint and pytest load for themselves.  They are code only if the program imports them."""
+_RUNNERS = frozenset({"killpoint", "trio", "pytest", "hypothesis"})
+"""The packages that are never the program's code."""
 _BOOKKEEPING = re.compile(r"_|(OLD)?PWD|SHLVL|PYTEST_.*|COLUMNS|LINES")
 _LISTED = 12
 
@@ -49,6 +51,7 @@ class _Inputs(msgspec.Struct):
     """The note.  `files` and `packages` have the digests of the code, and the later fields have the circumstances."""
 
     scenario: str
+    mutant: str | None
     files: dict[str, str]
     packages: dict[str, str]
     tools: dict[str, str]
@@ -67,15 +70,17 @@ def note_inputs(record: Record, scenario: type[Scenario]) -> dict[str, str]:
         modules = [path for path in map(Path, files) if path.suffix == ".py" and path.is_file()]
         if any(path.stat().st_ctime > OPENED.loaded_at for path in modules):
             return {}
-        tools = _TOOLS - _list_imported(modules)
+        imported = _list_imported(modules) - _RUNNERS
         roots = list_roots()
     except OSError:  # a file has gone, and the failure must be saved all the same
         return {}
     tops = {re.split("[/.]", strip_site_packages(path))[0] for path in paths if is_installed(path)}
     installed = sorted(filter(str.isidentifier, tops))
-    packages = {name: _digest_package(name) for name in installed if is_library(name) and name not in tools}
+    used = imported | (set(filter(is_library, installed)) - _TOOLS)
+    packages = {name: _digest_package(name) for name in installed if name in used}
     inputs = _Inputs(
         scenario=scenario.label(),
+        mutant=record.schedule.mutant,
         files={name_file(path, roots): digest_file(Path(path)) for path in files},
         packages={name: digest for name, digest in packages.items() if digest},
         tools={name: _find_version(name) for name in installed if name not in packages and name not in codec.versions()},
@@ -109,7 +114,7 @@ def list_replay_doubts(filed: codec.Filed, record: Record, scenario: type[Scenar
         return []
     if _CODE in list_waived(scenario.waive):
         return []
-    if then.scenario != scenario.label() or record.schedule.mutant != filed.schedule.mutant:
+    if then.scenario != scenario.label() or then.mutant != record.schedule.mutant:
         return []
     if filed.code != scenario.mutant(filed.schedule.mutant).code_digest() or list_changed_inputs(filed):
         return []

@@ -105,13 +105,15 @@ class LocalSources:
         """Return the name of the first of `sources` that differs here, with its file, or None if all are equal.
 
         An installed package that is missing here is not a difference: Killpoint and other libraries load optional ones where they exist.
+        Nor is a missing file outside the project, which may have been temporary.
         """
         for name, theirs in sources.items():
             if name not in self._sources:
                 path = _locate(name) or theirs.path
                 self._sources[name] = ModuleSource(path, digest_file(Path(path)))
             ours = self._sources[name]
-            if ours.digest != theirs.digest and (ours.digest or not is_installed(theirs.path)):
+            may_lack = is_installed(theirs.path) or name.startswith(f"{_FILE}/")
+            if ours.digest != theirs.digest and (ours.digest or not may_lack):
                 is_module = name != KILLPOINT and not name.startswith(_FILE)
                 return f"the module {name} ({ours.path})" if is_module else name
         return None

@@ -33,7 +33,7 @@ from ..scenario import Scenario
 from ..scenario.validation import first_scenario_problem
 from ..servers import ServerProgram
 from .identity import digest_value
-from .inputs import list_inputs
+from .inputs import list_inputs, list_module_files
 from .learning import prepare_hosts
 
 __all__ = ["MeasurementCache"]
@@ -134,6 +134,8 @@ class MeasurementCache:
                 yield from program.command.list_dependencies(notes)
         for folder in sys.path:  # a new name may be a module, or another version of a package
             yield str(Path(folder).absolute()), True
+        for _, file in list_module_files():  # even another test's module may patch the program
+            yield file, False
         for kind in self._list_scenarios():
             for path in list_inputs(kind):
                 yield path, False

@@ -57,7 +57,7 @@ def make_project(folder: Path, kind: str) -> Path:
 
 
 def execute(folder: Path, command: str, **variables: str) -> subprocess.CompletedProcess[str]:
-    env = os.environ | {"PYTHONPATH": str(folder / "site-packages"), "KILLPOINT_SHRINKING": "2"} | variables
+    env = os.environ | {"PYTHONPATH": "site-packages", "KILLPOINT_SHRINKING": "2"} | variables
     return subprocess.run(
         [sys.executable, "-m", *command.split()], cwd=folder, env=env, capture_output=True, text=True, timeout=200, check=False
     )
@@ -75,7 +75,7 @@ def test_a_pass_is_doubted_in_another_checkout_unless_a_file_has_the_fix(tmp_pat
     (folder / "notes.txt").write_text("no run reads this")
     (doubt,) = json.loads(execute(folder, replay, SHOP_MODE=SECRET).stdout)["doubts"]
     assert doubt["code"] == "passes-unchanged"
-    assert doubt["message"].endswith("Differences: environment variables (SHOP_MODE, PYTHONPATH, SHOP_TOKEN).")
+    assert doubt["message"].endswith("Differences: environment variables (SHOP_MODE, SHOP_TOKEN).")
     for name, text in FIXABLE.items():
         if (kind, name) == ("function", "limit.txt"):
             continue
@@ -103,6 +103,30 @@ def test_pytest_doubts_a_pass_unless_a_file_that_was_read_at_collection_has_the_
     assert execute(tmp_path, strict, SHOP_MODE="1").returncode == 1
     (tmp_path / "early.txt").write_text("good")
     assert "1 passed" in execute(tmp_path, strict).stdout
+
+
+def test_a_strict_search_does_not_count_such_a_pass_as_a_fix(tmp_path):
+    make_project(tmp_path, "function")
+    assert execute(tmp_path, SEARCH).returncode == 1
+    (saved,) = tmp_path.glob(".killpoint/One-*.json")
+    document = json.loads(saved.read_text())
+    document["made_by"]["python"] = "3.0.1"
+    saved.write_text(json.dumps(document))
+    (tmp_path / "brief.py").write_text("from killpoint.cli import explore, main\nexplore.MINUTE = 0.1\nraise SystemExit(main())")
+    ended = execute(tmp_path, "brief explore shop.py:One --jobs 1 --strict --json", SHOP_MODE="1", PYTHONHASHSEED="0")
+    doubts = {each["code"]: each["message"] for each in json.loads(ended.stdout)["doubts"]}
+    assert "python 3.0.1 then" in doubts["passes-unchanged"]
+
+
+def test_safeguards_keeps_its_results_until_a_late_import_changes(tmp_path):
+    make_project(tmp_path, "function")
+    (tmp_path / "job.py").write_text(JOB.replace("node(host):", "node(host):\n    await host.disk.fsync_directory()"))
+    (tmp_path / "early.txt").write_text("good")
+    command = "killpoint safeguards shop.py:One --files job.py --examples 1 --jobs 1 --results kept.json"
+    for _ in range(2):
+        assert "other code" not in execute(tmp_path, command).stderr
+    (tmp_path / "late.py").write_text("VALUE = 'other'")
+    assert "since the module late" in execute(tmp_path, command).stderr
 
 
 @pytest.mark.parametrize("kind", ["function", "process"])
