@@ -51,7 +51,7 @@ STATUS_PHRASES = {Status.VALID: "holds", Status.INVALID: "fails", Status.UNKNOWN
 """The verb phrase that follows a property's name in the text of a verdict."""
 
 
-_Category = Literal["crash", "no-progress", "in-flight", "lost", "other"]
+_Category = Literal["crash", "no-progress", "in-flight", "lost", "stall", "other"]
 
 
 class Evidence(msgspec.Struct, frozen=True):
@@ -67,7 +67,8 @@ class Evidence(msgspec.Struct, frozen=True):
         items: The values that are lost, repeated or wrong, which the story follows through variables, messages and files.  Without
             them, it follows the arguments and results of `operations`.
         category: Chooses the explanations in a report: `crash` for an exception, `no-progress` for a call that keeps failing,
-            `in-flight` for calls that never end, `lost` for missing `items`, or `other`.  A kind with one of these names is its own category.
+            `in-flight` for calls that never end, `lost` for missing `items`, `stall` for a missed deadline of recovery or service, or
+            `other`.  A kind with one of these names is its own category.
 
     Raises:
         ValueError: The category is unknown.

@@ -111,6 +111,7 @@ class Machine:
             "__dict__",
             "__weakref__",
             "armed",
+            "asked_at",
             "bound",
             "cancellations",
             "clock",
@@ -185,6 +186,8 @@ class Machine:
         self.deliveries = 0
         self.heard_at = -inf
         """The virtual time at which data from another host last arrived."""
+        self.asked_at = -inf
+        """The virtual time at which it last sent a request, or data on a connection that it kept open."""
         self.slices = 0
         self.disk_begun = 0
         self.disk_operations = 0

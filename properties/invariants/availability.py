@@ -79,7 +79,7 @@ class _AvailabilityMonitor:
         if finding is None:
             return Verdict(self._name, Status.VALID, "this run kept no fault")
         if finding.service == Service.STALLED:
-            evidence = Evidence("unavailable", finding.output, finding.operations, finding.events, finding.hosts)
+            evidence = Evidence("unavailable", finding.output, finding.operations, finding.events, finding.hosts, category="stall")
             return Verdict(self._name, Status.INVALID, finding.message, evidence)
         status = Status.UNKNOWN if finding.service == Service.UNDECIDED else Status.VALID
         return Verdict(self._name, status, finding.message)

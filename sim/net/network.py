@@ -14,17 +14,18 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from errno import errorcode
 from heapq import heappush
+from math import inf
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 from weakref import proxy
 
 from ...properties.history import Value
 from ..kernel.localhost import Localhost
-from ..kernel.segment import DATAGRAM, UNREACHABLE, Segment
+from ..kernel.segment import DATA, DATAGRAM, FIN, UNREACHABLE, Segment
 from ..kernel.stack import LOOPBACK
 from ..machine import Delivery, MachineWorld, UnknownHost
 from ..noise import LATENCY, LEAST_REORDERING, keyed_integer
 from ..recording.digest import Tag
-from ..recording.payload import SEGMENT, encode
+from ..recording.payload import REQUEST, SEGMENT, encode
 from ..recording.trace import TRACED_BYTES, ServerSegment, TracedEnding, TracedSegment
 from . import broadcasts
 from .corruption import corrupt_value
@@ -194,6 +195,8 @@ class Network:
         log.index = index = log.index + 1
         world.note((Tag.SEND, now, machine.index, target.index, machine.sends, form, payload))
         message = Delivery(machine.name, to, body, form, request, index, now)
+        if form == REQUEST:
+            machine.asked_at = now
         if log.trace is not None:
             log.traced(index, "send", machine.name, None, {"to": to, "body": body, "boundary": machine.sends})
         if self._cuts or self._troubles or not world.noise.quiet:
@@ -209,6 +212,10 @@ class Network:
         log.index = index = log.index + 1
         world.note((Tag.SEND, world.now, machine.index, target.index, machine.sends, SEGMENT, segment.recorded()))
         message = Delivery(machine.name, target.name, segment, SEGMENT, 0, index, world.now)
+        if segment.kind == DATA:
+            machine.asked_at = world.now
+        elif segment.kind == FIN and machine.asked_at == world.now:  # a goodbye, such as that of TLS, needs no reply
+            machine.asked_at = -inf
         if log.trace is not None:
             log.traced(index, "send", machine.name, None, {"to": target.name, **self._describe_segment(message), "boundary": machine.sends})
         if machine is target:

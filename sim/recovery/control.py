@@ -1,4 +1,4 @@
-"""The control run, which shows the calls that go unanswered without any fault.  Those are excused.
+"""The control run, which shows the calls that go unanswered without any fault.  Those are excused, if `slow_round.py` agrees.
 
 It repeats only the calls that succeeded, because a write that a fault has prevented must not make a key readable there.  But a call with an
 unknown outcome may have taken effect, and overlapping calls may have done so in another order.  So the control run then makes those calls
@@ -7,7 +7,8 @@ too, and looks again.  That shows whether an operation removes a key, whatever i
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+import re
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from math import inf
 
@@ -19,15 +20,24 @@ from ..scenario.nested_values import list_leaves
 from ..schedule import Action, Call, Inject, Noise, Schedule
 from .caller import Caller, Probe, Result
 from .probes import Probes
-from .read_back import read_key
 from .rounds import Round, Rounds, Subject
 
-__all__ = ["Excuses", "call_control_rounds", "call_suspects", "list_due_keys", "list_thefts", "make_control"]
+__all__ = [
+    "CONFIRMATIONS",
+    "Excuses",
+    "call_control_rounds",
+    "call_suspects",
+    "list_changes",
+    "list_due_keys",
+    "list_thefts",
+    "list_unknown",
+    "make_control",
+]
 
 _MOST_SUSPECTS, _MOST_CHANGES = 20, 100
 """The calls or keys that are checked after each uncertain call, and the number of those calls."""
 
-_CONFIRMATIONS = 16
+CONFIRMATIONS = 16
 """The further answers that show that a call never fails by chance."""
 
 
@@ -41,6 +51,7 @@ class Excuses:
         recovered: The calls that got one in the faulty run, in any round.
         examined: The calls that were repeated after each uncertain call.
         refused: The calls that were refused, and the operations that never succeeded in some long round.
+        errors: The operations and their errors, without numbers and ids.
         is_dead: Whether no host reported success in some long round.
     """
 
@@ -49,6 +60,7 @@ class Excuses:
     recovered: set[tuple[str, str]] = field(default_factory=set)
     examined: set[tuple[str, str]] = field(default_factory=set)
     refused: set[Subject] = field(default_factory=set)
+    errors: set[tuple[str, str]] = field(default_factory=set)
     is_dead: bool = False
 
     def add(self, control: Round, *, is_long: bool) -> None:
@@ -59,6 +71,7 @@ class Excuses:
             (self.answered if result.is_answered else self.unanswered).add(result.probe.identity)
             if result.outcome is not OK:
                 self.refused.add(result.probe.identity)
+                self.errors.add(_generalize_error(result))
         if is_long:
             self.refused |= {result.probe.operation for result in control.results} - control.succeeded
             self.is_dead = self.is_dead or control.is_dead
@@ -75,6 +88,35 @@ class Excuses:
     def is_whole(self, faulty: Round) -> bool:
         """Return True if a round of the faulty run lacks only excused answers."""
         return faulty.is_complete and not self.list_unexcused(faulty)
+
+    def list_contested(self, faulty: Round, probes: Probes, stuck: Sequence[Result]) -> list[Probe]:
+        """Return the failed calls of a round whose excuse may come from the probes themselves.  Calls that have worked come first."""
+        worked = self.answered | {probes.copy(call).identity for call in probes.calls if call.ok}
+        answered = {result.probe.identity for result in faulty.results if result.is_answered}
+        failed = [result for result in faulty.results if result.probe.identity not in answered]
+        failed += [result for result in faulty.results if result.outcome is not OK] if faulty.is_dead else stuck
+        unsteady = {name for name, _ in worked & self.unanswered}
+        contested: dict[Subject, Probe] = {}
+        for result in failed:
+            probe = result.probe
+            if probe.identity in worked or probe.operation in unsteady or not self.has_error(result):
+                contested.setdefault(probe.identity, probe)
+        return sorted(contested.values(), key=lambda probe: probe.identity not in worked)
+
+    def find_mixed(self, faulty: Round) -> Result | None:
+        """Return a call that was answered only without faults, and whose excuse is a different error."""
+        lost = self.answered - self.recovered
+        return next((result for result in faulty.results if result.probe.identity in lost and not self.has_error(result)), None)
+
+    def has_error(self, result: Result) -> bool:
+        """Return True if a control run has a similar error.  This is a guess, so it only chooses experiments and warnings."""
+        return _generalize_error(result) in self.errors
+
+
+def _generalize_error(result: Result) -> tuple[str, str]:
+    """Return the operation and the words of its error that have no digit, or look like an HTTP error's status."""
+    words = re.findall(r"[\w.-]+", result.error)
+    return result.probe.operation, " ".join(word for word in words if re.fullmatch(r"\D+|[45]\d\d", word))
 
 
 def list_thefts(record: Record) -> list[Inject]:
@@ -112,42 +154,50 @@ def call_suspects(control: Caller, probes: Probes, rounds: Rounds, results: Sequ
     suspects = list({result.probe.identity: result.probe for result in results}.values())[:_MOST_SUSPECTS]
     excuses.examined.update(probe.identity for probe in suspects)
     _repeat_unknown(control, probes, without={probe.identity for probe in suspects})
-    excuses.add(rounds.call_each(control, suspects * _CONFIRMATIONS, Round(0.0)), is_long=False)
+    excuses.add(rounds.call_each(control, suspects * CONFIRMATIONS, Round(0.0)), is_long=False)
     yield
-    for change in _list_changes(probes, [value for probe in suspects for value in probe.arguments.values()]):
+    for change in list_changes(probes, [value for probe in suspects for value in probe.arguments.values()]):
         control.call(change)
         excuses.add(rounds.call_each(control, suspects, Round(0.0)), is_long=False)
         yield
 
 
-def list_due_keys(control: Caller, probes: Probes, keys: Sequence[Value]) -> list[Value]:
+def list_due_keys(
+    probes: Probes, keys: Sequence[Value], call: Callable[[Probe], object], is_readable: Callable[[Value], bool]
+) -> list[Value]:
     """Return the first of the keys that stay readable without faults, whatever the uncertain calls did."""
-    due = [key for key in keys if read_key(control, key) is None]
-    if due:
-        _repeat_unknown(control, probes)
-    due = [key for key in due if read_key(control, key) is None][:_MOST_SUSPECTS]
-    for change in _list_changes(probes, due):
-        control.call(change)
-        due = [key for key in due if read_key(control, key) is None]
+    due = [key for key in keys if is_readable(key)]
+    if not due:
+        return []
+    for probe in list_unknown(probes, without=()):
+        call(probe)
+    due = [key for key in due if is_readable(key)][:_MOST_SUSPECTS]
+    for change in list_changes(probes, due):
+        call(change)
+        due = [key for key in due if is_readable(key)]
     return due
 
 
 def _repeat_unknown(control: Caller, probes: Probes, without: Container[Subject] = ()) -> None:
     """Make the calls whose outcome is unknown.  Together they may use up a stock, or evict a key."""
-    for probe in (probes.copy(call) for call in probes.calls if call.pending):
-        if probe.identity not in without:
-            control.call(probe)
+    for probe in list_unknown(probes, without):
+        control.call(probe)
 
 
-def _list_changes(probes: Probes, values: Sequence[Value]) -> list[Probe]:
-    """Return the distinct calls that may have been the last to change the data behind `values`."""
-    if not values:
+def list_unknown(probes: Probes, without: Container[Subject]) -> list[Probe]:
+    """Return the calls whose outcome is unknown."""
+    unknown = [probes.copy(call) for call in probes.calls if call.pending]
+    return [probe for probe in unknown if probe.identity not in without]
+
+
+def list_changes(probes: Probes, values: Sequence[Value], probed: Sequence[Probe] = ()) -> list[Probe]:
+    """Return the distinct calls, of the run or `probed`, that may have been the last to change the data behind `values`."""
+    if not values and not probed:
         return []
     wanted = _name_leaves(values)
     changes = {}
-    for call in _list_uncertain(probes.calls):
-        probe = probes.copy(call)
-        if not takes_keys(probes.operations[call.function]) or wanted & _name_leaves(probe.arguments.values()):
+    for probe in (*map(probes.copy, _list_uncertain(probes.calls)), *probed):
+        if not values or not takes_keys(probes.operations[probe.operation]) or wanted & _name_leaves(probe.arguments.values()):
             changes[probe.identity] = probe
     return list(changes.values())[-_MOST_CHANGES:]
 

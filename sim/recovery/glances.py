@@ -17,16 +17,14 @@ __all__ = ["glance", "is_glance", "is_stall", "limit_wait", "skip_probes", "skip
 _SECONDS = 30.0
 """The virtual seconds after which a glance ends.  They outlast most elections, retries and circuit breakers."""
 
-_STALLS = ("no-recovery", "unreadable-key", "hang", "unavailable")
-"""The kinds of evidence that take a wait for the deadline."""
-
 _is_glance = ContextVar("is_glance", default=False)
 _skips_probes = ContextVar("skips_probes", default=False)
 
 
 def is_stall(record: Record) -> bool:
-    """Return True if the run failed by missing a deadline for recovery or service.  `Compose` gives the kind a prefix."""
-    return record.failure is not None and record.failure.signature[1].endswith(_STALLS)
+    """Return True if the run failed by missing a deadline for recovery or service."""
+    evidence = None if record.failure is None else record.failure.evidence
+    return evidence is not None and evidence.category == "stall"
 
 
 @contextmanager

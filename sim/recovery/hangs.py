@@ -19,19 +19,21 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import NamedTuple
 
-from ...properties.history import FAIL, Event, Incident, Operation, Value
+from ...properties.history import FAIL, OK, Event, Incident, Operation, Value
 from ...properties.verdict import Evidence, Status, Verdict
 from ..record import Doubt, Record, Severity
 from ..schedule import Schedule
 from ..workload.awaited import Awaited
 from ..workload.clients import Overdue
-from .caller import Caller, Result
+from .caller import Caller, Probe, Result
 from .control import Excuses, call_control_rounds, call_suspects, list_due_keys, list_thefts, make_control
 from .glances import is_glance, limit_wait
 from .probes import Probes
-from .read_back import await_keys, list_unreadable
+from .read_back import await_keys, list_unreadable, read_key
 from .rounds import Round, Rounds, list_starts
+from .slow_round import SlowRound
 from .symptoms import Symptoms
+from .traffic import Traffic
 
 __all__ = ["HangCheck", "Terms", "judge_overdue"]
 
@@ -67,7 +69,7 @@ class Terms(NamedTuple):
 
 @dataclass
 class _Stall:
-    """The rounds of a system that has not shown that it works.
+    """The rounds of a system, until it has shown that it works.
 
     Attributes:
         is_provisional: Whether the rounds have stopped early, for the control run.
@@ -97,6 +99,7 @@ class HangCheck:
         self._caller = caller
         self._record = record
         self._terms = terms._replace(deadline=limit_wait(terms.deadline))
+        self._full_deadline = terms.deadline
         self._replay = replay
         self._hosts = tuple(caller.world.system)
         self._work = None if terms.is_owed else _OPTIONAL_WORK
@@ -142,7 +145,9 @@ class HangCheck:
         checks: list[Callable[[], Verdict | Doubt | None]] = []
         if missing:
             checks.append(partial(self._check_keys, missing))
-        if stall is not None:
+        if self._is_settled(stall):
+            checks.append(partial(self._check_traffic, stall))
+        else:
             # A dead system explains its unreadable keys.  In a live one, a lost key explains the unanswered calls.
             checks.insert(len(checks) if stall.is_provisional else 0, partial(self._check_stall, stall))
         if self._thefts:
@@ -162,8 +167,8 @@ class HangCheck:
         self._excuses = Excuses(recovered=self._excuses.recovered, is_dead=True)
         self._excuses.refused.update(each for each in self._rounds.expected if not isinstance(each, str))
 
-    def _probe(self, caller: Caller, events: Sequence[Event], *, may_stop_early: bool) -> _Stall | None:
-        """Call rounds until the deadline.  Return None as soon as the system works."""
+    def _probe(self, caller: Caller, events: Sequence[Event], *, may_stop_early: bool) -> _Stall:
+        """Call rounds until the deadline, or until the system works."""
         world, deadline = caller.world, self._terms.deadline
         began, symptoms, stall = world.now, Symptoms(world, events), _Stall()
         awaited = None
@@ -171,7 +176,7 @@ class HangCheck:
             stall.rounds.append(each)
             self._excuses.recovered.update(result.probe.identity for result in each.results if result.is_answered)
             if self._is_settled(stall):
-                return None
+                return stall
             if may_stop_early and each.has_success and len(stall.rounds) > 1:
                 stall.is_provisional = True
                 return stall
@@ -196,20 +201,124 @@ class HangCheck:
 
     def _check_stall(self, stall: _Stall) -> Verdict | Doubt | None:
         """Compare a stall with the control run."""
+        if self._is_settled(stall) and not self._list_contested(stall):
+            return self._check_traffic(stall)
+        slow = SlowRound(self._probes, self._rounds, stall.rounds, self._full_deadline, self._work)
         with self._replay_without_faults() as control, control.detach():
-            for _ in call_control_rounds(control, self._probes, self._rounds, stall.rounds, self._excuses):
-                if self._is_settled(stall):
-                    return self._doubt_excuse(stall)
+            steps = call_control_rounds(control, self._probes, self._rounds, stall.rounds, self._excuses)
+            revived = self._seek_excuses(stall, slow, control, steps)
             is_compared = not control.world.stopped
-        if suspects := self._list_suspects(stall):
+        if revived is None and (suspects := self._list_suspects(stall)):
             with self._replay_without_faults() as control, control.detach():
-                if any(self._is_settled(stall) for _ in call_suspects(control, self._probes, self._rounds, suspects, self._excuses)):
-                    return None
+                steps = call_suspects(control, self._probes, self._rounds, suspects, self._excuses)
+                revived = self._seek_excuses(stall, slow, control, steps)
+        if revived is not None:
+            result = self._check_revived(stall, slow, revived)
+            if result is not None:
+                return result
+            return self._doubt_excuse(stall, revived) or self._check_traffic(stall)
+        if not stall.is_provisional and any(map(self._excuses.is_whole, stall.rounds)):
+            return self._check_stuck(stall, slow)
         if not stall.is_provisional:
             return self._judge(stall, is_compared=is_compared)
         with self._replay(self._record.schedule, False) as again, again.detach() as events:
             patient = self._probe(again, events, may_stop_early=False)
-        return None if patient is None else self._check_stall(patient)
+        return self._check_stall(patient)
+
+    def _check_stuck(self, stall: _Stall, slow: SlowRound) -> Verdict | Doubt:
+        """Judge a system with a whole round, in which some call never succeeds again.  That is a warning unless an excuse is wrong."""
+        unanswered = {result.probe.identity for result in stall.rounds[-1].results if not result.is_answered}
+        contested = [probe for probe in self._list_contested(stall) if probe.identity in unanswered]
+        if contested:
+            with self._replay_without_faults() as control, control.detach():
+                revived = slow.list_revived(control, contested)
+            result = self._check_revived(stall, slow, revived)
+            if result is not None:
+                return result
+        return _doubt_refusal(self._describe_errors(self._list_stuck(stall))[0], stall.rounds[-1].start)
+
+    def _seek_excuses(self, stall: _Stall, slow: SlowRound, control: Caller, steps: Iterable[None]) -> list[Probe] | None:
+        """Take the steps of a control run until it excuses the stall, or else return None.  Return the calls whose excuse does not last."""
+        if not any(self._is_settled(stall) for _ in steps):
+            return None
+        last = stall.rounds[-1]
+        if self._excuses.find_mixed(last):  # a later step may show the same error as the faulty run
+            for _ in steps:
+                if not self._excuses.find_mixed(last):
+                    break
+        contested = self._list_contested(stall)
+        return slow.list_revived(control, contested) if contested else []
+
+    def _list_contested(self, stall: _Stall) -> list[Probe]:
+        last = stall.rounds[-1]
+        stuck = set(self._rounds.expected).difference(*(each.succeeded for each in stall.rounds))
+        return self._excuses.list_contested(last, self._probes, last.select(stuck))
+
+    def _check_revived(self, stall: _Stall, slow: SlowRound, revived: Sequence[Probe]) -> Verdict | Doubt | None:
+        """Return an invalid verdict if a call fails throughout a slow round, and succeeds throughout the same round without faults."""
+        doubt = None
+        while revived:
+            with self._replay(self._record.schedule, False) as again, again.detach() as events:
+                symptoms = Symptoms(again.world, events)
+                stalled = slow.find_stalled(again, revived)
+                if stalled is None:
+                    break
+                probe, attempts = stalled
+                lines = symptoms.describe()
+                again.restart_clients()
+                blames_clients = again.call(probe)[0].outcome is OK
+            position, failed = revived.index(probe), attempts.results[-1]
+            earlier, revived = revived[:position], revived[position + 1 :]
+            is_refused = any(result.is_answered for result in attempts.results)
+            if is_refused and self._is_judging_theft:
+                continue
+            [error] = self._describe_errors([failed])
+            evidence = self._compare_slowly(slow, earlier, failed)
+            if evidence is Status.VALID:
+                continue
+            if evidence is Status.UNKNOWN:
+                doubt = _doubt_mixed(error)
+            elif blames_clients:
+                doubt = _doubt_clients(error)
+            elif is_refused and (slow.has_success or not stall.rounds[-1].is_dead):
+                doubt = _doubt_refusal(error, self._terms.deadline)
+            else:
+                problem = f"{self._caller.describe(probe)} kept failing for {self._terms.deadline:,.0f} virtual seconds after the faults"
+                calls = [call for call in self._probes.calls if self._probes.copy(call).identity == probe.identity]
+                lines = [error, *failed.describe_reply(), _advise_declaration(failed, None), *lines]
+                doubt = self._doubt_failure(f"{problem} ({error})", is_certain=attempts.is_complete)
+                return doubt or self._fail("no-recovery", problem, lines, calls)
+        return doubt
+
+    def _compare_slowly(self, slow: SlowRound, earlier: Sequence[Probe], failed: Result) -> Status:
+        """Return `invalid` if only the faults explain a stalled call, `valid` if other calls do, and `unknown` for mixed evidence."""
+        with self._replay_without_faults() as control, control.detach():
+            same = slow.call_control(control, earlier, failed.probe)
+        with self._replay_without_faults() as control, control.detach():
+            other = slow.find_other_cause(control, failed.probe)
+        failures = sum(result.outcome is not OK for result in same.results)
+        if other is not None:
+            same.results.append(other)
+        elif same.is_complete and not failures:
+            return Status.INVALID
+        elif 2 * failures < len(same.results):  # rare errors do not explain a call that always fails
+            return Status.UNKNOWN
+        excuses = Excuses()
+        excuses.add(same, is_long=False)
+        return Status.VALID if excuses.has_error(failed) else Status.UNKNOWN
+
+    def _check_traffic(self, stall: _Stall) -> Doubt | None:
+        """Return a warning if the system has recovered only because the rounds left it alone."""
+        traffic = Traffic(self._probes.calls, stall.rounds, self._rounds.expected, self._terms.deadline)
+        if is_glance() or not traffic.late:
+            return None
+        with self._replay(self._record.schedule, False) as again, again.detach():
+            starved = traffic.find_starved(again)
+        if starved is None:
+            return None
+        [error] = self._describe_errors([starved])
+        message = f"After faults, the system recovered only when left alone, and not with a call every {traffic.gap:.3g} s ({error})."
+        return Doubt("stuck-operation", Severity.WARNING, message, "Do not let a refused call restart the timer of a breaker or a lease.")
 
     def _list_suspects(self, stall: _Stall) -> list[Result]:
         """Return the problems of single calls that no control run has examined."""
@@ -224,22 +333,20 @@ class HangCheck:
     def _list_stuck(self, stall: _Stall) -> list[Result]:
         """Return the latest results of the operations and calls that used to succeed, and do so in no round."""
         stuck = set(self._rounds.expected).difference(self._excuses.refused, *(each.succeeded for each in stall.rounds))
-        return [result for result in stall.rounds[-1].results if not stuck.isdisjoint((result.probe.operation, result.probe.identity))]
+        return stall.rounds[-1].select(stuck)
 
-    def _doubt_excuse(self, stall: _Stall) -> Doubt | None:
-        """Return a warning if a system that worked at first is excused only because it stops working without faults too."""
-        if not self._probes.latest_ok or not all(each.is_dead for each in stall.rounds):
-            return None
+    def _doubt_excuse(self, stall: _Stall, revived: Sequence[Probe]) -> Doubt | None:
+        """Return a warning if the system stops working without faults too, or if a call is excused by a different error."""
+        if revived or not self._probes.latest_ok or not all(each.is_dead for each in stall.rounds):
+            self._excuses.recovered.update(probe.identity for probe in revived)  # the slow round has judged them
+            mixed = self._excuses.find_mixed(stall.rounds[-1])
+            return None if mixed is None else _doubt_mixed(self._describe_errors([mixed])[0])
         error = self._describe_errors(Excuses().list_unexcused(stall.rounds[-1]))[0]
         return _doubt_revocation(error) if self._thefts else _doubt_exhaustion(error)
 
     def _judge(self, stall: _Stall, *, is_compared: bool) -> Verdict | Doubt:
         """Return the verdict or the doubt on a stall that the control run does not excuse."""
         excuses, last = self._excuses, stall.rounds[-1]
-        if any(map(excuses.is_whole, stall.rounds)):
-            error = self._describe_errors(self._list_stuck(stall))[0]
-            message = f"A call did not succeed again within {last.start:,.0f} virtual seconds after the faults ({error})."
-            return Doubt("stuck-operation", Severity.WARNING, message, "To fail such a run, make the operation `final` and add Progress().")
         # The report names the call that was unanswered in the most rounds.  Among equals, the run's own calls come first.
         counts: Counter[tuple[str, str]] = Counter()
         for each in stall.rounds:
@@ -263,8 +370,7 @@ class HangCheck:
 
     def _check_keys(self, missing: Sequence[Value]) -> Verdict | Doubt | None:
         """Return an invalid verdict if a key stays unreadable, although it is readable after the same calls without faults."""
-        with self._replay_without_faults() as control, control.detach():
-            due = list_due_keys(control, self._probes, missing)
+        due = self._list_due_keys(missing)
         if not due:
             return None
         deadline = self._terms.deadline
@@ -288,6 +394,16 @@ class HangCheck:
         advice = "the key is readable after the same calls without faults" if still_failed else _advise_deadline(deadline + longer)
         calls = [call for call in self._probes.calls if key in self._probes.copy(call).arguments.values()]
         return self._fail("unreadable-key", problem, [error, *failed.describe_reply(), advice, *lines], calls)
+
+    def _list_due_keys(self, missing: Sequence[Value]) -> list[Value]:
+        """Return the keys that are readable without faults.  The first attempt has no rests, because keys may expire in them."""
+        slow = SlowRound(self._probes, self._rounds, (), self._full_deadline, self._work)
+        with self._replay_without_faults() as control, control.detach():
+            due = list_due_keys(self._probes, missing, control.call, lambda key: read_key(control, key) is None)
+            if due or not slow.revives_key(control, missing):
+                return due
+        with self._replay_without_faults() as control, control.detach():
+            return list_due_keys(self._probes, missing, partial(slow.call_rested, control), partial(slow.is_readable, control))
 
     # -- results ----------------------------------------------------------------------------------
 
@@ -323,7 +439,7 @@ class HangCheck:
         events = [event.index for event in self._record.history if isinstance(event, Incident) and event.kind in ("calm", "restart")]
         if kind == "hang":
             events = [shown[-1].invoked]
-        evidence = Evidence(kind, tuple(lines), tuple(call.id for call in shown), tuple(events[-1:]), self._hosts)
+        evidence = Evidence(kind, tuple(lines), tuple(call.id for call in shown), tuple(events[-1:]), self._hosts, category="stall")
         return Verdict("NoHang", Status.INVALID, reason, evidence)
 
 
@@ -349,6 +465,16 @@ def _advise_declaration(result: Result, tried: float | None) -> str:
     if result.has_reply:
         return f"{longer}the call works without faults; if this reply can be right, let the operation return or raise `Failed`"
     return f"{longer}the call works without faults; if it may block for ever, declare `may_block`"
+
+
+def _doubt_refusal(error: str, seconds: float) -> Doubt:
+    message = f"A call did not succeed again within {seconds:,.0f} virtual seconds after the faults ({error})."
+    return Doubt("stuck-operation", Severity.WARNING, message, "To fail such a run, make the operation `final` and add Progress().")
+
+
+def _doubt_mixed(error: str) -> Doubt:
+    message = f"A call was answered only without faults, but not always, so its recovery is not confirmed ({error})."
+    return Doubt("stuck-operation", Severity.WARNING, message, "Let the operation return or raise `Failed` for the errors that are right.")
 
 
 def _doubt_clients(error: str) -> Doubt:

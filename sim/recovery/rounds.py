@@ -64,6 +64,10 @@ class Round:
         probes = [result.probe for result in self.results if result.outcome is OK]
         return {subject for probe in probes for subject in (probe.operation, probe.identity)}
 
+    def select(self, subjects: set[Subject]) -> list[Result]:
+        """Return the results of these operations and calls."""
+        return [result for result in self.results if not subjects.isdisjoint((result.probe.operation, result.probe.identity))]
+
 
 class Rounds:
     """The probes of one run, which its control run repeats.

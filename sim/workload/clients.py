@@ -25,6 +25,9 @@ from .stuck import describe_call, is_answered
 
 __all__ = ["Clients"]
 
+_ROUNDING = 1e-6
+"""The seconds by which a timeout may seem to come early."""
+
 _ENDED = {outcome: str(outcome) for outcome in Outcome}
 
 _JUST_BEFORE = 1e-4
@@ -270,7 +273,8 @@ class Clients:
                 self.first_success = self.first_success or end
                 self.last_success = end
             return
-        client.has_reply = is_answered(client.machine, invoke.time)
+        is_cut_off = end.outcome is INFO and end.time - invoke.time > self.operations[invoke.function].timeout - _ROUNDING
+        client.has_reply = is_answered(client.machine, invoke.time, may_back_off=not is_cut_off)
         if client.has_reply and end.outcome is FAIL:
             self.refused.add(end.operation)
 

@@ -37,11 +37,14 @@ def describe_waits(machines: Iterable[Machine]) -> list[str]:
     return lines
 
 
-def is_answered(client: Machine, invoked_at: float) -> bool:
+def is_answered(client: Machine, invoked_at: float, *, may_back_off: bool = False) -> bool:
     """Return True if the unsuccessful call that a client ends now has had a reply.
 
-    A call that got a greeting or a handshake, and then waited for most of its time, has had none.
+    A call that ends by itself `may_back_off` for any time after the reply to its last request.  Otherwise a call that has waited for most
+    of its time since the last data has had only a handshake, or a part of its reply.
     """
+    if may_back_off and client.heard_at > max(invoked_at, client.asked_at):
+        return True
     return 2 * (client.heard_at - invoked_at) > client.world.now - invoked_at
 
 

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 
 import pytest
 import trio
-from hypothesis import given, seed, settings
+from hypothesis import example, given, seed, settings
 from hypothesis import strategies as st
 
 from killpoint import Call, Failed, Inject, Scenario, Schedule, Unknown, any_key, faults, operation, unique
@@ -16,6 +16,7 @@ pytestmark = pytest.mark.medium
 
 HARMLESS = ("none", "waits for a lease")
 BUGS = ("silent", "errors", "no leader", "one tenant", "no writes", "loses keys", "too slow", "repeats ids", "diverges")
+GUARDS = ("rate limit", "breaker", "idempotency keys")
 WRITES = ("put", "create_release", "archive", "delete", "set_expiry", "fetch", "x")
 READS = ("get", "lookup", "peek", "obtain")
 
@@ -34,6 +35,26 @@ class System:
     has_idle_operation: bool = False
     has_timer: bool = False
     is_composed: bool = False
+    guard: str = ""
+    back_off: float = 0.0
+
+
+class Guard:
+    """A correct rate limit of ten calls a second, or a breaker that rejects a request for two seconds after three errors."""
+
+    def __init__(self, kind):
+        self.kind = kind
+        self.times = {}
+
+    def admits(self, request, *, is_error):
+        now = trio.current_time()
+        group, most, window = (request, 3, 2) if self.kind == "breaker" else (None, 10, 1)
+        times = self.times[group] = [time for time in self.times.get(group, ()) if time > now - window]
+        if len(times) >= most:
+            return False
+        if self.kind == "rate limit" or (self.kind == "breaker" and is_error):
+            times.append(now)
+        return True
 
 
 def choose_error(bug, age, verb, argument):
@@ -53,12 +74,18 @@ def build(system):
         folder = f"{host.incarnation}" if bug == "loses keys" else "data"
         if bug == "silent":
             await trio.sleep_forever()
-        count = 0
+        count, guard = 0, Guard(system.guard)
         while True:
             message = await host.receive()
             verb, argument = message.body
             error = choose_error(bug, trio.current_time() - began, verb, argument)
-            if error is None and verb == "write":
+            if not guard.admits(message.body, is_error=error is not None):
+                message.reply(("try later", None))
+                continue
+            if error is None and verb == "pay" and await host.disk.exists(f"{folder}-{argument}"):
+                message.reply(("duplicate", None))
+                continue
+            if error is None and verb in ("write", "pay"):
                 await host.disk.write(f"{folder}-{argument}", b"1")
             if error is None and verb == "read" and not await host.disk.exists(f"{folder}-{argument}"):
                 error = system.missing
@@ -74,7 +101,8 @@ def build(system):
     async def ask(client, *request):
         error, result = await client.request(hosts[0], request, timeout=0.5)
         if error:
-            raise Failed if error == "Failed" else Unknown
+            await trio.sleep(system.back_off)
+            raise Failed if error == "Failed" else Unknown(error)
         return result
 
     async def write(self, client, key, value):
@@ -85,6 +113,9 @@ def build(system):
 
     async def generate(self, client, tenant):
         return await ask(client, "generate", tenant)
+
+    async def pay(self, client, order):
+        await ask(client, "pay", order)
 
     async def think(self, client):
         await trio.sleep(0.05)
@@ -97,6 +128,7 @@ def build(system):
         system.write: operation(key=any_key, value=unique)(write),
         system.read: operation(key=any_key)(read),
         "generate": operation(tenant=["ash", "birch"])(generate),
+        "pay": operation(order=["o1", "o2"])(pay) if system.guard == "idempotency keys" else None,
         "think": operation()(think) if system.has_idle_operation else None,
     }
     return type("Generated", (Scenario,), members), hosts
@@ -116,6 +148,8 @@ def check(system, crashes, extra):
         actions.append(Call(time, "c1", getattr(system, verb, verb), arguments))
     if system.has_idle_operation:
         actions.append(Call(len(steps) - 1, "c2", "think"))
+    if system.guard == "idempotency keys":
+        actions.insert(0, Call(0, "c2", "pay", {"order": "o1"}))
     record = run(Schedule("Generated", 0, tuple(actions), budget="unlimited"), scenario)
     return record.status.value, bool(record.doubts)
 
@@ -128,6 +162,8 @@ changes = st.fixed_dictionaries(
     optional={
         "write": st.sampled_from(WRITES),
         "read": st.sampled_from(READS),
+        "guard": st.sampled_from(GUARDS),
+        "back_off": st.sampled_from([0.01, 0.3]),
         "prefix": st.sampled_from(["leader", "db", "client"]),
         **dict.fromkeys(["has_idle_operation", "has_timer", "is_composed"], st.just(True)),
     },
@@ -138,6 +174,8 @@ quick = settings(max_examples=400 if os.environ.get("NIGHTLY") else 30, deadline
 @seed(1)
 @quick
 @given(systems, changes, crash_counts, extras)
+@example(System("loses keys", 2, 1), {"guard": "rate limit", "back_off": 0.01}, 1, [("write", "k3")])
+@example(System("no writes", 2, 1), {"guard": "rate limit", "back_off": 0.01}, 1, [("write", "k3")])
 def test_a_system_fails_exactly_if_it_is_broken_and_owes_recovery(system, change, crashes, extra):
     system = replace(system, **change)
     is_owed = min(crashes, system.size) <= max(system.tolerates, 1)
@@ -153,7 +191,7 @@ def test_a_system_fails_exactly_if_it_is_broken_and_owes_recovery(system, change
 @seed(2)
 @quick
 @given(systems, changes, crash_counts, extras)
-def test_names_idle_work_and_wrappers_change_no_verdict(system, change, crashes, extra):
+def test_names_guards_idle_work_and_wrappers_change_no_verdict(system, change, crashes, extra):
     assert check(replace(system, **change), crashes, extra) == check(system, crashes, extra)
 
 
