@@ -46,7 +46,7 @@ class BatchMonitor:
         revealing: The operations whose results can show a violation.  A search needs one of them to succeed.
     """
 
-    kinds = (Invoke, Complete)
+    kinds: tuple[type[Event], ...] = (Invoke, Complete)
 
     def __init__(
         self,

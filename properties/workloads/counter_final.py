@@ -8,7 +8,7 @@ Maelstrom marks its final reads.  Here a final read is a process's last operatio
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import ClassVar
@@ -18,12 +18,15 @@ from ..models.counter import CHANGES, SIGNS
 from ..verdict import Verdict
 from .counter_bounds import parse_amount, parse_read
 from .findings import Findings, count_noun, describe_completion
-from .workload import Workload
+from .workload import NO_FINAL_READ, Workload
 
 __all__ = ["CounterFinal"]
 
 WIDEST = 1 << 26
-"""The widest range of sums tracked exactly.  In a wider range, every value is accepted."""
+"""The widest range of sums that is kept as a bit set."""
+
+_MOST_SUMS = 1 << 16
+"""The most sums that are listed for a wider range.  With more, a read of an unlisted value within the range is `unknown`."""
 
 
 @dataclass(frozen=True)
@@ -31,7 +34,8 @@ class CounterFinal(Workload):
     """Every final read returns the sum of all changes: `add(n)`, `inc()`, `dec()`, `read() -> n`.
 
     A final read is a process's last operation, if it began after all changes returned.  It must equal `initial` plus the acknowledged
-    changes plus any subset of those with unknown outcome.  Without a final read the verdict is `unknown`.
+    changes plus any subset of those with unknown outcome.  In a run, it must also begin after the faults have ended.
+    The verdict is `unknown` without a final read, or if there are too many possible sums to decide.
 
     Evidence kind: `wrong-sum`.  Cost: O(n), plus one pass over a bit set of the possible sums for each change of unknown outcome.
 
@@ -49,26 +53,46 @@ class CounterFinal(Workload):
     def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
         happened = [one for one in operations if one.outcome is not FAIL]
         changes = [one for one in happened if one.function != "read"]
-        reads = _final_reads(happened, changes)
+        reads = [read for read in _final_reads(happened, changes) if read.invoked > self._recovery_began]
+        if not reads and self._recovery_began >= 0:
+            return self._unknown_verdict(f"{NO_FINAL_READ}; a read with `final=True` must follow the last change")
         if not reads:
             return self._unknown_verdict("no process ended with a read that began after the last change")
         total = self.initial + sum(parse_amount(self.name, one) for one in changes if one.outcome is OK)
         uncertain = [parse_amount(self.name, one) for one in changes if one.pending]
         low = total + sum(min(amount, 0) for amount in uncertain)
         high = total + sum(max(amount, 0) for amount in uncertain)
-        possible = -1  # bit n is set if `low + n` is a possible sum; in a range that is too wide, all bits are
-        if high - low <= WIDEST:
-            possible = 1
-            for amount in uncertain:
-                possible |= possible << abs(amount)
+        is_sum = _build_sum_test([abs(amount) for amount in uncertain])
+        undecided = None
         findings = Findings(self.name, "wrong-sum")
         for read in reads:
             value = parse_read(self.name, read)
-            if not low <= value <= high or not possible >> (value - low) & 1:
+            is_possible = low <= value <= high and is_sum(value - low)
+            if is_possible is None:
+                undecided = read
+            elif not is_possible:
                 findings.record_violation("wrong-sum", partial(_describe_wrong_sum, read, low, high), read)
         if findings:
             return findings.verdict()
+        if undecided is not None:
+            return self._unknown_verdict(f"the changes of unknown outcome have too many sums to check {describe_completion(undecided)}")
         return self._valid_verdict(f"{count_noun(len(reads), 'read')} of the correct sum")
+
+
+def _build_sum_test(amounts: Sequence[int]) -> Callable[[int], bool | None]:
+    """Return a test of whether a subset of `amounts` has a given sum.  The test returns None if it cannot decide."""
+    total = sum(amounts)
+    if total <= WIDEST:
+        bits = 1
+        for amount in amounts:
+            bits |= bits << amount
+        return lambda value: bool(bits >> value & 1)
+    sums = {0}
+    for amount in amounts:
+        if len(sums) > _MOST_SUMS:
+            return lambda value: True if value in sums or total - value in sums else None
+        sums |= {each + amount for each in sums}
+    return lambda value: value in sums
 
 
 def _final_reads(operations: Sequence[Operation], changes: Sequence[Operation]) -> list[Operation]:

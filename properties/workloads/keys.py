@@ -3,20 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from copy import copy
 from dataclasses import dataclass
 
 from msgspec.structs import replace
 
 from ..batch_monitor import BatchMonitor
 from ..consistency import SessionGuarantee
-from ..history import Operation, Value, render
+from ..history import Event, Operation, Value, render
 from ..isolation import Isolation
 from ..linearizability.linearizations import Part
 from ..models.independent import operations_by_key
 from ..models.revealing import READING_TRANSACTIONS
 from ..verdict import Monitor, Status, Verdict
 from .findings import count_noun
-from .workload import Workload
+from .workload import Workload, WorkloadMonitor
 
 __all__ = ["ByKey"]
 
@@ -53,9 +54,16 @@ class ByKey:
         """Return a new monitor that checks the history each time its length doubles."""
         each = self.each
         if isinstance(each, Workload):
-            return BatchMonitor(self, growth=2, for_good=each._is_permanent, revealing=each._find_revealing())
+            return WorkloadMonitor(self, growth=2, for_good=each._is_permanent, revealing=each._find_revealing())
         revealing = READING_TRANSACTIONS if isinstance(each, Isolation) else each._find_revealing()
         return BatchMonitor(self, growth=2, for_good=lambda _verdict: False, revealing=revealing)
+
+    def _learn_recovery(self, history: Iterable[Event]) -> ByKey:
+        """Return a copy whose workload knows when the recovery phase began."""
+        informed = copy(self)
+        if isinstance(self.each, Workload):
+            object.__setattr__(informed, "each", self.each._learn_recovery(history))
+        return informed
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
         """Check each key's operations and return the overall verdict.

@@ -10,7 +10,7 @@ all of them.  Jepsen ignores such dequeues and rejects such drains.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import ClassVar
@@ -19,7 +19,7 @@ from ..history import FAIL, Operation, Value, render
 from ..verdict import Verdict
 from .findings import MAX_DESCRIBED, Findings, count_noun, describe_completion, describe_invocation
 from .shapes import result_elements
-from .workload import Workload
+from .workload import NO_FINAL_READ, Workload
 
 __all__ = ["TotalQueue"]
 
@@ -52,9 +52,11 @@ class TotalQueue(Workload):
         missing = self._unmatched_enqueues(operations, takes)
         pending = [one for one in operations if one.pending and one.function != "enqueue"]
         excuse = "" if not pending else _explain_missing(len(missing), pending)
+        if not excuse and self._lacks_final_read(operations):
+            excuse = NO_FINAL_READ
         if missing and not excuse:
             drained = any(one.function == "drain" or one.result is None for one in takes)
-            drained = drained or any(one.outcome is FAIL and "empty" in (one.error or "").lower() for one in operations)
+            drained = drained or any(map(_found_empty, operations))
             doubt = "" if drained else " (nothing here shows that the queue was ever empty; it is taken to have been drained)"
             for enqueue in missing:
                 findings.record_violation(
@@ -70,6 +72,13 @@ class TotalQueue(Workload):
             return self._valid_verdict("nothing was enqueued, and nothing came out")
         again = f", {count_noun(repeated, 'element')} more than once, which is allowed without exactly_once" if repeated else ""
         return self._valid_verdict(f"every acknowledged element came out{again}")
+
+    def _lacks_final_read(self, operations: Iterable[Operation]) -> bool:
+        # Clients report an empty queue as a failed dequeue, in any words.
+        takes = self._list_recovery_reads(operations)
+        if any(take.function == "dequeue" and take.outcome is FAIL for take in takes):
+            return False
+        return super()._lacks_final_read(takes) and not any(map(_found_empty, takes))
 
     def _check_dequeues(self, operations: Sequence[Operation], takes: Sequence[Operation], findings: Findings) -> int:
         """Record invalid dequeues.  Return the number of duplicated elements if duplicates are allowed."""
@@ -176,6 +185,10 @@ class TotalQueue(Workload):
             return f"element {render(value)} was put in by {describe_completion(enqueue)} and {never}{doubt}"
         times = f"was put in {count_noun(put, 'time')} and came out {count_noun(after, 'time')}"
         return f"from {describe_completion(enqueue)} on element {render(value)} {times}{doubt}"
+
+
+def _found_empty(take: Operation) -> bool:
+    return take.outcome is FAIL and "empty" in (take.error or "").lower()
 
 
 def _explain_missing(missing: int, pending: Sequence[Operation]) -> str:

@@ -26,7 +26,7 @@ from ..verdict import Verdict
 from .findings import Findings, count_noun, describe_completion
 from .losses import ElementLoss, first_without, note_lost
 from .shapes import result_elements
-from .workload import Workload
+from .workload import NO_FINAL_READ, Workload
 
 __all__ = ["SetFinal", "SetFull"]
 
@@ -110,15 +110,16 @@ class SetFinal(Workload):
         reads = [one for one in operations if one.function == "read" and one.ok]
         if not reads:
             return self._unknown_verdict("the set was never read, so its contents are unknown")
-        final = max(reads, key=lambda one: one.completed or 0)
+        final = max(self._list_recovery_reads(reads) or reads, key=lambda one: one.completed or 0)
         assert final.completed is not None
         shown = result_elements(self.name, final)
         there = set(shown)
         findings = Findings(self.name, "lost", "unexpected", "aborted-read", "duplicate")
         adds = _AddIndex(operations)
+        is_unread = self._lacks_final_read(operations)
         late = 0
         for element, add in adds.acknowledged.items():
-            if element in there:
+            if element in there or is_unread:
                 continue
             if (add.completed or 0) > final.invoked:
                 late += 1
@@ -130,6 +131,8 @@ class SetFinal(Workload):
             adds.check_element_was_added(final, element, findings)
         if findings:
             return findings.verdict()
+        if is_unread:
+            return self._unknown_verdict(NO_FINAL_READ)
         besides = f"; {count_noun(late, 'add')} ended only after the final read had begun" if late else ""
         return self._valid_verdict(f"the final read holds all {count_noun(len(adds.acknowledged) - late, 'acknowledged element')}{besides}")
 
@@ -162,6 +165,7 @@ class SetFull(Workload):
         if not reads:
             return self._unknown_verdict("the set was never read, so its contents are unknown")
         adds = _AddIndex(operations)
+        is_unread = self._lacks_final_read(operations)
         shown = self._index_reads(reads, adds, findings)
         unseen = _ElementReads((), NEVER, len(reads) - 1)
         begins = [one.invoked for one in reads]
@@ -176,6 +180,8 @@ class SetFull(Workload):
                 missing = -1  # a read that began before the element was known may miss it
             last = seen[-1] if seen else -1
             if missing > last:
+                if is_unread and not self.linearizable:
+                    continue
                 loss = ElementLoss(element, add, reads, seen, max(first, last + 1))
                 findings.record_violation("lost", loss.describe_lost, *loss.evidence_operations(), items=[loss.element])
             elif last > missing:
@@ -189,6 +195,8 @@ class SetFull(Workload):
                 unread += 1
         if findings:
             return findings.verdict()
+        if is_unread:
+            return self._unknown_verdict(NO_FINAL_READ)
         never = f"{count_noun(unread, 'element')} never read after being known" if unread else ""
         if not stable:
             return self._unknown_verdict(f"no element was read after it was known to be there{f': {never}' if never else ''}")

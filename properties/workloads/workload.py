@@ -8,19 +8,22 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator, Sequence
+from copy import copy
 from dataclasses import dataclass
 from operator import attrgetter
-from typing import ClassVar
+from typing import ClassVar, Self
 
 from .._support.gc_control import gc_disabled
 from ..batch_monitor import BatchMonitor
-from ..history import FAIL, OK, Operation
+from ..history import FAIL, OK, Complete, Event, Incident, Invoke, Operation
 from ..models.revealing import RevealingOperations
 from ..models.user_model import check_outcome_types
 from ..specification import SpecificationError
 from ..verdict import Monitor, Status, Verdict
 
-__all__ = ["Workload", "events"]
+__all__ = ["NO_FINAL_READ", "Workload", "WorkloadMonitor", "events"]
+
+NO_FINAL_READ = "no final read succeeded after faults ended, so the final state is unknown"
 
 
 @dataclass(frozen=True)
@@ -44,6 +47,7 @@ class Workload(ABC):
     revealing: ClassVar[tuple[str, ...]] = ()
     _needs_writes: ClassVar[bool] = True
     _checker_kind = "workload"  # see `registry.Checker.kind`
+    _recovery_began = -1  # the index of that event, if the history has one
 
     @property
     def name(self) -> str:
@@ -52,7 +56,7 @@ class Workload(ABC):
 
     def start(self) -> Monitor:
         """Return a new monitor that checks the history each time its length doubles."""
-        return BatchMonitor(self, growth=2, for_good=self._is_permanent, revealing=self._find_revealing())
+        return WorkloadMonitor(self, growth=2, for_good=self._is_permanent, revealing=self._find_revealing())
 
     def _find_revealing(self) -> RevealingOperations:
         return RevealingOperations(self.revealing, needs_writes=bool(self.revealing) and self._needs_writes)
@@ -93,6 +97,25 @@ class Workload(ABC):
     def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
         """Return the verdict on this workload's operations, which are non-empty and in invocation order."""
 
+    def _learn_recovery(self, history: Iterable[Event]) -> Self:
+        """Return a copy that knows when the recovery phase began.  `judge` cannot take that as an argument, because users override it."""
+        for event in filter(_begins_recovery, history):
+            informed = copy(self)
+            object.__setattr__(informed, "_recovery_began", event.index)
+            return informed
+        return self
+
+    def _lacks_final_read(self, operations: Iterable[Operation]) -> bool:
+        """Return True if the recovery phase tried to read, and never succeeded.  An earlier read may be stale, so it is no substitute."""
+        reads = self._list_recovery_reads(operations)
+        return bool(reads) and not any(read.ok for read in reads)
+
+    def _list_recovery_reads(self, operations: Iterable[Operation]) -> list[Operation]:
+        if self._recovery_began < 0:
+            return []
+        functions = self._find_revealing().functions
+        return [one for one in operations if one.invoked > self._recovery_began and one.function in functions]
+
     def _is_permanent(self, verdict: Verdict) -> bool:
         return verdict.evidence is not None and verdict.evidence.kind in self.lasting
 
@@ -101,6 +124,23 @@ class Workload(ABC):
 
     def _unknown_verdict(self, reason: str) -> Verdict:
         return Verdict(self.name, Status.UNKNOWN, reason)
+
+
+class WorkloadMonitor(BatchMonitor):
+    """A monitor that passes the start of the recovery phase to its workload, or to a `ByKey` around it."""
+
+    kinds = (Incident, Invoke, Complete)
+    _property: Workload
+
+    def feed(self, event: Event) -> Verdict | None:
+        """Collect the event, and return the verdict if a check finds a permanent violation."""
+        if _begins_recovery(event):
+            self._property = self._property._learn_recovery([event])
+        return super().feed(event)
+
+
+def _begins_recovery(event: Event) -> bool:
+    return isinstance(event, Incident) and event.kind == "calm"
 
 
 def events(operations: Sequence[Operation]) -> Iterator[tuple[bool, Operation]]:

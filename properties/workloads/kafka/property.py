@@ -45,7 +45,7 @@ from ...history import Operation, Value
 from ...models.revealing import RevealingOperations
 from ...verdict import Verdict
 from ..findings import Findings, count_noun, describe_completion
-from ..workload import Workload
+from ..workload import NO_FINAL_READ, Workload
 from .clients import follow_consumers, follow_producers
 from .logs import Logs, Sent, describe_message
 from .messages import Message, has_poll
@@ -92,9 +92,12 @@ class KafkaLog(Workload):
         follow_consumers(logs, findings)
         note_cycles(logs, findings, self.isolated_sends)
         passed, unseen = logs.unpolled_sends()
-        excused = self._record_missing_messages(logs, passed, unseen, findings)
+        is_unread = bool(self.final_polls) and self._lacks_final_read(operations)
+        excused = self._record_missing_messages(logs, passed, [] if is_unread else unseen, findings)
         if findings:
             return findings.verdict()
+        if unseen and is_unread:
+            return self._unknown_verdict(NO_FINAL_READ)
         if not logs.polled:
             return self._unknown_verdict("nothing was ever polled")
         if excused:
