@@ -12,7 +12,7 @@ import secrets
 import socket
 import sys
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from functools import partial
 from itertools import count
@@ -22,8 +22,8 @@ import msgspec
 import trio
 
 from ..explore.catalog import find_scenario
-from ..properties.history import History, Outcome
-from ..properties.invariants.safety import add_no_crash
+from ..properties.history import Event, History, Outcome
+from ..properties.verdict import Property, Status, Verdict, is_about_final_state
 from ..sim import codec
 from ..sim.apps.app_hosts import list_programs
 from ..sim.apps.entry import App
@@ -33,16 +33,16 @@ from ..sim.injecting.membership import SPARE
 from ..sim.injecting.targeting import ArmedFault
 from ..sim.processes import find_process_hosts
 from ..sim.record import ENDED, Record, Statistics, Strike
-from ..sim.recording import check_events
+from ..sim.recording.monitoring import excuse_progress, replay_events, start_monitor
 from ..sim.recovery.finals import list_final_calls
 from ..sim.recovery.read_back import ATTEMPTS, PAUSE, ReadBack
 from ..sim.scenario import CLIENTS, HOSTS, Scenario, ScenarioError
 from ..sim.scenario.keys import list_read_back
 from ..sim.scenario.unique_values import count_unused, renew_unique
 from ..sim.scenario.validation import first_scenario_problem
-from ..sim.schedule import QUORUM_SAFE, Action, Call, Inject, Load, Schedule, Trigger, follows_read_back
-from ..sim.session import LINGER
+from ..sim.schedule import QUORUM_SAFE, Action, Call, Inject, Load, Schedule, Trigger
 from ..sim.session import run as simulate
+from ..sim.session.ending import LINGER, choose_late_properties, choose_properties, has_survived, list_failovers, revive_hosts, take_steps
 from ..sim.session.injection import has_active_faults
 from ..sim.workload.call_targets import find_call_targets
 from ..sim.workload.duration import describe_unfinished, find_returned, is_standalone, list_clients
@@ -196,6 +196,8 @@ class _RealRun:
         self.missed = dict.fromkeys(range(len(schedule.actions)), ENDED)
         self.clients = list_clients(kind, schedule)
         self.unfinished: list[str] = []
+        self.survived: bool | None = None
+        """Whether the system tolerates its lasting damage.  None until all faults have ended."""
         names = [*self.scenario.hosts, *self.clients, *self.scenario.outsiders, *self.scenario.spares, *kind._set_ups]
         self.ports = dict(zip(names, _find_free_ports(len(names)), strict=True))
         self.addresses = addresses_for(names)
@@ -214,11 +216,11 @@ class _RealRun:
             self.nursery = nursery
             nursery.start_soon(world.flush_queues_forever)
             try:
-                desks = await self._create_clients()
+                self.desks = desks = await self._create_clients()
                 await self._boot_hosts()
                 if await self._run_set_ups(desks):
                     await self._perform_actions(desks)
-                    await self._run_recovery_phase(desks)
+                    await self._run_recovery_phase()
             except _StoppedError:
                 world.incident("stopped")
             finally:
@@ -422,33 +424,39 @@ class _RealRun:
 
     # -- recovery and results ---------------------------------------------------------------------
 
-    async def _run_recovery_phase(self, desks: Mapping[str, ClientRunner]) -> None:
+    async def _run_recovery_phase(self) -> None:
         world = self.world
         for machine in world.machines.values():
             machine.disarm_all()
         if self.schedule.calm_at or (any(strike.struck for strike in self.strikes) and has_active_faults(world.as_world())):
             self.calmed = world.now
-        for number, action in list(self.waiting.items()):
-            if follows_read_back(action) and list_read_back(self.operations):
-                await self._recover()
-                await self._read_back(desks)
-                self._inject_fault(number, self.waiting.pop(number))
-                await self._sleep_until(world.now + (action.fault.duration or LINGER))
+        for step in take_steps(self, self.scenario, self.schedule, list_failovers(self.waiting, self.operations)):
+            await step
+
+    def is_stopped(self) -> bool:
+        """Return False, because a real run stops by raising `_StoppedError`."""
+        return False
+
+    async def strike(self, number: int, seconds: float) -> None:
+        """Inject a waiting fault and let it last."""
+        self._inject_fault(number, self.waiting.pop(number))
+        await self._sleep_until(self.world.now + seconds)
+
+    async def mark_start(self) -> None:
+        """Record the start of the recovery phase, and the faults that never reached their boundaries."""
+        world = self.world
         index = world.incident("calm")
         for number, action in self.waiting.items():
             self.strikes.append(Strike(number, action.fault.kind(), "never-reached", world.now, index))
         self.waiting.clear()
-        await self._recover()
-        if self.schedule.until_return and self.kind._duration() is None:
-            await self._await_programs()
-        await self._read_back(desks)
-        first = next(iter(desks.values()), None)
-        if first is not None:
-            await self._wait_idle(first)
-            await self._call_finals(desks, first)
 
-    async def _call_finals(self, desks: Mapping[str, ClientRunner], desk: ClientRunner) -> None:
-        """Call the final operations, each again after an unknown outcome."""
+    async def read_final_state(self) -> None:
+        """Call the final operations on the first client, each again after an unknown outcome."""
+        desks = self.desks
+        if not desks:
+            return
+        desk = next(iter(desks.values()))
+        await self._wait_idle(desk)
         unused = count_unused(self.operations, self.started)
         for name, template, client in list_final_calls(self.operations, desk.client.name):
             for attempt in range(ATTEMPTS):
@@ -461,7 +469,7 @@ class _RealRun:
                 if desk.outcome is not Outcome.INFO:
                     break
 
-    async def _recover(self) -> None:
+    async def recover(self, *, is_last: bool) -> None:
         """End all faults, restart the dead hosts, and wait for the scenario's `calm` seconds."""
         world = self.world
         while world.troubled:
@@ -470,17 +478,18 @@ class _RealRun:
                 await self._sleep_and_check_stop()
         world.network.heal_all()
         returned = find_returned(world.diary.sort_events()[0]) if is_standalone(self.kind, self.schedule) else {}
-        for machine in world.machines.values():
-            world.resume(machine)
-            if machine.name not in returned:
-                world.restart(machine)
+        revive_hosts(world.as_world(), returned)
+        if is_last:  # decide before the programs run, so that a failed start excuses nothing
+            booting = [name for name, machine in world.machines.items() if machine.state == "starting" and not machine.lost_durable_data]
+            self.survived = has_survived(world.as_world(), self.scenario, booting)
         with trio.move_on_after(BOOT_TIMEOUT):
             while any(machine.state == "starting" for machine in world.machines.values()):
                 await self._sleep_and_check_stop()
         await self._sleep_until(world.now + self.scenario.calm)
 
-    async def _read_back(self, desks: Mapping[str, ClientRunner]) -> None:
+    async def read_keys(self, *, is_last: bool) -> None:
         """Read every key that was written with `any_key`."""
+        desks = self.desks
         readers = list_read_back(self.operations)
         if not readers:
             return
@@ -504,9 +513,10 @@ class _RealRun:
             self._start_call(desks, read.call(self.world.now, client))
             await self._wait_idle(desks[client])
             plan.report(read, is_ok=desks[client].outcome is Outcome.OK)
-        await self._sleep_until(self.world.now + min(self.scenario.calm, LINGER))  # reads may have changed the hosts' states
+        if is_last:
+            await self._sleep_until(self.world.now + min(self.scenario.calm, LINGER))  # reads may have changed the hosts' states
 
-    async def _await_programs(self) -> None:
+    async def await_programs(self) -> None:
         """Wait for the programs that are to return.  A process that is stuck looks like a slow one, so there is a limit."""
         system = [machine for machine in self.world.machines.values() if machine.role == "system"]
         with trio.move_on_after(LONGEST_PROGRAM):
@@ -520,14 +530,25 @@ class _RealRun:
                 await self._sleep_and_check_stop()
         await self._sleep_until(self.world.now)
 
+    def _check_property(self, prop: Property, events: Sequence[Event]) -> Verdict:
+        monitor = start_monitor(prop)
+        if self.survived is False:
+            excuse_progress([monitor])
+        verdict = replay_events(prop, monitor, events)
+        if verdict.status is not Status.INVALID:
+            return verdict
+        if self.schedule.catch_up and is_about_final_state(prop, monitor, verdict):
+            problem = "a real run gets no time to catch up; remove `catch_up` from the schedule and raise `calm`"
+            return Verdict(verdict.name, Status.UNKNOWN, f"{verdict.reason.rstrip('.')}, but {problem}")
+        return verdict
+
     def _build_record(self) -> Record:
         world = self.world
         ended = world.now
         events, trace, indices = world.diary.sort_events()
-        properties = add_no_crash(self.scenario.properties)
-        if self.schedule.budget == QUORUM_SAFE:
-            properties += self.scenario.liveness
-        verdicts = [check_events(prop, events) for prop in properties] if self.judge else []
+        properties = choose_properties(self.scenario, self.schedule.budget)
+        properties += choose_late_properties(self.scenario, self.schedule.budget, survived=bool(self.survived))
+        verdicts = [self._check_property(prop, events) for prop in properties] if self.judge else []
         if self.judge and self.unfinished:
             verdicts.append(describe_unfinished(self.unfinished))
         counts = world.diary.count_by_kind()

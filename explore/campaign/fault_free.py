@@ -43,8 +43,7 @@ def find_fault_free_failure(scenario: type[Scenario], number: int, record: Recor
     schedule = schedule.replace(actions=calls, noise=replace(schedule.noise, loss=0.0), overrides=())
     again = run(schedule, scenario)
     # A load can leave a backlog.  Ten minutes to work it off may cost more than the run, so only a run that needs them gets them.
-    if record.loads:
-        again = repeat_with_catch_up(again, partial(run, scenario=scenario))
+    again = repeat_with_catch_up(again, partial(run, scenario=scenario), is_long=bool(record.loads))
     return again if again.failure is not None else None
 
 

@@ -32,7 +32,7 @@ from ...sim.session import run
 from ..generate import calibrate, generate_named
 from ..nemeses.base import NemesisLike
 from ..nemeses.selection import is_built_in
-from ..support.catch_up import has_silent_break, repeat_with_catch_up
+from ..support.catch_up import repeat_with_catch_up
 from .fault_free import find_fault_free_failure
 from .first_run import check_first_run
 
@@ -89,9 +89,7 @@ def search(
             # The first run chooses its own order of calls, which could fail an app whose nemesis has to order them.
             if number == 0 and nemeses and all(map(is_built_in, nemeses)):
                 record = check_first_run(scenario, record, seed) or record
-            # A host learns of such a break only from a timeout, so a correct system can need far longer than `calm`.
-            if has_silent_break(record):
-                record = repeat_with_catch_up(record, execute or partial(run, scenario=scenario))
+            record = repeat_with_catch_up(record, execute or partial(run, scenario=scenario))
             if record.failure is None and not check_watcher.stopped:  # a request to stop should not wait for another run
                 record = find_fault_free_failure(scenario, number, record) or record
             record = pin_failure(record, scenario)

@@ -8,14 +8,13 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from ...properties.invariants.safety import add_no_crash
 from ...properties.linearizability.checker import Linearizable
 from ...properties.verdict import Property, Verdict
 from ...sim.base.user_errors import describe_user_error
 from ...sim.record import Record
 from ...sim.recording import PropertyError, check_events
 from ...sim.scenario import Scenario
-from ...sim.schedule import QUORUM_SAFE
+from ...sim.session import choose_properties
 
 __all__ = ["verdicts_of"]
 
@@ -29,9 +28,7 @@ def verdicts_of(scenario: type[Scenario], record: Record) -> tuple[Verdict, ...]
     Raises:
         PropertyError: A property raised an exception.
     """
-    properties: list[Property] = add_no_crash(scenario.properties)
-    if record.schedule.budget == QUORUM_SAFE:
-        properties += scenario.liveness
+    properties = choose_properties(scenario, record.schedule.budget)
     return (*record.verdicts, *(_check_property(prop, record) for prop in properties))
 
 

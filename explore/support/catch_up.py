@@ -17,11 +17,13 @@ from ...sim.faults import ConnectionDrop, ConnectionReset
 from ...sim.record import Doubt, Record, Severity
 from ...sim.schedule import Schedule
 
-__all__ = ["has_silent_break", "repeat_with_catch_up"]
+__all__ = ["repeat_with_catch_up"]
 
 
-def repeat_with_catch_up(record: Record, run: Callable[[Schedule], Record]) -> Record:
+def repeat_with_catch_up(record: Record, run: Callable[[Schedule], Record], *, is_long: bool = False) -> Record:
     """Return the run with `catch_up` if more time could change its result, or else `record`.  An excused violation becomes a doubt."""
+    if not is_long and not _has_silent_break(record):
+        return record
     if record.schedule.catch_up or not _may_need_time(record):
         return record
     again = run(record.schedule.replace(catch_up=True))
@@ -45,7 +47,7 @@ def _may_need_time(record: Record) -> bool:
     return any(not call.ok and call.invoked > calm for call in record.history.operations)
 
 
-def has_silent_break(record: Record) -> bool:
+def _has_silent_break(record: Record) -> bool:
     """Return True if a connection was dropped, or reset at only one end."""
     if not any(strike.fault in (ConnectionDrop.kind(), ConnectionReset.kind()) for strike in record.strikes):
         return False  # this spares most runs a pass over their history

@@ -16,7 +16,7 @@ from ..explore.catalog import reference_to
 from ..explore.generate import calibrate
 from ..explore.nemeses.base import NemesisLike
 from ..explore.nemeses.default import LONG
-from ..explore.support.catch_up import has_silent_break, repeat_with_catch_up
+from ..explore.support.catch_up import repeat_with_catch_up
 from ..report.campaigns.stats import Tally
 from ..sim.record import Record
 from ..sim.scenario import Failed, Scenario, ScenarioError, Unknown
@@ -181,7 +181,7 @@ class BaseMachine(RuleBasedStateMachine):
         try:
             if error is None:
                 self._complete_example()
-                self._allow_catch_up(cluster)
+                cluster._record = repeat_with_catch_up(cluster._finish(), partial(run_schedule, scenario=self.scenario))
                 cluster._conclude()
         except BaseException as raised:
             error = raised
@@ -190,12 +190,6 @@ class BaseMachine(RuleBasedStateMachine):
             run = cluster._record or cluster._session.pin(cluster.schedule) or cluster.schedule
             cluster.close()
             self._note_run(run, error)
-
-    def _allow_catch_up(self, cluster: Cluster) -> None:
-        """Finish the run.  After a silent break, repeat it with time to catch up if it needs that, as a search does."""
-        record = cluster._finish()
-        if has_silent_break(record):
-            cluster._record = repeat_with_catch_up(record, partial(run_schedule, scenario=self.scenario))
 
     def _note_run(self, run: Record | Schedule, error: BaseException | None) -> None:
         """Count the run and remember it if it failed."""

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from enum import Enum, auto
+from math import inf
 
 from ...properties.history import Incident
 from ..budget import impaired
@@ -20,6 +21,9 @@ _DEADLINE = 600.0
 _BACK_OFF = 2.0
 """The further seconds for each second of the longest outage.  A delay that doubles can become as long as the outage, plus its jitter."""
 
+_REJOINING = 1 / 3
+"""The share of `calm` for which a restarted host still counts as crashed.  All of `calm` would excuse most runs with two crashes."""
+
 _OUTAGE_TAGS = ("crash", "halt", "cut", "restart")
 
 
@@ -33,30 +37,44 @@ class Recovery(Enum):
     """Too many hosts are removed or have damaged disks."""
 
 
-def classify_recovery(world: World, scenario: type[Scenario]) -> Recovery:
+def classify_recovery(world: World, scenario: type[Scenario], strikes: Sequence[Strike]) -> Recovery:
     """Decide whether the system must recover, once all faults have ended."""
     damaged = impaired(world)
     if len(damaged) > scenario.survives() or (damaged and len(damaged) == len(world.system)):
         return Recovery.IMPOSSIBLE
     # One crash is always owed, or a single server with the default `tolerates` would never have to restart.
-    if scenario.survives_outages or _count_crashed_at_once(world) <= max(scenario.survives(), 1):
+    if scenario.survives_outages or _count_crashed_at_once(world, strikes, _REJOINING * scenario.calm) <= max(scenario.survives(), 1):
         return Recovery.OWED
     return Recovery.POSSIBLE
 
 
-def _count_crashed_at_once(world: World) -> int:
-    """Return the most system hosts that faults have kept down at the same time."""
-    down: set[str] = set()
+def _count_crashed_at_once(world: World, strikes: Sequence[Strike], rejoining: float) -> int:
+    """Return the most system hosts that were down at the same time, or had only just restarted.
+
+    A restarted host has lost its memory, and needs `rejoining` seconds to copy the state of its peers.
+    """
+    down_until: dict[str, float] = {}
     most = 0
     for event in world.event_log.history:
         if type(event) is not Incident or event.host not in world.system:
             continue
         if event.kind in ("kill", "power-loss", "sigterm"):
-            down.add(event.host)
-            most = max(most, len(down))
-        elif event.kind == "restart":
-            down.discard(event.host)
+            down_until[event.host] = inf
+            most = max(most, sum(until > event.time for until in down_until.values()))
+        elif event.kind == "restart" and down_until.get(event.host) == inf:
+            down_until[event.host] = _find_undisturbed_end(strikes, event.time, rejoining)
     return most
+
+
+def _find_undisturbed_end(strikes: Sequence[Strike], start: float, seconds: float) -> float:
+    """Return the end of the first `seconds` after `start` without a pause or a partition.  The strikes are in order of time."""
+    for strike in strikes:
+        if strike.time >= start + seconds:
+            break
+        tags = Fault.registry.get(strike.fault, Fault).tagged()
+        if strike.struck and not tags.isdisjoint(("halt", "cut")):
+            start = max(start, inf if strike.ended is None else strike.ended)
+    return start + seconds
 
 
 def find_deadline(scenario: Scenario | type[Scenario], longest_outage: float) -> float:

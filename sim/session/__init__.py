@@ -1,5 +1,6 @@
 """Execute a schedule.  `session.py` has the `Session`, and explains how the other modules serve it."""
 
-from .session import LINGER, Session, run, run_with
+from .ending import LINGER, choose_properties
+from .session import Session, run, run_with
 
-__all__ = ["LINGER", "Session", "run", "run_with"]
+__all__ = ["LINGER", "Session", "choose_properties", "run", "run_with"]

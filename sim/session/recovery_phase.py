@@ -18,7 +18,6 @@ from math import ceil
 from typing import Any
 
 from ...properties.verdict import Verdict
-from ..budget import impaired
 from ..kernel.tcp import SILENCE
 from ..recording.monitoring import excuse_progress
 from ..recovery.caller import Caller
@@ -28,20 +27,13 @@ from ..recovery.hangs import Terms
 from ..recovery.promise import Recovery, classify_recovery, find_deadline, measure_longest_outage
 from ..recovery.read_back import Unread, read_keys_back
 from ..scenario import Scenario, ScenarioHooks
-from ..scenario.keys import list_read_back
-from ..schedule import Schedule, follows_read_back
+from ..schedule import Schedule
 from ..workload.duration import check_returns, find_finished, is_standalone
+from .ending import has_survived, list_failovers, revive_hosts, take_steps
 from .injection import has_active_faults
 from .injector import Injector
 
-__all__ = ["LINGER", "RecoveryPhase"]
-
-LINGER = 1.0
-"""The virtual seconds between the last action and the recovery phase.
-
-Without them, the last fault would end as it begins, and an armed fault would never reach its boundary.  Schedules do not store this
-number, so changing it would change the run of every saved schedule.
-"""
+__all__ = ["RecoveryPhase"]
 
 _PROCESS_WORK = 200_000
 """The events and wake-ups that catching up may cost with process hosts or servers, where each takes about ten times as long."""
@@ -60,6 +52,8 @@ class RecoveryPhase:
         unread: The keys that the latest read-back could not read.
         read_back_ids: The history ids of the calls of all read-backs.
     """
+
+    _header: Schedule
 
     def __init__(self, caller: Caller, scenario: Scenario, hooks: ScenarioHooks[Any], injector: Injector) -> None:
         self._caller = caller
@@ -84,23 +78,17 @@ class RecoveryPhase:
     def run(self, header: Schedule) -> None:
         """End the faults, let the system recover, and read its final state.  The caller holds `world.drive`."""
         world = self._world
-        failovers = self._list_failovers()
-        self._injector.disarm(keep=failovers)
+        self._header = header
+        failovers = list_failovers(self._injector.waiting, self._clients.operations)
+        self._injector.disarm(keep=list(failovers))
         if header.calm_at or (self._injector.has_struck() and has_active_faults(world)):
             self.calmed = world.now
-        for number in failovers:
-            self._strike_after_read_back(number, header)
-            if self._status.stopped:
-                return
-        self.mark_start()
-        self._let_recover(header)
-        self._check_deadlocks()
-        self.read_back()
-        while self.unread.keys and self._await_tcp():
-            self.read_back()
-        self.call_finals()
-        world.supervisor.check_loops()
-        world.unretrieved.check(world.machines)
+        for _ in take_steps(self, self._scenario, header, failovers):
+            pass
+
+    def is_stopped(self) -> bool:
+        """Return True if the run has ended early."""
+        return self._status.stopped
 
     def mark_start(self) -> None:
         """Record in the history that the phase begins now."""
@@ -116,54 +104,60 @@ class RecoveryPhase:
             self.unread = read_keys_back(self._caller, calm, expects_all=expects_all)
             self.read_back_ids += range(first, self._clients.started + 1)
 
-    def _list_failovers(self) -> list[int]:
-        """Return the positions of the faults that wait for a read-back, if the scenario has one."""
-        numbers = [number for number, action in self._injector.waiting.items() if follows_read_back(action)]
-        if numbers and list_read_back(self._clients.operations):
-            return numbers
-        return []
+    def read_keys(self, *, is_last: bool) -> None:
+        """Read the written keys.  The last read-back is repeated while a dropped connection may be in its way."""
+        if not is_last:
+            self.read_back(is_last=False)
+            return
+        self._check_deadlocks()
+        self.read_back()
+        while self.unread.keys and self._await_tcp():
+            self.read_back()
 
-    def _strike_after_read_back(self, number: int, header: Schedule) -> None:
-        """Let the system recover and read the keys back.  Then inject a waiting fault and let it last."""
-        self._end_faults(header)
-        self._world.advance(self._scenario.calm)
-        self.read_back(is_last=False)
-        if not self._status.stopped:
-            action = self._injector.waiting.pop(number)
-            self._injector.strike(number, action)
-            self._world.advance(action.fault.duration or LINGER)
+    def read_final_state(self) -> None:
+        """Call the final operations, and look for crash loops and unretrieved exceptions."""
+        self.call_finals()
+        self._world.supervisor.check_loops()
+        self._world.unretrieved.check(self._world.machines)
 
-    def _end_faults(self, header: Schedule) -> None:
+    def strike(self, number: int, seconds: float) -> None:
+        """Inject a waiting fault and let it last."""
+        self._injector.strike(number, self._injector.waiting.pop(number))
+        self._world.advance(seconds)
+
+    def _end_faults(self) -> None:
         """Stop the noise, end all faults and restart the dead hosts."""
         world = self._world
         world.noise.calm()
         world.end_faults()
         world.network.heal_all()
-        finished = find_finished(world, standalone=is_standalone(type(self._scenario), header))
-        for machine in world.machines.values():
-            world.resume(machine)
-            if machine.name not in finished:
-                world.restart(machine)
-        self.promise = classify_recovery(world, type(self._scenario))
+        revive_hosts(world, find_finished(world, standalone=is_standalone(type(self._scenario), self._header)))
+        self.promise = classify_recovery(world, type(self._scenario), world.fault_ends.annotate(self._injector.strikes))
 
-    def _let_recover(self, header: Schedule) -> None:
-        """End the faults for good, and give the system its time."""
+    def recover(self, *, is_last: bool) -> None:
+        """End the faults, and give the system its time."""
         world = self._world
+        if not is_last:
+            self._end_faults()
+            world.advance(self._scenario.calm)
+            return
         world.unretrieved.begin_recovery()
-        self._end_faults(header)
-        self.survived = len(impaired(world)) <= self._scenario.survives()
+        self._end_faults()
+        self.survived = has_survived(world, self._scenario)
         if not self.survived:
             excuse_progress(world.event_log.monitors)
         world.advance(self._scenario.calm)
-        if header.catch_up:
+        if self._header.catch_up:
             before = world.now
             has_processes = any(machine.processes is not None for machine in world.machines.values())
             self.is_hurried = not self._caller.wait(limit_wait(self._find_deadline()), _PROCESS_WORK if has_processes else None)
             self._caught_up = world.now - before
             self._waits_for_tcp = len(world.network.list_dropped_ends())
         self._hooks.prolong_phase(world)
-        if header.until_return and self._scenario._duration() is None:
-            self.unfinished = check_returns(world, header.servers, check_hangs=self._scenario.check_hangs)
+
+    def await_programs(self) -> None:
+        """Wait for the programs that are to return."""
+        self.unfinished = check_returns(self._world, self._header.servers, check_hangs=self._scenario.check_hangs)
 
     def _find_deadline(self) -> float:
         strikes = self._world.fault_ends.annotate(self._injector.strikes)

@@ -31,7 +31,7 @@ from copy import copy
 from msgspec.structs import asdict, replace
 
 from ...properties.history import Outcome, Value
-from ...properties.verdict import Monitor, Property, Verdict
+from ...properties.verdict import Monitor, Verdict
 from ..apps.reloading import choose_reload
 from ..base.read_log import active_read_log
 from ..base.thread_observer import observe_threads
@@ -56,10 +56,11 @@ from ..workload.clients import Clients
 from ..workload.set_ups import run_set_ups
 from . import startup
 from .dispatcher import Dispatcher
+from .ending import LINGER, choose_late_properties, choose_properties
 from .injector import Injector
 from .isolation import Isolation
 from .records import RecordBuilder
-from .recovery_phase import LINGER, RecoveryPhase
+from .recovery_phase import RecoveryPhase
 from .status import SessionStatus
 from .verdicts import collect_verdicts
 
@@ -166,7 +167,7 @@ class Session:
         self._recovery = RecoveryPhase(self._caller, self.scenario, self._hooks, self._injector)
 
         self._isolation.begin_run()
-        self.properties = startup.choose_properties(self.scenario, header.budget) if judge else []
+        self.properties = choose_properties(self.scenario, header.budget) if judge else []
         world.event_log.start_monitors(self.properties)  # before the hosts start, because a monitor sees only later events
         world.boot()
         self._begin()
@@ -431,9 +432,7 @@ class Session:
     def _make_record(self) -> Record:
         world = self.world
         cut_short = world.stopped if self._cut_short is None else self._cut_short
-        liveness: Sequence[Property] = ()
-        if self.scenario.survives_outages and self._header.budget != QUORUM_SAFE:  # a quorum-safe run has monitored them
-            liveness = self.scenario.liveness
+        liveness = choose_late_properties(self.scenario, self._header.budget, survived=self._recovery.survived)
         verdicts = collect_verdicts(world, self.properties, liveness, self._recovery, cut_short=cut_short)
         builder = RecordBuilder(world, self._clients, self._injector, self._dispatcher, self._recovery, self._isolation.shared)
         schedule = self.schedule

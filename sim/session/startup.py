@@ -9,8 +9,6 @@ The world is a lower layer than scenarios and schedules.  It gets their options 
 from __future__ import annotations
 
 from ...properties.history import Value
-from ...properties.invariants.safety import add_no_crash
-from ...properties.verdict import Property
 from ..base.decisions import PreemptionScope
 from ..engines.world_config import WorldConfig
 from ..fs.models import LEGACY, MODELS
@@ -26,7 +24,7 @@ from ..workload.duration import list_clients
 from ..workload.set_ups import bind_set_ups, find_start_time
 from ..world import World
 
-__all__ = ["build_config", "build_world", "choose_properties", "complete_header", "find_changed_settings", "resolve_scenario"]
+__all__ = ["build_config", "build_world", "complete_header", "find_changed_settings", "resolve_scenario"]
 
 
 def resolve_scenario(scenario: type[Scenario], header: Schedule) -> type[Scenario]:
@@ -101,11 +99,3 @@ def build_world(scenario: Scenario, header: Schedule, clients: Clients, config: 
     )
     clients.attach(world)
     return world
-
-
-def choose_properties(scenario: Scenario, budget: str) -> list[Property]:
-    """Return the properties to monitor from the start.  Only a quorum-safe run is known in advance to owe liveness."""
-    properties = add_no_crash(scenario.properties)
-    if budget == QUORUM_SAFE:
-        properties += scenario.liveness
-    return properties

@@ -38,7 +38,7 @@ def collect_verdicts(
     Args:
         world: The world of the run.
         properties: The properties that were monitored.  A run that is not judged has none.
-        liveness: Further properties, which are checked only if the system has survived its faults.
+        liveness: Further properties, which the run has turned out to owe.
         recovery: The run's recovery phase.
         cut_short: Whether the run was stopped before its end.
     """
@@ -59,7 +59,7 @@ def collect_verdicts(
         else:
             verdicts.append(finish_monitor(prop, monitor, log.history))
     verdicts += further
-    if properties and recovery.survived and not cut_short:
+    if properties and not cut_short:
         for prop in liveness:
             monitor = start_monitor(prop)
             monitors.append((prop, monitor))

@@ -14,7 +14,7 @@ from typing import ClassVar
 import trio
 
 from killpoint import Client, Host, Scenario, Unknown, faults, operation, unique
-from killpoint.properties import Linearizable, Register
+from killpoint.properties import Linearizable, Progress, Register
 from killpoint.sim.scenario import planted
 
 LOG = "register/log"
@@ -312,3 +312,17 @@ class Clocks(Scenario):
     async def read(self, client: Client) -> object:
         """Return the contents of the host's files."""
         return await client.request("n1", "read", timeout=1.0)
+
+
+class Unanswered(Scenario):
+    """A system that promises to survive any outage, and whose final operation never succeeds."""
+
+    hosts: ClassVar = {"n1": teller}
+    survives_outages = True
+    calm = 0.1
+    liveness: ClassVar = [Progress()]
+
+    @operation(final=True)
+    async def audit(self, client: Client) -> None:
+        """End with an unknown outcome."""
+        raise Unknown

@@ -352,3 +352,16 @@ def test_a_load_makes_its_calls_with_unique_values(tmp_path):
     actions = (Load(0.1, "c1", "write", {"value": 1}, count=3, gap=0.5), Call(2.0, "c2", "write", {"value": 2}))
     for record in both(Schedule(KEPT, 1, actions), tmp_path / "run"):
         assert [each.argument for each in record.history.operations if each.function == "write"] == [1, 2, 3, 4]
+
+
+@pytest.mark.slow
+@pytest.mark.smoke
+def test_an_unlimited_run_owes_liveness_as_its_simulation_does(tmp_path):
+    schedule = Schedule(f"{FILE}:Unanswered", 1, (Inject(0.5, Kill(target="n1")),), budget="unlimited")
+    assert [record.failure.name for record in both(schedule, tmp_path)] == ["Progress", "Progress"]
+
+
+@pytest.mark.slow
+def test_a_wrong_final_state_is_unknown_without_the_time_to_catch_up(tmp_path):
+    simulated, real = both(Schedule(f"{FILE}:Unanswered", 1, (), catch_up=True), tmp_path)
+    assert (simulated.status, real.status) == (Status.INVALID, Status.UNKNOWN)

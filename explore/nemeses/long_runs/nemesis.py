@@ -129,4 +129,4 @@ def confirm_long_run(record: Record, scenario: type[Scenario]) -> Record:
     """Return the run with time to catch up where it needs that."""
     if record.failure is not None and not any(isinstance(event, Incident) and event.kind == "calm" for event in record.history):
         return replace(record, schedule=record.schedule.replace(catch_up=True))  # the same run will need the time once its bug is fixed
-    return repeat_with_catch_up(record, partial(run, scenario=scenario))
+    return repeat_with_catch_up(record, partial(run, scenario=scenario), is_long=True)
