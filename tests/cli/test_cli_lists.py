@@ -345,7 +345,7 @@ def test_help_and_version_are_exit_code_0(killpoint: Killpoint) -> None:
 
 def test_help_lists_every_command_once_and_the_main_ones_first(killpoint: Killpoint) -> None:
     listed = re.findall(r"^  ([a-z]+)  ", killpoint("--help").out, re.MULTILINE)
-    assert listed[:4] == ["explore", "replay", "crashes", "check"]
+    assert listed[:5] == ["explore", "replay", "ask", "crashes", "check"]
     assert sorted(listed) == sorted(re.search(r"missing: (.*);", killpoint().err)[1].split(", "))
     for name in listed:
         assert killpoint(name, "--help").out.startswith(f"usage: killpoint {name} ")
