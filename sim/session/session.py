@@ -31,6 +31,7 @@ from copy import copy
 from msgspec.structs import asdict, replace
 
 from ...properties.history import Outcome, Value
+from ...properties.judged import Judged
 from ...properties.verdict import Monitor, Verdict
 from ..apps.reloading import choose_reload
 from ..base.read_log import active_read_log
@@ -465,6 +466,7 @@ class Session:
         if self._clients.overdue is None and self._needs_probes():
             check = HangCheck(self._caller, record, self._recovery.state_terms(), self._replay)
             result = check.check_recovery(self._tear_down) if self._is_disturbed() else check.check_silence()
+            record = replace(record, judged={**record.judged, "NoHang": Judged(1, "probed run")})
         elif self._clients.has_open_call():
             with self._caller.detach():
                 pass  # the open calls end here, or become overdue

@@ -95,6 +95,11 @@ def test_the_report_names_the_exception_that_a_host_keeps_logging():
     assert any("KeyError at" in line and "in serve" in line for line in play(serve).failure.evidence.lines)
 
 
+@pytest.mark.parametrize("is_checked", [True, False])
+def test_a_pass_lists_the_check_only_if_it_was_made(is_checked):
+    assert ("NoHang" in play(after_restart("done"), check_hangs=is_checked).judged) is is_checked
+
+
 def test_opting_out_changes_only_the_verdict():
     checked, unchecked = (play(after_restart("status 500"), check_hangs=check) for check in (True, False))
     assert summarize(unchecked) == ("valid", [])
