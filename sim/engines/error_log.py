@@ -91,7 +91,7 @@ class ErrorLog:
     def note_fatal_refusal(self, machine: EngineHost, message: str, where: str) -> None:
         """Make the run unknown, because the crash that is about to be recorded is due to a limit of the simulator."""
         self.has_died_of_refusal = True
-        if self._fatal is None and machine.world.event_log.verdict is None:  # an earlier violation stands
+        if self._fatal is None and not machine.world.stopped:  # an earlier violation stands
             reason = f"{machine.name} stopped at a call that is not simulated: {message}.  The call is at {where}"
             self._fatal = Verdict(NO_REFUSAL, Status.UNKNOWN, reason)
 
@@ -104,15 +104,18 @@ class ErrorLog:
         call, where = self._refused
         cause = f"{call} is not simulated, and the program went on without it at {where}"
         effect = f"That may be why {verdict.name} failed: {verdict.reason.rstrip('.')}"
+        if self._refusal_message not in effect:
+            effect += f".  The call raised: {self._refusal_message}"
         remedy = "If the program works without the call, name it in `tolerated_refusals`"
-        return Verdict(NO_REFUSAL, Status.UNKNOWN, f"{cause}.  {effect}.  {remedy}.  The error was: {self._refusal_message}")
+        return Verdict(NO_REFUSAL, Status.UNKNOWN, f"{cause}.  {effect}.  {remedy}")
 
     def check_refusals(self, verdicts: list[Verdict]) -> list[Verdict]:
         """Return the verdicts of a run after `doubt`.  If none has failed, add an unknown verdict for an escape or a fatal refusal."""
         if self._fatal is not None:
             return [self._fatal, *(verdict for verdict in verdicts if verdict.status is not Status.INVALID)]
         if any(verdict.status is Status.INVALID for verdict in verdicts):
-            return [self.doubt(verdict) for verdict in verdicts]
+            doubted = [self.doubt(verdict) for verdict in verdicts]
+            return sorted(doubted, key=lambda verdict: verdict.name != NO_REFUSAL)  # some reports give only the first unknown verdict
         for handling, call, where in self.counts:
             if handling is Handling.ESCAPED:
                 reason = f"the program caught the EscapeError of {call} at {where}, so it ran without that call"

@@ -211,7 +211,7 @@ def test_each_kind_of_failure_fails_a_marked_test(run_tests):
     for text in ("E   ZeroDivisionError", "E   KeyError: 'in a task'", "E   assert None == 5", "E   ValueError: in teardown", "1 != 2"):
         assert text in output
     assert output.count("It fails without any reordering") == 9
-    assert "It cannot be simulated" in output
+    assert "cannot be simulated: test stopped at a call" in output
 
 
 @pytest.mark.medium
