@@ -40,6 +40,7 @@ _NOTE = "inputs"
 _CODE = "passes-unchanged"
 _TOOLS = frozenset({"rich", "pygments", "markdown_it", "mdurl", "networkx", "idna", "iniconfig", "packaging", "_distutils_hack", "py"})
 _TOOLS |= {"cryptography", "_cffi_backend", "greenlet", "jinja2", "markupsafe", "zstandard", "rfc8785"}
+_TOOLS |= {"_hypothesis_globals", "_hypothesis_pytestplugin"}
 """The packages that Killpoint and pytest load for themselves.  They are code only if the program imports them."""
 _RUNNERS = frozenset({"killpoint", "trio", "pytest", "hypothesis"})
 """The packages that are never the program's code."""

@@ -13,6 +13,7 @@ from contextlib import suppress
 from functools import cache
 from pathlib import Path
 
+from ..apps.sources import find_sources
 from ..base.frames import is_installed
 from ..base.opened_files import OPENED
 from ..interpose.filesystem.project_files import find_project
@@ -26,7 +27,7 @@ from .learning import list_sources
 __all__ = ["is_program_file", "list_inputs", "list_module_files", "list_opened_files", "list_roots"]
 
 _PREFIXES = ("", "/usr", sys.prefix, sys.base_prefix)
-_SYSTEM = ("/etc/", "/run/", f"{sys.prefix}/pyvenv.cfg")
+_SYSTEM: tuple[str, ...] = ("/etc/", "/run/", f"{sys.prefix}/pyvenv.cfg")
 _SYSTEM += tuple(f"{prefix}/{name}/" for prefix in _PREFIXES for name in ("bin", "sbin", "lib", "lib64", "share", "ssl"))
 _OURS = (f"{Path(__file__).parents[2]}/", f"{Path(__file__).resolve().parents[1]}/")
 _GENERATED = re.compile(r"^/(proc|sys|dev)/|/(__pycache__|\.killpoint|\.git|\.cache/killpoint)/|\.pyc$")
@@ -59,6 +60,10 @@ def list_inputs(kind: type[Scenario]) -> set[str]:
     pytest loads modules before the record begins.  For those, each nearby file whose name they quote counts as opened.
     """
     sources = set(map(str, list_sources(kind)))
+    test = Path(os.environ.get("PYTEST_CURRENT_TEST", "").partition("::")[0]).name
+    for _, path in list_module_files():
+        if path.endswith(f"/{test}") and Path(path).is_file():  # its fixtures may configure the program
+            sources.update(map(str, find_sources(Path(path))))
     files = list_opened_files() | sources
     for name, path in list_module_files():
         if _TEST_MODULE.search(path) and path not in sources and path != str(getattr(kind, "file", "")):
