@@ -14,6 +14,7 @@ from ..interpose.c_code import c_calls, foreign
 from ..interpose.c_code.c_calls import find_hook_doubts
 from ..interpose.captured import redirect_captured
 from ..interpose.entropy import object_hashes, object_ids, randomness, shared_generators, uuids
+from ..interpose.entropy.c_generator import CGenerator
 from ..interpose.filesystem import descriptors, file_locks, files, listing, memory_maps, metadata, posix, procfs, real_files, temporary
 from ..interpose.filesystem.os_aliases import list_aliases
 from ..interpose.imported_names import Replacements, restore_originals, search_modules
@@ -118,11 +119,12 @@ def rebind_imported_names() -> None:
 class Interposition:
     """A context manager that redirects the standard library to `world` for its hosts."""
 
-    __slots__ = ("_handlers", "_settings", "_threads", "_world", "_zone")
+    __slots__ = ("_generator", "_handlers", "_settings", "_threads", "_world", "_zone")
 
     def __init__(self, world: MachineWorld) -> None:
         self._world = world
         self._settings = interpreter.SharedSettings()
+        self._generator = CGenerator()
         self._threads: Installer | None = None
 
     def __enter__(self) -> None:
@@ -132,6 +134,7 @@ class Interposition:
         self._zone = times.Zone()
         self._zone.__enter__()
         self._settings.apply()
+        self._generator.apply(self._world.seed)
         running.begin(self._world)
         self._handlers = Handlers()
         self._handlers.__enter__()
@@ -156,5 +159,6 @@ class Interposition:
             restore_originals()
         _FOR_HOSTS.undo()
         running.end()
+        self._generator.undo()
         self._settings.undo()
         self._zone.__exit__()

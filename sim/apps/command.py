@@ -38,7 +38,7 @@ _DAEMON_PATH = "/usr/local/sbin:/usr/sbin:/sbin"
 _INHERITED = ("KILLPOINT_", "PYTHONBREAKPOINT")
 """The prefixes of the real variables that every app gets."""
 _OF_THE_SEARCH = {f"KILLPOINT_{name}" for name in ("VERBOSE", "SHRINKING", "JUDGING", "WATCHDOG", "SHOW_SECRETS")}
-"""The variables that may differ between a search and its replay.  A Go program's random choices depend on its whole environment."""
+"""The variables that may differ between a search and its replay."""
 _INHERITED_BY_PROCESSES = ("PYTHONPYCACHEPREFIX", "PYTHONHOME")
 _LEFTOVERS = (".killpoint", ".pytest_cache", ".hypothesis", "__pycache__", ".mypy_cache", ".ruff_cache")
 """Entries of the project that come and go, so that a host must not see them."""
@@ -165,6 +165,10 @@ class Command:
         env |= {"GRPC_DNS_RESOLVER": "native"}  # the default resolver would ask a name server
         env |= {name: os.environ[name] for name in _INHERITED_BY_PROCESSES if name in os.environ}
         env = {name: value for name, value in self.merge_environment(env).items() if name in self.env or name not in _OF_THE_SEARCH}
+        inherited = [name for name in env if name.startswith(_INHERITED)]
+        inherited += [*_INHERITED_BY_PROCESSES, "PYTHONPATH", "LD_LIBRARY_PATH"]
+        hidden = [name for name in inherited if name not in self.env]
+        env["LOCKSTEP_INHERITED"] = f"={'='.join(hidden)}="  # see `processes/library/variables.c`
         return env | {"PYTHONDONTWRITEBYTECODE": "1", "PYTHONPATH": ":".join([str(GUEST), *self.module_path])}
 
     def create_project(self) -> ProjectFiles:

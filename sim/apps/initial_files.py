@@ -37,6 +37,7 @@ def _unlink_along(top: Path, path: str) -> None:
             real = top.readlink()
             top.unlink()
             top.mkdir()
+            top.chmod(0o755)  # whatever the real umask is
             for entry in sorted(real.iterdir()) if real.is_dir() else ():
                 (top / entry.name).symlink_to(entry)
     if (top / name).is_symlink():

@@ -266,9 +266,7 @@ class _Preparation(TracedApp):
 
 
 def _open_prepared(command: Command) -> ReadCache:
-    umask = os.umask(0o077)  # only setting it returns it
-    os.umask(umask)
-    return command.open_cache(("prepare/1", os.geteuid(), os.getegid(), umask))  # these decide the owners and the modes
+    return command.open_cache(("prepare/2", os.geteuid(), os.getegid()))  # these decide the owners
 
 
 def _load_or_prepare(command: Command, cache: ReadCache, purpose: str) -> Entry:

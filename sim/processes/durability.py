@@ -37,7 +37,7 @@ class DurableFiles:
 
     def sync(self, path: Path) -> None:
         """Make the present content of a file durable, unless it has been removed."""
-        with suppress(OSError):
+        with suppress(FileNotFoundError, IsADirectoryError):  # a full real disk must not lose a sync in silence
             self.add(path, path.stat().st_ino, read_file(path))
 
     def keep_only(self, content: dict[int, bytes | Path]) -> None:

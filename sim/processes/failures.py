@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from enum import StrEnum, auto
-from errno import EACCES
+from errno import EACCES, ENOSYS
 from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
@@ -18,11 +18,15 @@ from ..base.frames import is_installed, is_program
 from ..engines.host_errors import UNREACHABLE, Crash
 from ..recording.outcomes import Handling
 from .protocol import HOME
+from .traps import name_system_call
 
 if TYPE_CHECKING:
     from ..machine import Machine
 
 __all__ = ["Failures", "GuestError"]
+
+_LAST_LINES = 50
+"""The lines of output that hold the error of a failed program, with a stack after it."""
 
 
 class _Origin(StrEnum):
@@ -110,6 +114,7 @@ class Failures:
         fatal: The exception that ends the host, if any.
         is_restartable: Whether a restart policy covers `fatal`.
         refusals: The paths and calls that the host was refused, each with its errno.
+        absent_call: The number of the latest system call that got ENOSYS, or "".  Most programs expect kernels without such a call.
         has_exited: Whether the host has ended by itself.
     """
 
@@ -117,6 +122,7 @@ class Failures:
         self.fatal: Crash | None = None
         self.is_restartable = False
         self.refusals: dict[str, int] = {}
+        self.absent_call = ""
         self.has_exited = False
         self._machine = machine
         self._incarnation = machine.incarnation
@@ -201,12 +207,27 @@ class Failures:
         frames = [frame for frame in stack if is_program(frame.file)] or stack[-1:]
         return [frame._replace(file=self._locate(frame.file)) for frame in frames]
 
+    def check_last_output(self) -> None:
+        """Count the absent call as refused if the host has failed after printing its error."""
+        lines = self._machine.world.event_log.logs[-_LAST_LINES:]
+        output = " ".join(line.text for line in lines if line.host == self._machine.name).lower()
+        if "function not implemented" in output or "enosys" in output:
+            self._blame_absent_call()
+
+    def _blame_absent_call(self) -> None:
+        if not self.absent_call:
+            return
+        call, self.absent_call = name_system_call(self.absent_call), ""
+        if call not in self.refusals:
+            self._machine.world.errors.count_refusal(Handling.REFUSED, call, self._machine.name, OSError(call))
+
     def _describe(self, error: GuestError, remark: str = "") -> Crash:
         message = error.message
         errors = [number for subject, number in self.refusals.items() if subject in message]
-        if errors:
-            self._machine.world.errors.has_died_of_refusal = True
+        if any(member.errno == ENOSYS for member in error.members):
+            self._blame_absent_call()
         if EACCES in errors:
+            self._machine.world.errors.has_died_of_refusal = True
             message += f" (a host writes only to its own folder; name the place in `files`, or use a path below {HOME} or /tmp)"
         lines = [f'  File "{file}", line {line}, in {function}\n    {source}'.rstrip() for file, line, function, source in error.frames]
         lines.append(f"{error.name}: {message}")

@@ -197,6 +197,7 @@ class DataFolder:
         with path.open("xb") as file:
             file.write(content.read_bytes() if isinstance(content, Path) else content)
             file.flush()
+            os.fchmod(file.fileno(), 0o644)  # whatever the real umask is
             self._give_away(file.fileno())
             os.utime(file.fileno(), ns=(0, 0))
             inode = os.fstat(file.fileno()).st_ino

@@ -28,12 +28,13 @@ from ..devices.clock import EPOCH
 from .errors import ServerError
 from .folders import find_folders_root, find_server_user
 from .protocol import Flag
+from .shortages import check_real_limits
 from .traps import can_trap_calls
 
 __all__ = ["ForkServer", "HostGroup", "build_preload", "find_fork_server", "run_tool"]
 
 _START, _REAP = range(2)
-_REQUEST = struct.Struct("4q256s")
+_REQUEST = struct.Struct("5q256s")
 _ANSWER = struct.Struct("q")
 _MOST_KEPT = 16
 """The number of fork servers that wait for later runs."""
@@ -56,6 +57,7 @@ def _launch(
     command: Sequence[str], env: Mapping[str, str], folder: Path, output: IO[bytes], descriptors: Mapping[str, int]
 ) -> tuple[subprocess.Popen[bytes], int]:
     """Start a command with the library, in a new process group.  Return it, and the writing end of its lifeline."""
+    check_real_limits()
     lifeline, kept = os.pipe()
     try:
         # The library is passed as a descriptor, because a server's user may be unable to reach our cache.
@@ -74,6 +76,7 @@ def _launch(
                 env=variables,
                 pass_fds=list(passed.values()),
                 start_new_session=True,
+                umask=0o022,
             )
         _arm_lifeline(lifeline, process.pid)
     except BaseException:
@@ -162,7 +165,9 @@ class ForkServer:
             self._unanswered -= 1
         return _ANSWER.unpack(data)[0] if data else None
 
-    def request(self, kind: int, value: int, fields: tuple[int, int, bytes] = (0, 0, b""), descriptors: Sequence[int] = ()) -> int | None:
+    def request(
+        self, kind: int, value: int, fields: tuple[int | bytes, ...] = (0, 0, 0, b""), descriptors: Sequence[int] = ()
+    ) -> int | None:
         """Send a request, and return its answer or None if the fork server has ended."""
         attached = [(socket.SOL_SOCKET, socket.SCM_RIGHTS, struct.pack(f"{len(descriptors)}i", *descriptors))] if descriptors else []
         try:
@@ -200,6 +205,7 @@ class HostGroup:
         seed: The seed of its entropy, below 2**63.
         real_start: The real Unix time at which the folder was restored.
         flags: The options to add to the fork server's.
+        listing_seed: The seed for the order of names in its folders, below 2**63.
 
     Attributes:
         pid: The real id of the first process and of the group.
@@ -211,7 +217,7 @@ class HostGroup:
         ServerError: The fork has failed.
     """
 
-    def __init__(self, server: ForkServer, root: Path, name: str, seed: int, real_start: int, flags: Flag) -> None:
+    def __init__(self, server: ForkServer, root: Path, name: str, seed: int, real_start: int, flags: Flag, *, listing_seed: int) -> None:
         self._server = server
         self._status: int | None = None
         self.channel, theirs = _socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
@@ -224,7 +230,7 @@ class HostGroup:
             for descriptor in descriptors:
                 passed.callback(os.close, descriptor)
             self.pipes = [reading for reading, _ in pipes]
-            fields = server.flags | flags, real_start, name.encode()
+            fields = server.flags | flags, real_start, listing_seed, name.encode()
             pid = server.request(_START, seed, fields, [theirs.fileno(), self.poller, *descriptors])
             if pid is None or pid < 0:
                 reason = "its fork server has ended" if pid is None else os.strerror(-pid)

@@ -11,6 +11,7 @@ Cost: three system calls for each message, and one more after each turn.  A run 
 from __future__ import annotations
 
 import _socket
+import errno
 import os
 import select
 import socket
@@ -30,6 +31,7 @@ _OF_THREADS = frozenset(map(int, (*list(Report)[:7], Report.TICKS, Report.DEATH_
 """The kinds of messages that this module handles itself."""
 _NO_SIGNAL = int(getattr(socket, "MSG_NOSIGNAL", 0))  # older versions of macOS lack it
 _CLOSE_ON_EXEC = int(getattr(socket, "MSG_CMSG_CLOEXEC", 0))
+_LOST_DESCRIPTORS = int(socket.MSG_CTRUNC)
 _CHUNK = 1 << 16
 _PATIENCE_MS = round(PATIENCE * 1000)
 _poll = type(select.poll()).poll
@@ -246,7 +248,7 @@ class Lockstep:
                 looks += 1
                 self._watch.check(thread.process.pid, looks)
             try:
-                data, attached, _, _ = channel.recvmsg(MESSAGE_SIZE, ATTACHED_SIZE, _CLOSE_ON_EXEC)
+                data, attached, flags, _ = channel.recvmsg(MESSAGE_SIZE, ATTACHED_SIZE, _CLOSE_ON_EXEC)
             except ConnectionError:
                 data = b""
             if not data:
@@ -263,6 +265,10 @@ class Lockstep:
                 self._end_thread(thread, first)
                 return
             descriptors = tuple(memoryview(attached[0][2]).cast("i")) if attached else ()
+            if flags & _LOST_DESCRIPTORS:
+                for descriptor in descriptors:
+                    os.close(descriptor)
+                raise OSError(errno.EMFILE, "a descriptor could not be received")
             message = Message(kind, first, second, third, data[HEADER.size :], descriptors)
             command = self._handle(thread, message) if kind in _OF_THREADS else _pack(self.answer(message))
             self._watch.check_busy(thread.process.pid, is_first=is_first)

@@ -69,6 +69,8 @@ class Notes:
             self._refuse(text, self._machine.name, text, ENOSYS)
         elif kind == "call" and text.isdecimal():
             self._refuse(name_system_call(text), self._machine.name, name_system_call(text), ENOSYS)
+        elif kind == "absent" and text.isdecimal():
+            self.failures.absent_call = text
         elif kind == "executes":
             self._runtimes.check_start(text)
         elif kind == "user" and text.isdecimal() and self._instance.shadow is not None:
@@ -108,7 +110,8 @@ class Notes:
 
     def _refuse(self, call: str, where: str, subject: str, error: int) -> None:
         self.failures.refusals[subject] = error
-        self._machine.world.errors.count_refusal(Handling.REFUSED, call, where, OSError(error, call))
+        # An errno would mark ENOSYS as an error that programs must expect, although real kernels have these calls.
+        self._machine.world.errors.count_refusal(Handling.REFUSED, call, where, OSError(call))
 
     def locate(self, file: str) -> str:
         """Return the real path of a file that was imported through the working directory."""

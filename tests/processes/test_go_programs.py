@@ -10,6 +10,7 @@ from process_runs import play, printed
 
 from killpoint import Inject, app, faults
 from killpoint.sim.devices.clock import EPOCH
+from killpoint.sim.processes import fork_server
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("call_trap")]
 
@@ -74,3 +75,12 @@ def test_all_threads_change_their_user(probe):
     if any("operation not supported" in line.text for line in record.logs):
         pytest.skip("Go has Setuid since 1.16")
     assert printed(record) == ["65534"]
+
+
+def test_the_choices_do_not_depend_on_the_callers_variables(probe, monkeypatch):
+    expected = printed(play({"a": probe("entropy")}, seconds=1))
+    for count in (1, 60):
+        for number in range(count):
+            monkeypatch.setenv(f"KILLPOINT_OTHER_{number}", "x" * number)
+        fork_server._list_servers.cache_clear()
+        assert printed(play({"a": probe("entropy")}, seconds=1)) == expected

@@ -222,8 +222,10 @@ def _getcwd(machine: Machine, real: Real) -> str:
 
 
 def _uname(machine: Machine, real: Real) -> Any:
-    system, _, *rest = real()
-    return os.uname_result((system, machine.name, *rest))
+    system, _, release, version, processor = real()
+    if system == "Linux":
+        release, version = "6.1.0", "#1"  # as in a process host
+    return os.uname_result((system, machine.name, release, version, processor))
 
 
 _FUNCTIONS = {

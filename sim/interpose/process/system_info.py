@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import ctypes.util
 import importlib.metadata
+import os
 import platform
 from collections.abc import Callable
 from functools import cache
 from typing import Any
 
-from ...engines.patches import Patch, for_hosts
+from ...engines.patches import Patch, Real, for_hosts, for_hosts_with_real
 from ...threaded.context import as_real_thread
 from .. import current as running
 
@@ -33,6 +34,16 @@ def _from_outside(real: Callable[..., Any], *, cached: bool = True) -> Callable[
     return either
 
 
+def _describe_platform(_machine: object, real: Real, *args: Any, **kwargs: Any) -> Any:
+    """Call `platform.platform` without its cache, which has the real kernel's release."""
+    names = vars(platform)
+    names["_platform_cache"].clear()
+    try:
+        return real(*args, **kwargs)
+    finally:
+        names["_platform_cache"].clear()
+
+
 _PROCESSOR = platform._Processor  # type: ignore[attr-defined]
 _FOLDER = importlib.metadata.FastPath  # type: ignore[attr-defined]
 
@@ -41,5 +52,7 @@ PATCHES = (
     Patch(platform, "architecture", _from_outside(platform.architecture)),
     Patch(ctypes.util, "find_library", _from_outside(ctypes.util.find_library)),
     Patch(platform, "node", lambda machine: machine.name, for_hosts),
+    Patch(platform, "uname", lambda _machine: platform.uname_result(*os.uname()), for_hosts),
+    Patch(platform, "platform", _describe_platform, for_hosts_with_real),
     Patch(_FOLDER, "search", _from_outside(_FOLDER.search, cached=False)),
 )

@@ -11,7 +11,7 @@ from contextlib import suppress
 
 MEMORY, NOTES = 512, 514
 """These must match `library/lockstep.h`."""
-QUESTION = 1 << 26
+QUESTION = 1 << 27
 """The offset of a question in the host's shared memory, far beyond the library's part."""
 SIZE, CALLS, OBJECTS, OMITTED, IS_OPEN, FULL_LEVELS, WORDS = range(7)
 """The positions of the 64-bit words at that offset.  `SIZE` bytes of JSON follow them."""

@@ -13,6 +13,7 @@
 #define LOADER_BASE 0x20000000000
 #define HEAP_START 0x30000000000
 #define MAX_SEGMENTS 64
+#define GO_NOTE "\4\0\0\0Go\0\0"
 
 struct image { int file; Elf64_Ehdr header; Elf64_Phdr segments[MAX_SEGMENTS]; char loader[PATH_MAX]; };
 
@@ -54,6 +55,22 @@ static int is_unreachable(const char *path, char *real) {
     if (sys(SYS_faccessat, AT_FDCWD, real, F_OK)) snprintf(real, PATH_MAX, "%s", path); /* a file in memory */
     hide_root(real);
     return 1;
+}
+
+/* Return whether the file has the note of Go's linker.  musl's loader would need the variables that Go must not see, so it is left out. */
+int is_go_program(const char *path) {
+    struct image image;
+    int error = errno, is_go = 0, file = open_executable(path);
+    int is_program = file >= 0 && read_image(file, &image) && (!*image.loader || is_glibc_loader(image.loader));
+    for (int index = 0; is_program && index < image.header.e_phnum; index++) {
+        char notes[512] = "";
+        if (image.segments[index].p_type != PT_NOTE) continue;
+        sys(SYS_pread64, file, notes, sizeof notes, image.segments[index].p_offset);
+        is_go |= memmem(notes, sizeof notes, GO_NOTE, sizeof GO_NOTE - 1) != NULL;
+    }
+    if (file >= 0) sys(SYS_close, file);
+    errno = error;
+    return is_go;
 }
 
 /* Split the first line of a script into its interpreter and at most one argument.  Return their number. */

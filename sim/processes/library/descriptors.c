@@ -64,6 +64,16 @@ int close(int descriptor) {
     return sys(SYS_close, descriptor);
 }
 
+/* These are replaced only so that `check_shortage` sees their errors. */
+int dup(int source) { return sys(SYS_dup, source); }
+int pipe2(int ends[2], int flags) { return sys(SYS_pipe2, ends, flags); }
+int pipe(int ends[2]) { return pipe2(ends, 0); }
+int eventfd(unsigned value, int flags) { return sys(SYS_eventfd2, value, flags); }
+int epoll_create1(int flags) { return sys(SYS_epoll_create1, flags); }
+int epoll_create(int size) { return size > 0 ? sys(SYS_epoll_create1, 0) : fail(EINVAL); }
+int memfd_create(const char *name, unsigned flags) { return sys(SYS_memfd_create, name, flags); }
+int socketpair(int family, int type, int protocol, int ends[2]) { return sys(SYS_socketpair, family, type, protocol, ends); }
+
 int dup3(int source, int target, int flags) {
     if (is_reserved(target)) return fail(EBADF);
     record_close(target);

@@ -1,8 +1,10 @@
 /* Resource limits and priorities.  confine.c allows these calls only with the id 0, because a logical id would name a real process. */
 #include "lockstep.h"
 
+#include <pthread.h>
 #include <sched.h>
-#include <sys/resource.h>
+
+#define MOST_OPEN_FILES (1 << 20) /* Linux's `nr_open`, which binds the superuser too */
 
 /* Return 0 if an id names the caller, and else -1. */
 static int require_self(pid_t pid, const char *call) {
@@ -12,22 +14,61 @@ static int require_self(pid_t pid, const char *call) {
     return fail(EPERM);
 }
 
-/* The library's own descriptors have high numbers.  So the real hard limit stays, and a lower one is only recorded. */
-static int limit_files(const struct rlimit *wanted, struct rlimit *previous) {
-    struct process *process = &shared->processes[self];
-    struct rlimit real;
-    sys(SYS_prlimit64, 0, RLIMIT_NOFILE, NULL, &real);
-    struct rlimit shown = {real.rlim_cur, real.rlim_max - process->hidden_files};
-    if (wanted) {
-        if (wanted->rlim_cur > wanted->rlim_max) return fail(EINVAL);
-        if (wanted->rlim_max > shown.rlim_max && geteuid() != 0) return fail(EPERM);
-        real.rlim_cur = wanted->rlim_cur;
-        if (wanted->rlim_max > real.rlim_max) real.rlim_max = wanted->rlim_max;
-        if (sys(SYS_prlimit64, 0, RLIMIT_NOFILE, &real, NULL)) return -1;
-        process->hidden_files = real.rlim_max - wanted->rlim_max;
+/* Return the limit that a process sees.  The defaults are those of a service under systemd, without the ones that depend on the memory. */
+struct rlimit find_limit(int process, int resource) {
+    const struct process *entry = &shared->processes[process];
+    if (entry->limits.changed & 1U << resource) return entry->limits.values[resource];
+    switch (resource) {
+    case RLIMIT_NOFILE: return (struct rlimit){1024, 524288};
+    case RLIMIT_STACK: return (struct rlimit){8 << 20, RLIM_INFINITY};
+    case RLIMIT_MEMLOCK: return (struct rlimit){8 << 20, 8 << 20};
+    case RLIMIT_CORE: return (struct rlimit){0, RLIM_INFINITY};
+    case RLIMIT_NICE: case RLIMIT_RTPRIO: return (struct rlimit){0, 0};
     }
-    if (previous) *previous = shown;
+    return (struct rlimit){RLIM_INFINITY, RLIM_INFINITY};
+}
+
+/* Let the kernel enforce a limit, as far as the real hard limit allows.  That one stays, because the library's own descriptors have high
+ * numbers.  Only for processor time does a hard limit have an effect of its own. */
+static void apply_limit(int resource) {
+    struct rlimit real, shown = find_limit(self, resource);
+    if (sys(SYS_prlimit64, 0, resource, NULL, &real)) return;
+    if (resource == RLIMIT_CPU && shown.rlim_max < real.rlim_max) real.rlim_max = shown.rlim_max;
+    real.rlim_cur = shown.rlim_cur < real.rlim_max ? shown.rlim_cur : real.rlim_max;
+    sys(SYS_prlimit64, 0, resource, &real, NULL);
+}
+
+void apply_default_limits(void) {
+    for (int resource = 0; resource < RLIM_NLIMITS; resource++) apply_limit(resource);
+}
+
+static int change_limit(int resource, struct rlimit wanted) {
+    if (wanted.rlim_cur > wanted.rlim_max) return fail(EINVAL);
+    if (wanted.rlim_max > find_limit(self, resource).rlim_max && geteuid() != 0) return fail(EPERM);
+    if (resource == RLIMIT_NOFILE && wanted.rlim_max > MOST_OPEN_FILES) return fail(EPERM);
+    shared->processes[self].limits.changed |= 1U << resource;
+    shared->processes[self].limits.values[resource] = wanted;
+    apply_limit(resource);
     return 0;
+}
+
+static int has_other_real_limit(int resource) {
+    struct rlimit real;
+    return sys(SYS_prlimit64, 0, resource, NULL, &real) == 0 && real.rlim_cur != find_limit(self, resource).rlim_cur;
+}
+
+static int is_shortage(int error) {
+    switch (error) {
+    case ENOSPC: case EDQUOT: case ENFILE: return 1;
+    case EFBIG: return has_other_real_limit(RLIMIT_FSIZE);
+    case EMFILE: return has_other_real_limit(RLIMIT_NOFILE);
+    }
+    return 0;
+}
+
+/* End the run if an error of the kernel comes from the real machine, before the program can act on it.  See shortages.py. */
+void check_shortage(int error) {
+    if (is_shortage(error) && is_scheduled()) ask(SHORTAGE, error, 0);
 }
 
 /* Make a system call that creates one of the library's descriptors, even above the program's soft limit. */
@@ -43,8 +84,11 @@ long call_above_limit(long number, long a, long b, long c) {
 
 int prlimit(pid_t pid, enum __rlimit_resource resource, const struct rlimit *wanted, struct rlimit *previous) {
     if (require_self(pid, "prlimit for another process")) return -1;
-    if (resource == RLIMIT_NOFILE && is_attached()) return limit_files(wanted, previous);
-    return sys(SYS_prlimit64, 0, resource, wanted, previous);
+    if ((unsigned)resource >= RLIM_NLIMITS) return fail(EINVAL);
+    struct rlimit before = find_limit(self, resource);
+    if (wanted && change_limit(resource, *wanted)) return -1;
+    if (previous) *previous = before;
+    return 0;
 }
 ALIAS(prlimit64, prlimit);
 
@@ -53,6 +97,8 @@ ALIAS(getrlimit64, getrlimit);
 
 int setrlimit(__rlimit_resource_t resource, const struct rlimit *limit) { return prlimit(0, resource, limit, NULL); }
 ALIAS(setrlimit64, setrlimit);
+
+int getdtablesize(void) { return find_limit(self, RLIMIT_NOFILE).rlim_cur; }
 
 int getpriority(__priority_which_t kind, id_t id) {
     if (kind != PRIO_PROCESS || id == 0 || (pid_t)id == gettid()) return REAL(getpriority)(PRIO_PROCESS, 0);
@@ -71,3 +117,15 @@ int sched_setaffinity(pid_t pid, size_t size UNUSED, const cpu_set_t *set UNUSED
     note("differs", "sched_setaffinity has no effect");
     return 0;
 }
+
+static int ignore_policy(pid_t pid) {
+    if (require_self(pid, "a scheduling policy for another process")) return -1;
+    note("differs", "scheduling policies have no effect");
+    return 0;
+}
+
+int sched_setscheduler(pid_t pid, int policy UNUSED, const struct sched_param *priority UNUSED) { return ignore_policy(pid); }
+int sched_setparam(pid_t pid, const struct sched_param *priority UNUSED) { return ignore_policy(pid); }
+int pthread_setschedparam(pthread_t target UNUSED, int policy UNUSED, const struct sched_param *priority UNUSED) { return ignore_policy(0); }
+int pthread_setschedprio(pthread_t target UNUSED, int priority UNUSED) { return ignore_policy(0); }
+int pthread_setaffinity_np(pthread_t target UNUSED, size_t size, const cpu_set_t *set) { return sched_setaffinity(0, size, set); }

@@ -1,7 +1,6 @@
 /* The functions of the C library that look up a path without the calls in files.c. */
 #include "lockstep.h"
 
-#include <dirent.h>
 #include <spawn.h>
 #include <sys/inotify.h>
 
@@ -15,13 +14,6 @@ long pathconf(const char *path, int name) { return REAL(pathconf)(LOCATED(path),
 char *canonicalize_file_name(const char *path) { return realpath(path, NULL); }
 
 char *get_current_dir_name(void) { return getcwd(NULL, 0); }
-
-int scandir(const char *path, struct dirent ***entries, int (*accepts)(const struct dirent *),
-            int (*compare)(const struct dirent **, const struct dirent **)) {
-    note_read("list", path);
-    return REAL(scandir)(LOCATED(path), entries, accepts, compare);
-}
-ALIAS(scandir64, scandir);
 
 /* The real function resets the stream on /dev/null.  The file that the replaced fopen has opened then takes that descriptor. */
 FILE *freopen(const char *path, const char *mode, FILE *stream) {

@@ -72,7 +72,7 @@ int gethostname(char *name, size_t size) {
 int uname(struct utsname *result) {
     if (sys(SYS_uname, result)) return -1;
     snprintf(result->nodename, sizeof result->nodename, "%.64s", shared->name);
-    strcpy(result->release, "6.1.0");
+    strcpy(result->release, KERNEL_RELEASE);
     strcpy(result->version, "#1");
     return 0;
 }
@@ -87,6 +87,8 @@ long sysconf(int name) {
     extern long __sysconf(int);
     switch (name) {
     case _SC_NPROCESSORS_ONLN: case _SC_NPROCESSORS_CONF: return PROCESSORS;
+    case _SC_OPEN_MAX: return getdtablesize();
+    case _SC_CHILD_MAX: return find_limit(self, RLIMIT_NPROC).rlim_cur;
     case _SC_PHYS_PAGES: return get_phys_pages();
     case _SC_AVPHYS_PAGES: return get_avphys_pages();
     }

@@ -70,7 +70,7 @@ int create_thread(struct thread *created, int *scheduler_end) {
     }
     const struct process *own = &shared->processes[self];
     shared->processes[shared->count++] = (struct process){
-        .parent = self, .group = own->group, .session = own->session, .hidden_files = own->hidden_files, .started = shared->monotonic, .alarm = NEVER,
+        .parent = self, .group = own->group, .session = own->session, .limits = own->limits, .started = shared->monotonic, .alarm = NEVER,
     };
     return 0;
 }

@@ -13,6 +13,7 @@
 enum { START_FIELD = 22, VIRTUAL_FIELD, RESIDENT_FIELD };
 #define ROOT_INODE 1
 #define KIB 1024
+#define UNITS_COLUMN 68
 
 static pid_t id_of(int process) { return shared->first_pid + process; }
 
@@ -84,10 +85,31 @@ static void write_uptime(FILE *copy, int process UNUSED, char *text UNUSED) {
     fprintf(copy, "%lld.%02lld %lld.%02lld\n", ticks / 100, ticks % 100, idle / 100, idle % 100);
 }
 
+static void write_release(FILE *copy, int process UNUSED, char *text UNUSED) { fputs(KERNEL_RELEASE "\n", copy); }
+static void write_version(FILE *copy, int process UNUSED, char *text UNUSED) { fputs("Linux version " KERNEL_RELEASE " #1\n", copy); }
+
+static void write_limit(FILE *copy, rlim_t value) {
+    if (value == RLIM_INFINITY) fprintf(copy, "%-21s", "unlimited");
+    else fprintf(copy, "%-21lu", value);
+}
+
+/* After the heading, each resource has a line with columns of fixed widths. */
+static void write_limits(FILE *copy, int process, char *text) {
+    fprintf(copy, "%s\n", strsep(&text, "\n"));
+    for (int resource = 0; text && resource < RLIM_NLIMITS; resource++) {
+        const char *line = strsep(&text, "\n");
+        fprintf(copy, "%.26s", line);
+        write_limit(copy, find_limit(process, resource).rlim_cur);
+        write_limit(copy, find_limit(process, resource).rlim_max);
+        fprintf(copy, "%s\n", line + strnlen(line, UNITS_COLUMN));
+    }
+}
+
 /* A name without a slash is in the folder of a process. */
 static const struct { const char *name; void (*write_copy)(FILE *, int, char *); } TRANSLATIONS[] = {
     {"/proc/stat", write_totals}, {"/proc/meminfo", write_memory}, {"/proc/loadavg", write_load}, {"/proc/uptime", write_uptime},
-    {"stat", write_stat}, {"statm", write_statm}, {"status", write_status}, {"cgroup", write_cgroup},
+    {"stat", write_stat}, {"statm", write_statm}, {"status", write_status}, {"cgroup", write_cgroup}, {"limits", write_limits},
+    {"/proc/sys/kernel/osrelease", write_release}, {"/proc/version", write_version},
 };
 
 /* Return a file in memory with a text.  Of the flags of `open`, only O_CLOEXEC counts. */
@@ -171,7 +193,7 @@ static struct dirent *read_proc(struct listing *listing) {
     return &listing->entry;
 }
 
-struct dirent *read_entry(DIR *folder) {
+struct dirent *read_proc_entry(DIR *folder) {
     struct listing *listing = *find_listing(folder);
     return listing ? read_proc(listing) : REAL(readdir)(folder);
 }
@@ -187,8 +209,7 @@ static int rename_entry(struct dirent *entry) {
 }
 
 /* Act as the system call getdents64.  Only half of the buffer is read, because a logical name may be longer. */
-long list_folder(int folder, char *buffer, size_t size) {
-    note_read_at("list", folder, ".");
+long list_proc_folder(int folder, char *buffer, size_t size) {
     if (!is_proc_root(folder)) return sys(SYS_getdents64, folder, buffer, size);
     char real[TEXT_BYTES] __attribute__((aligned(8)));
     long count = 0, used = 0;
@@ -204,9 +225,8 @@ long list_folder(int folder, char *buffer, size_t size) {
     return used ?: count;
 }
 
-int closedir(DIR *folder) {
+void forget_proc_folder(DIR *folder) {
     struct listing **link = find_listing(folder), *found = *link;
     if (found) *link = found->next;
     free(found);
-    return REAL(closedir)(folder);
 }

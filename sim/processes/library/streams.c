@@ -23,8 +23,12 @@ static ssize_t read_stream(FILE *stream, void *buffer, ssize_t size) {
 
 /* Return the number of written bytes.  glibc expects that the stream's error flag and cached position are updated here. */
 static ssize_t write_stream(FILE *stream, const void *data, ssize_t size) {
-    if (!is_scheduled() || !is_app()) return write_really(stream, data, size);
     ssize_t done = 0, written;
+    if (!is_scheduled() || !is_app()) {
+        written = write_really(stream, data, size);
+        if (written < size) check_shortage(errno);
+        return written;
+    }
     thread.skips_points = has_threads();
     while (done < size && (written = write(stream->_fileno, (const char *)data + done, size - done)) >= 0) done += written;
     thread.skips_points = 0;

@@ -1,0 +1,54 @@
+"""Recognize that the real machine has less of something than a process host is told, which is never the program's failure."""
+
+from __future__ import annotations
+
+import errno
+import os
+import resource
+import shutil
+import signal
+
+from .errors import ServerError
+from .folders import find_folders_root
+
+__all__ = ["SHORTAGES", "check_death", "check_real_limits", "describe_shortage"]
+
+SHORTAGES = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EMFILE, errno.ENFILE})
+"""The errors of the real kernel that end a run.  `library/limits.c` reports those of the host's own calls."""
+
+_MIB = 1 << 20
+_NEEDED = (
+    (resource.RLIMIT_NOFILE, 1024, "open files", "-n"),
+    (resource.RLIMIT_FSIZE, 256 * _MIB, "bytes in a file", "-f"),  # the library's shared memory is a sparse file
+    (resource.RLIMIT_STACK, 8 * _MIB, "bytes of stack", "-s"),
+)
+
+
+def check_real_limits() -> None:
+    """Raise `ServerError` if a hard limit is too low for any process host."""
+    for kind, needed, unit, option in _NEEDED:
+        _, hard = resource.getrlimit(kind)
+        if 0 <= hard < needed:
+            problem = f"the real machine allows only {hard:,} {unit}, and the process hosts in {find_folders_root().parent} need {needed:,}"
+            raise ServerError(f"{problem}: start Killpoint from a shell with a higher `ulimit {option}`")
+
+
+def check_death(status: int) -> None:
+    """Raise `OSError` if a shortage has killed the process with this wait status, which then could not report it."""
+    number = os.WTERMSIG(status)
+    if number == signal.SIGXFSZ and resource.getrlimit(resource.RLIMIT_FSIZE)[1] != resource.RLIM_INFINITY:
+        raise OSError(errno.EFBIG, "SIGXFSZ")
+    if number == signal.SIGBUS and shutil.disk_usage(find_folders_root()).free < _MIB:  # a store to a mapped file
+        raise OSError(errno.ENOSPC, "SIGBUS")
+
+
+def describe_shortage(number: int) -> str:
+    """Return the cause and the remedy for one of `SHORTAGES`."""
+    folder = find_folders_root().parent
+    if number == errno.EMFILE:
+        return "the real machine allows too few open files: raise `ulimit -n`"
+    if number == errno.ENFILE:
+        return "the real machine has too many open files: use fewer jobs, or raise the sysctl fs.file-max"
+    if number == errno.EFBIG:
+        return f"the real machine limits the size of the files in {folder}: raise `ulimit -f`"
+    return f"the real folder {folder} is full ({os.strerror(number)}): free some space, or set TMPDIR to a larger file system"

@@ -1,0 +1,118 @@
+"""The real machine's file system, umask, limits and kernel never decide the result of a process host."""
+
+import os
+import resource
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from process_runs import play, printed
+
+pytestmark = pytest.mark.medium
+
+LISTINGS = """
+    import ctypes, os
+    libc = ctypes.CDLL(None)
+    os.mkdir("log")
+    for number in {numbers}:
+        open(f"log/{{number}}", "w").close()
+
+    def read_raw(folder):
+        buffer = ctypes.create_string_buffer(100)
+        while size := libc.syscall(217 if os.uname().machine == "x86_64" else 61, folder, buffer, 100):
+            yield from [buffer.raw[place + 19 :].partition(b"\\0")[0].decode() for place in range(0, size, 24)]
+
+    names = os.listdir("log")
+    entries = ctypes.POINTER(ctypes.c_void_p)()
+    count = libc.scandir(b"log", ctypes.byref(entries), None, None)
+    assert [ctypes.string_at(entry + 19).decode() for entry in entries[2:count]] == names
+    folder = os.open("log", os.O_RDONLY)
+    assert os.listdir(folder) == os.listdir(folder) == names
+    assert list(read_raw(folder)) == [".", "..", *names]
+    os.lseek(folder, 0, os.SEEK_SET)
+    for name in read_raw(folder):
+        if name.isdigit():
+            os.remove(f"log/{{name}}")
+    os.rmdir("log")
+    print(*names, sep="\\n")
+"""
+UNDER_LIMIT = """
+import sys
+from process_runs import play
+from killpoint import app
+record = play({"a": app("python", args=["-c", sys.argv[1]], process=True, preload=False)})
+print(record.status, *(verdict.reason for verdict in record.verdicts))
+"""
+FAR_WRITE = "os.pwrite(os.open('data', os.O_CREAT | os.O_WRONLY), b'x', 1 << 31)"
+MORE_FILES = "resource.setrlimit(resource.RLIMIT_NOFILE, (5000, 5000))"
+
+
+def test_the_order_of_names_follows_the_seed_and_not_their_creation(script):
+    rising = {"a": script(LISTINGS.format(numbers=range(40)), preload=False)}
+    falling = {"a": script(LISTINGS.format(numbers=range(39, -1, -1)), "other.py", preload=False)}
+    names = printed(play(rising))
+    assert sorted(map(int, names)) == list(range(40))
+    assert printed(play(falling)) == names
+    assert printed(play(rising, seed=1)) != names
+
+
+def test_the_umask_the_limits_and_the_release_are_fixed(script):
+    source = """
+        import os, resource
+        print(oct(os.umask(0)), oct(os.stat("given").st_mode), *resource.getrlimit(resource.RLIMIT_NOFILE), os.sysconf("SC_OPEN_MAX"))
+        print(*open("/proc/self/limits").readlines()[8].split(), open("/proc/sys/kernel/osrelease").read(), end="")
+        try:
+            while last := os.dup(1): pass
+        except OSError:
+            print(last)
+    """
+    umask, limits = os.umask(0o077), resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (900, limits[1]))
+    try:
+        record = play({"a": script(source, preload=False, files={"given": b""})})
+    finally:
+        os.umask(umask)
+        resource.setrlimit(resource.RLIMIT_NOFILE, limits)
+    assert printed(record) == ["0o22 0o100644 1024 524288 1024", "Max open files 1024 524288 files 6.1.0", "1023"]
+
+
+@pytest.mark.slow
+@pytest.mark.smoke("write")
+@pytest.mark.parametrize(
+    ("limit", "source"),
+    [
+        pytest.param("-f 1000000", FAR_WRITE, id="write"),
+        pytest.param("-f 1000000", f"signal.signal(signal.SIGXFSZ, signal.SIG_DFL); {FAR_WRITE}", id="signal"),
+        pytest.param("-n 1100", f"{MORE_FILES}; [os.pipe() for _ in range(1000)]", id="host"),
+        pytest.param("-Sn 100", "[socket.socket() for _ in range(200)]", id="simulator"),
+    ],
+)
+def test_a_real_limit_is_unknown_and_has_a_remedy(limit, source):
+    program = [sys.executable, "-c", UNDER_LIMIT, f"import os, resource, signal, socket; {source}"]
+    command = ["sh", "-c", f'ulimit {limit}; exec "$@"', "sh", *program]
+    output = subprocess.check_output(command, cwd=Path(__file__).parent, text=True)
+    assert output.startswith("unknown")
+    assert "raise `ulimit" in output
+
+
+def test_a_limit_that_the_program_has_set_is_its_own_crash(script):
+    source = f"import os, resource; resource.setrlimit(resource.RLIMIT_FSIZE, (10, 10)); {FAR_WRITE}"
+    record = play({"a": script(source, preload=False)})
+    assert record.status == "invalid"
+    assert "crashed with OSError" in record.verdicts[0].reason
+
+
+@pytest.mark.parametrize(
+    ("source", "status"),
+    [
+        ("assert libc.timer_create(0, None, ctypes.create_string_buffer(8)) == 0", "unknown"),
+        ("libc.syscall(425, 1, None); raise OSError(ctypes.get_errno(), 'no ring')", "unknown"),
+        ("libc.syscall(425, 1, None); libc.perror(b'ring'); libc.exit(1)", "unknown"),
+        ("libc.syscall(425, 1, None); raise KeyError('a bug after a probe')", "invalid"),
+    ],
+)
+def test_an_unsupported_call_is_not_a_crash(script, source, status):
+    record = play({"a": script(f"import ctypes; libc = ctypes.CDLL(None, use_errno=True); {source}", preload=False)})
+    assert record.status == status
+    assert any("is not simulated" in verdict.reason for verdict in record.verdicts) == (status == "unknown")
