@@ -293,9 +293,11 @@ class HangCheck:
     def _compare_slowly(self, slow: SlowRound, earlier: Sequence[Probe], failed: Result) -> Status:
         """Return `invalid` if only the faults explain a stalled call, `valid` if other calls do, and `unknown` for mixed evidence."""
         with self._replay_without_faults() as control, control.detach():
-            same = slow.call_control(control, earlier, failed.probe)
-        with self._replay_without_faults() as control, control.detach():
             other = slow.find_other_cause(control, failed.probe)
+        if other is not None and other.error == failed.error:
+            return Status.VALID
+        with self._replay_without_faults() as control, control.detach():
+            same = slow.call_control(control, earlier, failed.probe)
         failures = sum(result.outcome is not OK for result in same.results)
         if other is not None:
             same.results.append(other)
