@@ -219,7 +219,14 @@ class Failures:
             return
         call, self.absent_call = name_system_call(self.absent_call), ""
         if call not in self.refusals:
-            self._machine.world.errors.count_refusal(Handling.REFUSED, call, self._machine.name, OSError(call))
+            self.refuse(call, self._machine.name, call, ENOSYS)
+
+    def refuse(self, call: str, where: str, subject: str, error: int) -> None:
+        """Count a refused call.  `subject` is the part of it that the message of an exception would have."""
+        self.refusals[subject] = error
+        remedy = "use a path in its own folder" if error == EACCES else "turn off the feature that needs it"
+        # An errno would mark ENOSYS as an error that programs must expect, although real kernels have these calls.
+        self._machine.world.errors.count_refusal(Handling.REFUSED, call, where, OSError(f"a process host refuses {call}; {remedy}"))
 
     def _describe(self, error: GuestError, remark: str = "") -> Crash:
         message = error.message

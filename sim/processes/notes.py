@@ -62,13 +62,13 @@ class Notes:
         if kind == "traced" and self.tracer is not None:
             self.tracer.receive(text)
         elif kind == "write":
-            self._refuse(f"writing {text}", f"{self._machine.name}, outside its own folder", text, EACCES)
+            self.failures.refuse(f"writing {text}", f"{self._machine.name}, outside its own folder", text, EACCES)
         elif kind == "socket":
-            self._refuse(f"the Unix socket {text}", f"{self._machine.name}, outside its own folder", text, EACCES)
+            self.failures.refuse(f"the Unix socket {text}", f"{self._machine.name}, outside its own folder", text, EACCES)
         elif kind == "missing":
-            self._refuse(text, self._machine.name, text, ENOSYS)
+            self.failures.refuse(text, self._machine.name, text, ENOSYS)
         elif kind == "call" and text.isdecimal():
-            self._refuse(name_system_call(text), self._machine.name, name_system_call(text), ENOSYS)
+            self.failures.refuse(name_system_call(text), self._machine.name, name_system_call(text), ENOSYS)
         elif kind == "absent" and text.isdecimal():
             self.failures.absent_call = text
         elif kind == "executes":
@@ -107,11 +107,6 @@ class Notes:
         counts[key] += -1 if is_read else 1
         if counts[key] <= 0:
             del counts[key]
-
-    def _refuse(self, call: str, where: str, subject: str, error: int) -> None:
-        self.failures.refusals[subject] = error
-        # An errno would mark ENOSYS as an error that programs must expect, although real kernels have these calls.
-        self._machine.world.errors.count_refusal(Handling.REFUSED, call, where, OSError(call))
 
     def locate(self, file: str) -> str:
         """Return the real path of a file that was imported through the working directory."""

@@ -14,6 +14,7 @@ from ..engines.watchdog import watchdog
 from ..machine import SimHost
 from .engine import LockstepEngine
 from .errors import ServerError
+from .shortages import explaining_shortages
 
 if TYPE_CHECKING:
     from ..machine import Machine
@@ -113,4 +114,5 @@ def prepare_process_hosts(scenario: Scenario | type[Scenario], without: Collecti
     if hosts:
         programs = {**scenario.hosts, **scenario.outsiders, **scenario.spares}
         for name, program in sorted(hosts, key=lambda host: host[1].is_app):
-            program.prepare_among(name, programs, scenario.loop)
+            with explaining_shortages(name):
+                program.prepare_among(name, programs, scenario.loop)

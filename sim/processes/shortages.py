@@ -7,11 +7,13 @@ import os
 import resource
 import shutil
 import signal
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 from .errors import ServerError
 from .folders import find_folders_root
 
-__all__ = ["SHORTAGES", "check_death", "check_real_limits", "describe_shortage"]
+__all__ = ["SHORTAGES", "check_death", "check_real_limits", "describe_shortage", "explaining_shortages"]
 
 SHORTAGES = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EMFILE, errno.ENFILE})
 """The errors of the real kernel that end a run.  `library/limits.c` reports those of the host's own calls."""
@@ -42,13 +44,25 @@ def check_death(status: int) -> None:
         raise OSError(errno.ENOSPC, "SIGBUS")
 
 
-def describe_shortage(number: int) -> str:
-    """Return the cause and the remedy for one of `SHORTAGES`."""
-    folder = find_folders_root().parent
+def describe_shortage(number: int, place: str = "") -> str:
+    """Return the cause and the remedy for one of `SHORTAGES`.  `place` is by default the parent of the hosts' folders."""
+    folder = place or find_folders_root().parent
     if number == errno.EMFILE:
         return "the real machine allows too few open files: raise `ulimit -n`"
     if number == errno.ENFILE:
         return "the real machine has too many open files: use fewer jobs, or raise the sysctl fs.file-max"
     if number == errno.EFBIG:
-        return f"the real machine limits the size of the files in {folder}: raise `ulimit -f`"
+        return f"the real machine limits the size of the files in the folder {folder}: raise `ulimit -f`"
     return f"the real folder {folder} is full ({os.strerror(number)}): free some space, or set TMPDIR to a larger file system"
+
+
+@contextmanager
+def explaining_shortages(host: str) -> Iterator[None]:
+    """Raise `ServerError` for a shortage while a host is prepared, when there is no run to end."""
+    try:
+        yield
+    except OSError as error:
+        if error.errno is None or error.errno not in SHORTAGES:
+            raise
+        place = f"of {error.filename or 'temporary files or of the cache'}"
+        raise ServerError(f"{host} could not be prepared, because {describe_shortage(error.errno, place)}") from None

@@ -1,5 +1,6 @@
 """The real machine's file system, umask, limits and kernel never decide the result of a process host."""
 
+import errno
 import os
 import resource
 import subprocess
@@ -8,6 +9,9 @@ from pathlib import Path
 
 import pytest
 from process_runs import play, printed
+
+from killpoint.sim.apps import process_app
+from killpoint.sim.processes.errors import ServerError
 
 pytestmark = pytest.mark.medium
 
@@ -116,3 +120,12 @@ def test_an_unsupported_call_is_not_a_crash(script, source, status):
     record = play({"a": script(f"import ctypes; libc = ctypes.CDLL(None, use_errno=True); {source}", preload=False)})
     assert record.status == status
     assert any("is not simulated" in verdict.reason for verdict in record.verdicts) == (status == "unknown")
+
+
+def test_a_full_disk_before_the_run_is_an_error_with_a_remedy(script, monkeypatch):
+    def fill(*_args):
+        raise OSError(errno.ENOSPC, "full")
+
+    monkeypatch.setattr(process_app, "start_zygote", fill)
+    with pytest.raises(ServerError, match=r"a could not be prepared.*set TMPDIR"):
+        play({"a": script("", preload=False)})
