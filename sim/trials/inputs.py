@@ -94,7 +94,7 @@ def _find_quoted_files(module: str) -> set[str]:
         quoted = _QUOTED_PATH.findall(Path(module).read_text(errors="replace"))
         names = {name for path in quoted for name in path.split("/")}
         home = Path(module).parent
-        for top in {str(home), find_project(str(home))}:
+        for top in (str(home), find_project(str(home))):
             for folder, folders, files in os.walk(top):
                 folders[:] = names.intersection(folders)
                 found.update(f"{folder}/{name}" for name in names.intersection(files))
