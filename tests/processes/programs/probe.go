@@ -31,6 +31,7 @@ func printClocks() {
 
 // printEntropy prints one line for each source.
 func printEntropy() {
+	os.Getenv("HOME") // the first call builds a map of all variables
 	key := make([]byte, 8)
 	_, err := entropy.Read(key)
 	check(err)
