@@ -261,6 +261,7 @@ ALLOWED = {
     ("explore/explain/changes/standard_types.py", "datetime"): "formats the dates in variables, and reads no clock",
     ("explore/safeguards/jobs.py", "time"): "decides how many schedules run, but not what they contain",
     ("explore/safeguards/runner.py", "time"): "gives up on a worker that does not answer, and the report says so",
+    ("sim/base/opened_files.py", "time"): "detects sources that are newer than the process, and changes no run",
     ("explore/campaign/abandon.py", "threading"): "ends a run after Ctrl-C, and that run has no result",
     ("sim/processes/guest/killpoint_errors.py", "threading"): "reports the exceptions of an app's threads, and starts none",
     ("sim/processes/guest/killpoint_tracer.py", "threading"): "traces an app's threads, and starts none",
