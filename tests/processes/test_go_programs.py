@@ -77,10 +77,10 @@ def test_all_threads_change_their_user(probe):
     assert printed(record) == ["65534"]
 
 
-def test_the_choices_do_not_depend_on_the_callers_variables(probe, monkeypatch):
-    expected = printed(play({"a": probe("entropy")}, seconds=1))
-    for count in (1, 60):
+def test_the_callers_variables_reach_only_the_children(probe, monkeypatch):
+    *expected, _ = printed(play({"a": probe("variables")}, seconds=1))
+    for count in (2, 61):
         for number in range(count):
             monkeypatch.setenv(f"KILLPOINT_OTHER_{number}", "x" * number)
         fork_server._list_servers.cache_clear()
-        assert printed(play({"a": probe("entropy")}, seconds=1)) == expected
+        assert printed(play({"a": probe("variables")}, seconds=1)) == [*expected, "[x]"]

@@ -31,7 +31,6 @@ func printClocks() {
 
 // printEntropy prints one line for each source.
 func printEntropy() {
-	os.Getenv("HOME") // the first call builds a map of all variables
 	key := make([]byte, 8)
 	_, err := entropy.Read(key)
 	check(err)
@@ -55,6 +54,15 @@ func printEntropy() {
 		}
 	}
 	fmt.Println()
+}
+
+// printVariables prints the environment, the random choices after reading it, and one variable of a child.
+func printVariables() {
+	fmt.Println(os.Environ())
+	printEntropy()
+	output, err := exec.Command("sh", "-c", "echo [$KILLPOINT_OTHER_1]").Output()
+	check(err)
+	fmt.Print(string(output))
 }
 
 func dereferenceNil() {
@@ -136,6 +144,6 @@ func changeUser() {
 func main() {
 	map[string]func(){
 		"clocks": printClocks, "entropy": printEntropy, "runtime": useRuntime, "serve": serve, "call": call, "save": save,
-		"user": changeUser, "child": func() { fmt.Println("child") },
+		"variables": printVariables, "user": changeUser, "child": func() { fmt.Println("child") },
 	}[os.Args[1]]()
 }
