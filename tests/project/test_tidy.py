@@ -104,7 +104,7 @@ def test_the_world_sees_the_vocabulary_of_properties_and_no_checkers() -> None:
     vocabulary |= {"properties._secrets.masking", "properties._support.plugins", "properties._support.renamed", "properties.judged"}
     for name, target in arrows("sim"):
         if ours(target) and not is_in(target, "sim"):
-            crash = name == "sim/session/startup.py" and target == "properties.invariants.safety"
+            crash = name == "sim/session/ending.py" and target == "properties.invariants.safety"
             assert target in vocabulary or crash, f"{name} imports {target}"
 
 
