@@ -112,6 +112,7 @@ class Machine:
             "__weakref__",
             "armed",
             "asked_at",
+            "asked_before",
             "bound",
             "cancellations",
             "clock",
@@ -187,7 +188,9 @@ class Machine:
         self.heard_at = -inf
         """The virtual time at which data from another host last arrived."""
         self.asked_at = -inf
-        """The virtual time at which it last sent a request, or data on a connection that it kept open."""
+        """The virtual time at which it last sent a request or data, or gave up waiting for a reply."""
+        self.asked_before = -inf
+        """The value of `asked_at` before its latest data, which may turn out to be a goodbye."""
         self.slices = 0
         self.disk_begun = 0
         self.disk_operations = 0

@@ -14,7 +14,6 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from errno import errorcode
 from heapq import heappush
-from math import inf
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 from weakref import proxy
 
@@ -212,10 +211,11 @@ class Network:
         log.index = index = log.index + 1
         world.note((Tag.SEND, world.now, machine.index, target.index, machine.sends, SEGMENT, segment.recorded()))
         message = Delivery(machine.name, target.name, segment, SEGMENT, 0, index, world.now)
-        if segment.kind == DATA:
-            machine.asked_at = world.now
-        elif segment.kind == FIN and machine.asked_at == world.now:  # a goodbye, such as that of TLS, needs no reply
-            machine.asked_at = -inf
+        if machine.asked_at < world.now:
+            if segment.kind == DATA:
+                machine.asked_before, machine.asked_at = machine.asked_at, world.now
+        elif _ends_conversation(segment):  # the data was a goodbye, such as that of TLS, which needs no reply
+            machine.asked_at = machine.asked_before
         if log.trace is not None:
             log.traced(index, "send", machine.name, None, {"to": target.name, **self._describe_segment(message), "boundary": machine.sends})
         if machine is target:
@@ -451,3 +451,10 @@ def _segment_detail(segment: Segment, kept: int | None) -> dict[str, Value]:
     else:
         traced = TracedSegment(segment.kind, source, target, segment.sequence, len(segment.data), bytes(segment.data[:kept]))
     return {"body": repr(segment), "segment": traced}
+
+
+def _ends_conversation(segment: Segment) -> bool:
+    """Return True for a FIN whose sender has also stopped reading."""
+    if segment.kind != FIN or segment.origin is None:
+        return False
+    return segment.origin.closed or segment.origin.deaf

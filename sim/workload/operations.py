@@ -10,6 +10,7 @@ import trio
 
 from ...properties.history import FAIL, INFO, OK, Outcome, Value
 from ..base.frames import ADVICE
+from ..engines import driving as running
 from ..engines.engine import TIMED_OUT, TimeLimiter
 from ..engines.host_errors import NETWORK_ERRORS, is_among, unwrap_group
 from ..http.client import HttpCalls, NotSent
@@ -57,6 +58,7 @@ async def execute_operation(
         if is_abandoned():
             return _ABANDONED
         if _is_outcome(error, timeout_type):
+            _note_timeout(error)
             return _classify(error)
         _advise_outcome(error)
         raise
@@ -91,6 +93,7 @@ def call_operation(scenario: Scenario, spec: OperationSpec, client: Any, argumen
         return OK, spec.function(scenario, client, **arguments), None
     except Exception as error:
         if _is_outcome(error, TimeoutError):
+            _note_timeout(error)
             return _classify(error)
         _advise_outcome(error)
         raise
@@ -110,6 +113,20 @@ def _is_outcome(error: Exception, timeout_type: type[Exception]) -> bool:
     if isinstance(error, ExceptionGroup):
         return all(_is_outcome(member, timeout_type) for member in error.exceptions)
     return isinstance(error, (Failed, Unknown, timeout_type))
+
+
+def _note_timeout(error: BaseException) -> None:
+    """Record that the client was still waiting, if a timeout has led to `error`.  Its last data was then only a part of a reply."""
+    machine = running.machine()
+    if machine is None:
+        return
+    seen: set[int] = set()
+    link: BaseException | None = unwrap_group(error)
+    while link is not None and id(link) not in seen:
+        if isinstance(link, TimeoutError | trio.TooSlowError):
+            machine.asked_before = machine.asked_at = machine.world.now
+        seen.add(id(link))
+        link = link.__cause__ or link.__context__
 
 
 def _advise_outcome(escaped: Exception) -> None:
