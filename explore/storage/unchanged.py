@@ -59,6 +59,8 @@ class _Inputs(msgspec.Struct):
     platform: str
     schedule: str
     variables: dict[str, str]
+    neighbours: str = ""
+    """The result of `_digest_neighbours`, which is part of the code."""
 
 
 def note_inputs(record: Record, scenario: type[Scenario]) -> dict[str, str]:
@@ -89,6 +91,7 @@ def note_inputs(record: Record, scenario: type[Scenario]) -> dict[str, str]:
         schedule=_digest_schedule(record),
         variables=_digest_variables(),
     )
+    inputs.neighbours = _digest_neighbours(inputs.files)
     return {_NOTE: json.dumps(msgspec.to_builtins(inputs), separators=(",", ":"))}
 
 
@@ -119,6 +122,8 @@ def list_replay_doubts(filed: codec.Filed, record: Record, scenario: type[Scenar
         return []
     if filed.code != scenario.mutant(filed.schedule.mutant).code_digest() or list_changed_inputs(filed):
         return []
+    if then.neighbours not in ("", _digest_neighbours(then.files)):
+        return []
     message = f"{subject} failed when it was saved, and passes although its code is unchanged."
     differences = "; ".join(_list_differences(then, filed, record))
     if differences:
@@ -127,6 +132,7 @@ def list_replay_doubts(filed: codec.Filed, record: Record, scenario: type[Scenar
     else:
         message += " No recorded circumstance differs."
         remedy = "The bug may still be there. Run `killpoint determinism` to look for a dependence on the real machine."
+        remedy += " If a new file is the fix, delete the saved failure."
     return [Doubt(_CODE, Severity.WARNING, message, remedy)]
 
 
@@ -167,6 +173,21 @@ def _list_variables(names: set[str], files: Iterable[str]) -> str:
     ordered = sorted(names, key=lambda name: (name not in mentioned, name))
     listed = ", ".join(clean(name, 60) for name in ordered[:_LISTED])
     return listed if len(names) <= _LISTED else f"{listed} and {len(names) - _LISTED} more"
+
+
+def _digest_neighbours(files: Iterable[str]) -> str:
+    """Return a digest of the names of similar files beside the recorded ones, because a new migration or plugin may be a fix.
+
+    The top folders are left out, since unrelated files come and go there.
+    """
+    roots = list_roots()
+    kinds = {(Path(name).parent, Path(name).suffix): name for name in files if "/" in name and not name.startswith("/")}
+    names = []
+    for (folder, suffix), name in kinds.items():
+        if suffix and (path := locate_file(name, roots)):
+            with suppress(OSError):
+                names += [f"{folder}/{each.name}" for each in Path(path).parent.iterdir() if each.suffix == suffix]
+    return _hash(str(sorted(names)))
 
 
 def _digest_variables() -> dict[str, str]:

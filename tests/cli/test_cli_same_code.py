@@ -136,3 +136,17 @@ def test_a_campaign_resumes_until_a_data_file_changes(tmp_path, kind):
     assert [execute(tmp_path, command).returncode for _ in range(2)] == [1, 1]
     (tmp_path / "early.txt").write_text("good")
     assert "the file early.txt has changed" in execute(tmp_path, command).stderr
+
+
+def test_a_new_migration_counts_as_a_fix(tmp_path):
+    make_project(tmp_path, "app")
+    (tmp_path / "steps").mkdir()
+    (tmp_path / "steps/1.sql").write_text("bad")
+    steps = "[path.read_text() for path in pathlib.Path(__file__).parent.glob('steps/*.sql')]"
+    (tmp_path / "job.py").write_text(f"import os, pathlib\nassert 'good' in {steps} or os.environ['SHOP_MODE']")
+    assert execute(tmp_path, SEARCH).returncode == 1
+    (saved,) = tmp_path.glob(".killpoint/One-*.json")
+    assert "passes-unchanged" in execute(tmp_path, f"killpoint replay {saved}", SHOP_MODE="1").stdout
+    (tmp_path / "steps/2.sql").write_text("good")
+    result = json.loads(execute(tmp_path, f"killpoint replay {saved} --json").stdout)
+    assert (result["comparison"], result["doubts"]) == ("passes now", [])
