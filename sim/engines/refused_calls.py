@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import sys
+from errno import EBADF
 from typing import NoReturn, TypeVar
 
 from ..base.frames import locate_own_code
 from ..recording.outcomes import Handling
 from . import driving as running
 
-__all__ = ["note_refusal", "refuse_blocking"]
+__all__ = ["make_descriptor_error", "note_refusal", "refuse_blocking"]
 
 _Error = TypeVar("_Error", bound=Exception)
 
@@ -26,3 +27,10 @@ def refuse_blocking(call: str) -> NoReturn:
     """Refuse a call that waits in trio's event loop.  On a real machine it would stall only its own process."""
     advice = "run it in trio.to_thread.run_sync, or run the program with killpoint.app(..., process=True)"
     raise note_refusal(RuntimeError(f"{call} in trio's event loop would block the whole simulation: {advice}"), call)
+
+
+def make_descriptor_error(message: str, *, is_real: bool) -> OSError:
+    """Return EBADF for a descriptor that the host lacks.  A closed simulated descriptor is the program's bug, and not a refusal."""
+    if not is_real:
+        return OSError(EBADF, message)
+    return note_refusal(OSError(EBADF, f"{message}; open it in the host's program"), "using a real descriptor")

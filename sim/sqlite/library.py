@@ -15,6 +15,7 @@ from ctypes import CFUNCTYPE, c_char_p, c_int, c_void_p
 from functools import cache
 
 from ..cpython.objects import keep_forever, locate_fields
+from ..engines.refused_calls import note_refusal
 from ..interpose import current as running
 
 __all__ = ["Library", "Vfs", "load"]
@@ -173,4 +174,5 @@ def load() -> Library:
             return Library()
     except LookupError as error:
         advice = "use another build, such as Debian's or conda-forge's, or `killpoint.sqlite.connect`"
-        raise sqlite3.NotSupportedError(f"sqlite3 cannot use a simulated disk on this build of Python, because {error}; {advice}") from None
+        refusal = sqlite3.NotSupportedError(f"sqlite3 cannot use a simulated disk on this build of Python, because {error}; {advice}")
+        raise note_refusal(refusal, "sqlite3.connect") from None

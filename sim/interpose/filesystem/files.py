@@ -19,9 +19,11 @@ from operator import index
 from typing import TYPE_CHECKING, Any
 
 from ...engines.patches import Patch, Real, Toggle, for_hosts_class, for_hosts_with_real
+from ...engines.refused_calls import make_descriptor_error
 from ...fs.filesystem import PRESENT
 from ...fs.nodes import BLOCK, Directory
 from ...fs.paths import fail
+from ...kernel.descriptors import FIRST_DESCRIPTOR as FIRST_SOCKET
 from ..packages.numpy_files import adapt_numpy, restore_numpy
 from .host_files import FIRST_DESCRIPTOR, HostFiles, files_of
 from .open_file import OpenFile
@@ -125,7 +127,8 @@ class HostFile(io.RawIOBase):
             raise ValueError("negative file descriptor")
         file = files.open.get(descriptor)
         if file is None:
-            raise OSError(errno.EBADF, f"descriptor {descriptor} is not a file of {machine.name}: a simulated host has no real descriptors")
+            message = f"descriptor {descriptor} is not a file of {machine.name}: a simulated host has no real descriptors"
+            raise make_descriptor_error(message, is_real=index(descriptor) < FIRST_SOCKET)
         if isinstance(file.node, Directory):
             if not isinstance(path, int):
                 files.close(descriptor)

@@ -16,9 +16,10 @@ from functools import partial
 from operator import attrgetter, index
 from typing import Any, Self, TypeVar
 
-from ...engines.refused_calls import note_refusal
+from ...engines.refused_calls import make_descriptor_error, note_refusal
 from ...kernel.datagram_socket import DatagramSocket
 from ...kernel.description import AT_ONCE, PEEK, WAIT_ALL, Bytes, Deadline, Hold
+from ...kernel.descriptors import FIRST_DESCRIPTOR
 from ...kernel.errors import check_int, check_socket_timeout, raise_errno, refuse
 from ...kernel.socket import TRUNCATE, Message, SimSocket
 from ...kernel.stack import NetworkStack
@@ -535,7 +536,8 @@ def _find_socket(stack: NetworkStack, descriptor: int) -> SimSocket:
         raise ValueError("negative file descriptor")
     found = stack.sockets.get(descriptor)
     if found is None:
-        raise OSError(EBADF, f"descriptor {descriptor}: a simulated host has no descriptors of the operating system")
+        message = f"descriptor {descriptor}: a simulated host has no descriptors of the operating system"
+        raise make_descriptor_error(message, is_real=index(descriptor) < FIRST_DESCRIPTOR)
     if not isinstance(found, SimSocket):
         raise_errno(ENOTSOCK)
     return found

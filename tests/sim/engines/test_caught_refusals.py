@@ -14,6 +14,8 @@ import pytest
 from killpoint import Cluster, Scenario, Session
 from killpoint.report.campaigns.stats import Tally
 from killpoint.report.handled import find_error_doubts
+from killpoint.sim.interpose.packages.libpq import system
+from killpoint.sim.sqlite import library
 from killpoint.testing.errors import UndecidedError
 
 CALLS = {
@@ -92,6 +94,9 @@ def calling_under_trio(call, **members):
         (lambda: select.select([], [], []), "process=True"),
         (wait_for_thread, "process=True"),
         (wrap_refusal, "use os.pipe"),
+        (lambda: socket.socket(fileno=0), "open it in the host's program"),
+        (lambda: open("a", opener=lambda *_: 0).close(), "open it in the host's program"),
+        (lambda: system._fopen(None, b"a", b"w"), "process=True"),
     ],
 )
 def test_a_refusal_that_ends_the_program_is_unknown_and_gives_the_remedy(call, remedy):
@@ -108,3 +113,17 @@ def test_a_wait_that_no_thread_could_end_is_the_crash_of_the_program():
 def test_such_a_failure_does_not_pass_in_a_test():
     with pytest.raises(UndecidedError, match=r"os\.fork is not simulated"), Cluster(failing_after(CALLS["os.fork"])) as cluster:
         cluster.advance(1)
+
+
+def test_a_closed_descriptor_is_the_crash_of_the_program():
+    def reuse():
+        with socket.socket() as closed:
+            number = closed.fileno()
+        socket.socket(fileno=number)
+
+    assert Session(calling_under_trio(reuse)).finish().status == "invalid"
+
+
+def test_an_unsupported_build_of_sqlite_is_unknown(monkeypatch):
+    monkeypatch.setattr(library, "Library", lambda: {}["layout"])
+    assert Session(calling_under_trio(library.load.__wrapped__)).finish().status == "unknown"
