@@ -10,10 +10,10 @@ import trio
 
 from ...properties.history import FAIL, INFO, OK, Outcome, Value
 from ..base.frames import ADVICE
-from ..engines import driving as running
 from ..engines.engine import TIMED_OUT, TimeLimiter
 from ..engines.host_errors import NETWORK_ERRORS, is_among, unwrap_group
 from ..http.client import HttpCalls, NotSent
+from ..interpose import current as running
 from ..scenario import Failed, OperationSpec, Scenario, Unknown
 from ..threaded.waiter import calling_thread
 
