@@ -20,6 +20,7 @@ from pathlib import Path
 
 import msgspec
 
+from ...properties._secrets.secret_patterns import find_in_text, is_secret_setting
 from ...properties.verdict import Status
 from ...report.formatting import clean
 from ...sim import codec
@@ -191,8 +192,14 @@ def _digest_neighbours(files: Iterable[str]) -> str:
 
 
 def _digest_variables() -> dict[str, str]:
-    """Return one byte of each variable's hash.  That shows nearly every change, and is too little to recover a password."""
-    return {name: _hash(f"{name}={value}")[:2] for name, value in sorted(os.environ.items()) if not _BOOKKEEPING.fullmatch(name)}
+    """Return one byte of each variable's hash, which shows nearly every change.  A secret gets no hash, because users commit the file."""
+    digests = {}
+    for name, value in sorted(os.environ.items()):
+        if _BOOKKEEPING.fullmatch(name):
+            continue
+        is_secret = is_secret_setting(name, value) or any(find_in_text(value))
+        digests[name] = "" if is_secret else _hash(f"{name}={value}")[:2]
+    return digests
 
 
 def _digest_schedule(record: Record) -> str:

@@ -8,6 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from killpoint.explore.storage import unchanged
+
 pytestmark = pytest.mark.slow
 
 JOB = """
@@ -150,3 +152,12 @@ def test_a_new_migration_counts_as_a_fix(tmp_path):
     (tmp_path / "steps/2.sql").write_text("good")
     result = json.loads(execute(tmp_path, f"killpoint replay {saved} --json").stdout)
     assert (result["comparison"], result["doubts"]) == ("passes now", [])
+
+
+@pytest.mark.parametrize(("name", "value"), [("DB_PASSWORD", "hunter22"), ("DATABASE_URL", "postgres://shop:hunter22@db/shop")])
+def test_a_saved_failure_has_no_hash_of_a_secret_variable(monkeypatch, name, value):
+    monkeypatch.setenv(name, value)
+    monkeypatch.setenv("SHOP_MODE", "fast")
+    digests = unchanged._digest_variables()
+    assert digests[name] == ""
+    assert digests["SHOP_MODE"]
