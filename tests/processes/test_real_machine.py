@@ -122,6 +122,25 @@ def test_an_unsupported_call_is_not_a_crash(script, source, status):
     assert any("is not simulated" in verdict.reason for verdict in record.verdicts) == (status == "unknown")
 
 
+WATCHDOG = """
+import ctypes, time
+libc, timer, Setting = ctypes.CDLL(None), ctypes.c_void_p(), ctypes.c_long * 4
+assert libc.timer_create(time.CLOCK_THREAD_CPUTIME_ID, None, ctypes.byref(timer)) == 0
+assert libc.timer_settime(timer, 0, Setting(7, 0, 5, 0), None) == 0
+setting = Setting()
+assert libc.timer_gettime(timer, setting) == 0
+raise KeyError(setting[0], libc.timer_getoverrun(timer), libc.timer_delete(timer), libc.timer_delete(timer))
+"""
+
+
+def test_a_timer_for_processor_time_does_not_hide_a_later_bug(script):
+    real = subprocess.run([sys.executable, "-c", WATCHDOG], capture_output=True, text=True, check=False)
+    record = play({"a": script(WATCHDOG, preload=False)})
+    assert record.status == "invalid"
+    assert "(7, 0, 0, -1)" in real.stderr
+    assert "(7, 0, 0, -1)" in str(record.verdicts[0].evidence)
+
+
 def test_a_full_disk_before_the_run_is_an_error_with_a_remedy(script, monkeypatch):
     def fill(*_args):
         raise OSError(errno.ENOSPC, "full")
