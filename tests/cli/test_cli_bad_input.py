@@ -142,7 +142,10 @@ def test_a_history_that_cannot_have_happened_is_refused(killpoint: Killpoint, li
 @pytest.mark.parametrize(
     ("arguments", "expected"),
     [
-        ((), "a command is missing: explore, campaign, run, drill, crashes, states, replay, ask, diff, shrink, check, convert, determinism"),
+        (
+            (),
+            "a command is missing: explore, campaign, run, drill, crashes, states, replay, ask, diff, shrink, check, convert, determinism",
+        ),
         (("dance",), "invalid choice: 'dance'"),
         (("explore",), "the following arguments are required: SCENARIO"),
         (("explore", REGISTER, "--seed", "x"), "argument --seed: 'x' is not a whole number"),
