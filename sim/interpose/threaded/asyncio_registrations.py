@@ -49,11 +49,11 @@ def _is_plain(selector: Any) -> bool:
 def _create_adder(name: str, direction: int, mask: int) -> Callable[..., Any]:
     stock = find_stock(BaseSelectorEventLoop, name)
 
-    def add(loop: Any, fd: Any, callback: Any, *args: Any) -> Any:
+    def add(loop: Any, fd: Any, callback: Any, *args: Any, **options: Any) -> Any:
         selector = _find_selector(loop, fd) if _METHODS[name] is stock else None
         if selector is None or loop._debug or fd in selector._fd_to_key:
-            return getattr(super(_Loop, loop), name)(fd, callback, *args)
-        handle = events.Handle(callback, args, loop, None)
+            return getattr(super(_Loop, loop), name)(fd, callback, *args, **options)
+        handle = events.Handle(callback, args, loop, **options)  # Python 3.15 passes a context
         selector._selector.register(fd, mask)
         handles = (handle, None) if direction == EVENT_READ else (None, handle)
         selector._fd_to_key[fd] = SelectorKey(fd, fd, direction, handles)
