@@ -227,7 +227,6 @@ def test_on_an_unknown_python_every_module_that_uses_interpreter_internals_refus
     files = [path for folder in ("sim", "explore", "real") for path in sorted((ROOT / folder).rglob("*.py"))]
     users = [path.relative_to(ROOT).with_suffix("") for path in files if internals.search(path.read_text(encoding="utf-8"))]
     names = [".".join(("killpoint", *path.parts)) for path in users]
-    names.remove("killpoint.sim.processes.guest.killpoint_tracer")  # its address is a mapping of its own, not an object
     assert len(names) > 10
     done = subprocess.run([sys.executable, "-c", NEWER + IMPORT_EACH, *names], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
