@@ -12,7 +12,7 @@ from ..properties.history import History, Operation, Outcome, render
 from ..properties.verdict import STATUS_PHRASES, Verdict
 from .formatting import clean, result_text
 
-__all__ = ["columns", "indent_lines", "operation_lines", "verdict_lines"]
+__all__ = ["columns", "find_decisive_line", "indent_lines", "operation_lines", "verdict_lines"]
 
 
 def verdict_lines(verdict: Verdict, history: History | None = None) -> list[str]:
@@ -27,8 +27,22 @@ def verdict_lines(verdict: Verdict, history: History | None = None) -> list[str]
     details = [clean(line, 2000) for line in verdict.evidence.lines]
     wanted = frozenset(verdict.evidence.operations)
     named = [operation for operation in history.operations if operation.id in wanted] if history is not None else []
-    unlisted = [one for one in named if not any(line.startswith((_format_call(one), f"T{one.id} (")) for line in details)]
+    unlisted = [one for one in named if not any(_is_about(line, one) for line in details)]
     return [*lines, *indent_lines(operation_lines(unlisted, history.operations if history is not None else ())), *indent_lines(details)]
+
+
+def find_decisive_line(lines: Sequence[str], verdict: Verdict, history: History) -> int | None:
+    """Return the index of the last line about the decisive operation of a verdict's evidence, or None."""
+    if verdict.evidence is None or not verdict.evidence.operations:
+        return None
+    for operation in history.operations:
+        if operation.id == verdict.evidence.operations[-1]:
+            return max((place for place, line in enumerate(lines) if _is_about(line.lstrip(), operation)), default=None)
+    return None
+
+
+def _is_about(line: str, operation: Operation) -> bool:
+    return line.startswith((_format_call(operation), f"T{operation.id} ("))
 
 
 def operation_lines(operations: Sequence[Operation], history: Sequence[Operation] = ()) -> list[str]:

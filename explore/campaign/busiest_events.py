@@ -32,7 +32,9 @@ def describe_busiest_events() -> str:
         return ""
     sleeper = max(world.machines.values(), key=lambda machine: machine.wake_ticket)
     if sleeper.wake_ticket >= max(MANY, _WAKES_PER_MESSAGE * world.network.sent) and sleeper.engine is not None:
-        return clean(f"the timers of {sleeper.name} ({sleeper.engine.where().rpartition('/')[2]})", 200)
+        place = sleeper.engine.where().rpartition("/")[2]
+        suffix = "" if place == "nowhere" else f" ({place})"
+        return clean(f"the timers of {sleeper.name}{suffix}", 200)
     if world.network.sent < MANY:
         return ""
     kinds: Counter[str] = Counter()

@@ -247,10 +247,12 @@ def explain_failure(
         due = time.monotonic() + _LEAST
     # The searches come last, because they may use all the time that is left.
     races = attempt("interleaving", lambda: explain_races(record, scenario, is_over))
-    graph = attempt("check on the graph", lambda: confirm_on_graph(record, scenario))
+    graph = attempt("check on the history graph", lambda: confirm_on_graph(record, scenario))
     shared = attempt("check for shared state", lambda: explain_shared_state(record, scenario, is_over))
     held = attempt("place of lost items", lambda: explain_redelivery(shown, scenario, limit_trials(_WAIT_SHARE)))
-    calm = None if held else attempt("runs with a longer calm", lambda: find_sufficient_calm(record, scenario, limit_trials(_WAIT_SHARE)))
+    calm = (
+        None if held else attempt("runs with a longer recovery", lambda: find_sufficient_calm(record, scenario, limit_trials(_WAIT_SHARE)))
+    )
     crashes = attempt("files after the crash", lambda: explain_crashes(record, scenario, limit_trials()))
     ext4 = attempt("check under ext4", lambda: check_on_ext4(record, scenario, limit_trials()))
     statements = attempt("statements", lambda: build_statement_report(shown, story=story), always=True)

@@ -15,7 +15,7 @@ from ...properties._secrets.masking import mask
 from ...sim.base.frames import is_program, select_frames
 from ..formatting import format_count
 
-__all__ = ["WIDTH", "abridge_line", "fit_lines", "fit_stacks", "note_omission", "wrap_line", "wrap_lines"]
+__all__ = ["WIDTH", "abridge_line", "fit_evidence", "fit_lines", "fit_stacks", "note_omission", "wrap_line", "wrap_lines"]
 
 WIDTH = 100
 """The columns of a short report.  Only a command or a path is longer, so that it can be copied."""
@@ -96,6 +96,23 @@ def fit_lines(lines: Sequence[str], room: int, *, indent: int | None = None, few
         return abridge_line(f"{lines[0]} (-v shows {format_count(len(lines) - 1, 'more line')})", fewest, indent=indent)
     head, tail = _choose_gap(lines, [len(rows) for rows in wrapped], room - 1)
     return [*chain.from_iterable(wrapped[:head]), note_omission(tail - head, "more line"), *chain.from_iterable(wrapped[tail:])]
+
+
+def fit_evidence(lines: Sequence[str], room: int, decisive: int | None) -> list[str]:
+    """Apply `fit_lines`.  If that loses the line at index `decisive`, keep that line and its predecessors instead."""
+    fitted = fit_lines(lines, room)
+    if decisive is None:
+        return fitted
+    rows = abridge_line(lines[decisive])
+    if decisive == 0 or rows[0] in fitted:
+        return fitted
+    omitted = len(lines) - 1
+    for earlier in map(abridge_line, reversed(lines[:decisive])):
+        if len(earlier) + len(rows) >= room:
+            break
+        rows = earlier + rows
+        omitted -= 1
+    return [*rows, note_omission(omitted, "more line")]
 
 
 def fit_stacks(lines: Sequence[str], room: int, is_frame: Sequence[bool]) -> list[str]:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial
 from itertools import chain, groupby
 
 import msgspec
@@ -15,8 +14,8 @@ from ...sim.record import LogLine, Record
 from ...sim.recording import is_error_row
 from ..formatting import clean, format_count, seconds
 from ..text import ScheduleRow, explain_process_names, list_run_rows
-from ..verdicts import columns, indent_lines, verdict_lines
-from .fitting import WIDTH, abridge_line, fit_lines, fit_stacks, note_omission, wrap_line, wrap_lines
+from ..verdicts import columns, find_decisive_line, indent_lines, verdict_lines
+from .fitting import WIDTH, abridge_line, fit_evidence, fit_lines, fit_stacks, note_omission, wrap_line, wrap_lines
 from .races import Interleaving, Interruption, RaceLine, RaceReport, race_report_lines
 from .tracebacks import find_own_frame, fold_tracebacks, read_crash_frames
 
@@ -49,8 +48,11 @@ def fit_violation(record: Record, room: int) -> list[str]:
         evidence = explained
     others = dict.fromkeys(verdict_lines(verdict)[0] for verdict in record.verdicts if verdict.status is Status.INVALID)
     others.pop(reason, None)
-    fit = partial(fit_stacks, is_frame=[line.startswith(_FRAME) for line in evidence]) if has_stacks(record) else fit_lines
-    return [*abridge_line(reason), *fit(evidence, room), *fit_lines(list(others), _OTHER_FAILURES, fewest=2)]
+    if has_stacks(record):
+        rows = fit_stacks(evidence, room, [line.startswith(_FRAME) for line in evidence])
+    else:
+        rows = fit_evidence(evidence, room, find_decisive_line(evidence, failure, record.history))
+    return [*abridge_line(reason), *rows, *fit_lines(list(others), _OTHER_FAILURES, fewest=2)]
 
 
 def has_stacks(record: Record) -> bool:

@@ -3,6 +3,7 @@
 import json
 import re
 import traceback
+from pathlib import Path
 
 import pytest
 import trio
@@ -12,6 +13,7 @@ from killpoint.cli import main
 from killpoint.explore.explain.failure import explain_failure
 from killpoint.properties import Converges, Linearizable, Refusal, Register, Specification
 from killpoint.report.failures.fitting import WIDTH, fit_lines, wrap_line
+from killpoint.report.failures.sections import fit_violation
 from killpoint.report.failures.story import SourceLine, Story, StoryRow, fit_story
 from killpoint.report.formatting import clean, clean_rows
 from killpoint.sim import codec
@@ -79,6 +81,34 @@ def test_a_replay_fits_one_screen_and_v_has_the_rest(tmp_path, capsys):
     assert re.search(r"value None -> 1014 \[test_short_reports.py:\d+", short)
     assert "kill db, restarts at 14.600 s" in short
     assert "more lines (-v shows all)" in short
+
+
+@pytest.mark.parametrize("room", [3, 4, 5, 6])
+def test_the_decisive_operation_is_kept_among_concurrent_ones(room):
+    writes = [Call(0.1 * step, "c1", "write", {"value": step % 2}) for step in range(1, 6)]  # repeated values need the search
+    concurrent = Call(1.0, "c1", "read"), Call(1.0005, "c2", "write", {"value": 8}), Call(1.0005, "c3", "write", {"value": 9})
+    schedule = Schedule("forgetful", 0, actions=(*writes, Inject(0.7, Kill(target="db", duration=0.1)), *concurrent))
+    _reason, *rows = fit_violation(run(schedule, Forgetful), room)
+    assert len(rows) <= room
+    assert "cannot be placed" in "".join(rows)
+    assert "(-v shows all)" in "".join(rows)
+
+
+@pytest.mark.medium
+def test_a_write_is_attributed_to_its_own_message_and_not_to_the_previous_one():
+    async def log_and_forget(host):
+        with Path("log").open("ab", buffering=0) as log:  # noqa: ASYNC230
+            while True:
+                message = await host.receive()
+                log.write(str(message.body).encode())
+                message.reply(None)
+
+    class Logging(Forgetful):
+        hosts = dict.fromkeys(["db"], log_and_forget)
+
+    actions = Call(0.1, "c1", "write", {"value": 1000}), Call(0.105, "c1", "write", {"value": 2000}), Call(0.2, "c1", "read")
+    story = explain_failure(run(Schedule("logging", 0, actions=actions), Logging), Logging).story
+    assert [row.reaction for row in story.rows if row.host == "db" and "2000" in row.text] == ["on c1's 2000"]
 
 
 @pytest.mark.medium

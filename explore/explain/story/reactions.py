@@ -84,9 +84,11 @@ def _group_reactions(context: Context, details: list[Detail]) -> list[_Reaction]
 
 def _continues(previous: Effect, effect: Effect, trigger: TraceEvent | None) -> bool:
     """Return True if a task has waited for nothing but the disk between two effects."""
+    if trigger is not None and trigger.index > previous.index:
+        return False
     if isinstance(effect, Output) and effect.event.kind == "disk":
         return effect.time - previous.time <= _DISK_WAIT
-    return effect.time - previous.time <= _INSTANT and (trigger is None or trigger.index <= previous.index)
+    return effect.time - previous.time <= _INSTANT
 
 
 def _choose_details(details: list[Detail]) -> list[Detail]:
