@@ -14,7 +14,7 @@ from ..properties.models.unordered_queue import UnorderedQueue
 from ..properties.registry import BUILT_IN, ISOLATION, LOCKING, Checker, all_checkers, find_checker
 from ..properties.specification import Specification
 from ..properties.workloads import Workload
-from .normalize import SYNONYMS
+from .normalize import SETTING, SYNONYMS
 
 __all__ = [
     "ASKING",
@@ -110,10 +110,17 @@ def functions_known(name: str) -> Sequence[str] | None:
 
 def fitting(functions: Iterable[str]) -> list[str]:
     """Return the names of the models that know all these functions.  Models that accept any function are left out."""
-    called = {SYNONYMS.get(function, function) for function in functions}
-    fit = [name for name in all_checkers() if called <= {*(functions_known(name) or ())}]
+    called = set(functions)
+    fit = [name for name in all_checkers() if all(_accepts(name, function) for function in called)]
     # Plain reads and writes are rarely multi-register transactions, and versioned registers are detected automatically.
     return [name for name in fit if name != "versioned-register" and (name != "multi-register" or "txn" in called)]
+
+
+def _accepts(name: str, function: str) -> bool:
+    """Return True if the named model knows a function, its lowercase form or its synonym."""
+    synonyms = SETTING if name == "kv" else SYNONYMS
+    lower = function.lower()
+    return not {function, lower, synonyms.get(lower)}.isdisjoint(functions_known(name) or ())
 
 
 ALIKE = 0.8
@@ -144,8 +151,8 @@ def _functions_of_all(names: Iterable[str]) -> set[str]:
 def none_fits(functions: Iterable[str]) -> str:
     """Explain why `fitting` found no model for these functions, and what the user can do."""
     called = [*dict.fromkeys(functions)]
-    known = {function for name in all_checkers() for function in functions_known(name) or ()}
-    unknown = [function for function in called if function not in known]
+    names = all_checkers()
+    unknown = [function for function in called if not any(_accepts(name, function) for name in names)]
     if unknown:
         return (
             f"no model knows {' or '.join(unknown[:8])}, but one of your own may: --model file.py:Name (see docs/how-to/check-a-history.md)"

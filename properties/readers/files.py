@@ -119,7 +119,8 @@ def _decode_file(file: io.BufferedReader, name: str, *, gaps: bool, ignored: Col
         return read_json(file, name, gaps=gaps, ignored=ignored, halt=halt)
     if other := JSON_FIELD.match(head):
         fields = other[1].decode()
-        what = f"this is JSON, but not a history: operations have the fields process, type, f and value, and this begins with {fields}"
+        expected = "process, f and value, with either type or the times start and end"
+        what = f"this is JSON, but not a history: operations have the fields {expected}, and this begins with {fields}"
         raise ReadError(f"{what}; see docs/reference/history-formats.md for the format, or record them with killpoint.Recorder", name, 1)
     if EMPTY.fullmatch(head):
         raise ReadError(NO_OPERATION, name)

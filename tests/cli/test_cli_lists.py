@@ -66,6 +66,17 @@ def test_where_no_model_fits_none_is_offered(killpoint: Killpoint, function: str
     assert words in ended.err
 
 
+@pytest.mark.parametrize(("put", "get"), [("put", "get"), ("SET", "GET")])
+def test_the_log_of_the_guide_fails_the_suggested_model(killpoint: Killpoint, put: str, get: str) -> None:
+    guide = (Path(__file__).parents[2] / "docs/how-to/check-a-history.md").read_text(encoding="utf-8")
+    log = guide[guide.index("start,end,") :].partition("```")[0]
+    Path("log.csv").write_text(log.replace("put", put).replace("get", get))
+    assert killpoint("check", "log.csv").err.endswith("with one of kv\n")
+    ended = killpoint("check", "log.csv", "--model", "kv")
+    assert ended.code == 1
+    assert "a get returned 'red'" in ended.out
+
+
 def test_a_stale_read_is_invalid_and_explained(killpoint: Killpoint) -> None:
     Path("h.edn").write_text(LINEARIZABLE.replace(":f :read, :value 1", ":f :read, :value 7"))
     ended = killpoint("check", "h.edn", "--model", "cas-register")
