@@ -298,12 +298,14 @@ def test_a_scenario_without_any_key_has_no_read_back() -> None:
     assert [strike.effect for strike in record.strikes] == ["never-reached"]
 
 
+@pytest.mark.medium
 def test_read_again_draws_its_fault_from_the_mix() -> None:
     for number in range(5):
         last = generate(Store, 1, number, nemesis="poisson,read-again").actions[-1]
         assert (last.fault.kind(), last.boundary.event) == ("kill", "read-back")
 
 
+@pytest.mark.medium
 def test_stop_writing_leaves_one_key_alone_and_reads_it_at_the_end() -> None:
     replaced = 0
     for number in range(10):

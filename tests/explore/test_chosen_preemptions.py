@@ -128,6 +128,7 @@ def fails(scenario: type[MarkedTest], seed: int, runs: int) -> bool:
     return any(run(generate(scenario, seed, number), scenario).failure is not None for number in range(runs))
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("program", RUNS_NEEDED)
 def test_a_race_is_found_within_few_runs(program: Callable[[Guard], None]) -> None:
     assert all(fails(mark(program), seed, RUNS_NEEDED[program]) for seed in range(3))
@@ -139,6 +140,7 @@ def test_a_lock_removes_the_failure(program: Callable[[Guard], None]) -> None:
     assert not fails(mark(program, lambda: threading.Lock()), 0, 60)  # noqa: PLW0108  # a run replaces `threading.Lock`
 
 
+@pytest.mark.medium
 def test_an_excluded_package_is_not_preempted() -> None:
     assert not fails(mark(open_twice_in_a_package, preempt_exclude=["pools"]), 0, 40)
 

@@ -123,6 +123,7 @@ def test_the_missing_sync_is_named_and_adding_it_removes_the_failure(reports, ma
     assert list(reports(main.replace(" #+", ""), holds)) == []
 
 
+@pytest.mark.medium
 def test_a_temporary_file_gets_the_line_of_the_user(reports):
     main = 'with tempfile.NamedTemporaryFile("w", dir=".", delete=False) as file:\n    file.write("new")\nos.replace(file.name, "state")'
     (suggestion,) = next(reports(main, 'read("state") in (None, "new")')).suggestions
@@ -193,6 +194,7 @@ def test_no_step_is_suggested_for_two_files_that_must_change_together(reports, b
     assert problems(found) == set()
 
 
+@pytest.mark.medium
 def test_the_files_are_escaped_and_bounded_with_the_damaged_one_first(reports):
     main = """
         for number in range(9): Path(f"{number}\\x1b[31m").write_bytes(b"\\x1b\\n\\xff" * 99)

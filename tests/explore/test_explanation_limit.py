@@ -33,6 +33,7 @@ def take_seconds(monkeypatch: pytest.MonkeyPatch, **seconds: float) -> None:
         monkeypatch.setattr(failure, name, partial(slow, getattr(failure, name), taken))
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(("spent", "is_complete"), [(0.0, True), (45.0, False)])
 def test_explaining_gets_the_time_that_shrinking_has_left(monkeypatch, spent, is_complete):
     monkeypatch.setenv("KILLPOINT_SHRINKING", "60")
@@ -45,6 +46,7 @@ def test_explaining_gets_the_time_that_shrinking_has_left(monkeypatch, spent, is
         assert (words in text) != is_complete
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(("seconds", "is_whole"), [(10.0, True), (20.0, False)])
 def test_with_shrinking_off_the_story_has_its_own_limit(monkeypatch, seconds, is_whole):
     monkeypatch.setenv("KILLPOINT_SHRINKING", "0")
@@ -56,6 +58,7 @@ def test_with_shrinking_off_the_story_has_its_own_limit(monkeypatch, seconds, is
     assert report.ext4 is None
 
 
+@pytest.mark.medium
 def test_an_interruption_during_shrinking_keeps_the_events_of_the_story(tmp_path: Path):
     shrinker = Shrinker(Forgetful, run(LOST, Forgetful), stop=lambda: shrinker.runs >= 2)
     finding = shrink_and_save(Forgetful, shrinker, folder=tmp_path, name="it")

@@ -55,6 +55,7 @@ def test_a_scenario_without_declarations_gets_its_observed_points() -> None:
     assert {(crossing.phase, crossing.role) for crossing in found} == {("", "")}
 
 
+@pytest.mark.medium
 def test_calibration_is_cached_and_deterministic() -> None:
     assert calibrate(CivicTrust).points is calibrate(CivicTrust).points
     again = type("Again", (Changing,), {"name": "Changing"})
@@ -85,6 +86,7 @@ def test_schedules_target_roles_phases_and_any_host() -> None:
     assert all(aims[aim] > 15 for aim in ("one role", "one phase", "any", "one place")), aims
 
 
+@pytest.mark.medium
 def test_without_calibration_all_faults_are_timed() -> None:
     actions = [action for number in range(20) for action in generate(CivicTrust, 4, number, where=()).actions]
     assert sum(isinstance(action, Inject) for action in actions) > 50

@@ -2,6 +2,8 @@
 
 from functools import partial
 
+import pytest
+
 from killpoint import Scenario, operation
 from killpoint.explore.campaign import search
 from killpoint.explore.campaign.coverage import make_empty_tally
@@ -44,11 +46,13 @@ class Silent(Counting):
     hosts = {"n1": partial(serve, handler=SilentHandler)}  # noqa: RUF012
 
 
+@pytest.mark.medium
 def test_only_the_conditions_that_a_scenario_can_reach_are_declared():
     assert declared_conditions(Counting) == ("answered", "huge request", "negative request", "odd request")
     assert declared_conditions(Silent) == ("answered",)
 
 
+@pytest.mark.medium
 def test_conditions_that_were_false_or_never_reached_are_reported():
     tally = make_empty_tally(Counting)
     search(Counting, seed=1, examples=5, each=lambda _, record: tally.add(record))

@@ -81,6 +81,7 @@ def test_the_answer_is_unknown_if_states_were_left_out(monkeypatch):
     assert ext4_lines(check)[0].startswith("Unknown whether it occurs under ext4: it allows more than 14 disk states")
 
 
+@pytest.mark.medium
 def test_the_states_of_hosts_that_lose_power_together_are_combined():
     class Two(Replacer):
         hosts = {"n1": replacer, "n2": replacer}  # noqa: RUF012
@@ -118,6 +119,7 @@ def test_there_is_no_check_unless_a_power_loss_has_lost_data_that_matters():
         assert (record.failure is not None, check_on_ext4(record, Forgetful)) == (True, None)
 
 
+@pytest.mark.medium
 def test_a_cluster_takes_the_model_from_its_argument_or_its_scenario():
     def survives(scenario, **options):
         with Cluster(scenario, check=False, **options) as cluster:

@@ -79,6 +79,7 @@ def test_unique_arguments_never_repeat_within_a_schedule() -> None:
         assert len(set(written)) == len(written)
 
 
+@pytest.mark.medium
 def test_settings_take_each_of_their_values() -> None:
     assert {generate(Rough, 9, number).settings["batch"] for number in range(40)} == {64, 1}
 

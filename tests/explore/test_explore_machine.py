@@ -147,6 +147,7 @@ def test_a_failure_saved_by_the_command_line_fails_the_test_too() -> None:
     assert "Has failed before" not in str(failure(machine(ReplicatedRegister, budget=other), ExploreOptions(seed=1)))
 
 
+@pytest.mark.medium
 def test_a_saved_failure_that_no_longer_fits_is_skipped() -> None:
     record = stale_read()
     save(record, ReplicatedRegister, Path(".killpoint"), "TestOneServer")
@@ -160,6 +161,7 @@ def test_a_duplicate_property_is_reported_once() -> None:
     assert failing_lines(twice) == failing_lines(record) != []
 
 
+@pytest.mark.medium
 def test_a_replay_runs_this_schedule_and_nothing_else() -> None:
     record = stale_read()
     path = save(record, ReplicatedRegister, Path("elsewhere"), "x")
@@ -203,6 +205,7 @@ def test_failures_of_a_scenario_of_the_same_name_in_another_file_are_not_replaye
     assert "regression corpus" not in told
 
 
+@pytest.mark.medium
 def test_a_corpus_works_from_any_working_folder(monkeypatch: pytest.MonkeyPatch) -> None:
     source = sys.modules[ReplicatedRegister.__module__].__file__
     assert source is not None
@@ -223,6 +226,7 @@ def test_an_invalid_file_in_the_corpus_is_an_error() -> None:
     assert "rotten.json, line 1: the file is cut off here" in complaint
 
 
+@pytest.mark.medium
 def test_a_replay_that_fails_differently_reports_the_change() -> None:
     record = stale_read()
     codec.write(Path("x.json"), record.schedule, failure=codec.Failure("NoCrash", "crash", "", ""))

@@ -152,6 +152,7 @@ def test_the_picture_is_of_the_property_that_asks_for_an_order(lost: Run) -> Non
     assert "Linearizable(Register) holds" in lost.picture(Linearizable(Register(), functions=frozenset({"write"}))).html()
 
 
+@pytest.mark.medium
 def test_the_timeline_is_a_page_a_cell_and_lines(tmp_path: Path, lost: Run) -> None:
     timeline = lost.timeline()
     assert timeline.html().startswith("<!doctype html>")

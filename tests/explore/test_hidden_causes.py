@@ -70,6 +70,7 @@ async def retry(host):
         await asyncio.sleep(0.5)
 
 
+@pytest.mark.medium
 def test_a_swallowed_exception_is_shown_without_routine_and_wrapped_ones():
     text = report_stall(retry)
     assert "times from" in text
@@ -77,6 +78,7 @@ def test_a_swallowed_exception_is_shown_without_routine_and_wrapped_ones():
     assert not any(word in text for word in ("ZeroDivisionError", "KeyError", "ValueError", "loop ended"))
 
 
+@pytest.mark.medium
 def test_a_loop_that_an_exception_ended_is_marked():
     async def give_up(host):
         while True:
@@ -89,6 +91,7 @@ def test_a_loop_that_an_exception_ended_is_marked():
     assert "give_up, whose loop ended" in report_stall(give_up)
 
 
+@pytest.mark.medium
 def test_a_logged_exception_has_its_message():
     async def complain(host):
         while True:
@@ -102,6 +105,7 @@ def test_a_logged_exception_has_its_message():
     assert evidence.lines[-1].endswith("in complain: invalid literal for int() with base 10: 'five'")
 
 
+@pytest.mark.medium
 def test_a_host_that_replies_shows_where_its_background_work_waits():
     async def stick(_host):
         ready = asyncio.Event()
@@ -157,6 +161,7 @@ def test_a_failed_assert_shows_its_variables_and_no_helper_result():
     assert "swordfish" not in text.partition("The assertion failed with")[2]
 
 
+@pytest.mark.medium
 def test_an_equal_decision_has_one_row():
     async def poll(host):
         while True:

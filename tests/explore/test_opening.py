@@ -48,6 +48,7 @@ def test_the_first_result_costs_one_run(seed):
     assert len(starts) == 1
 
 
+@pytest.mark.medium
 @pytest.mark.usefixtures("without_director")
 def test_a_campaign_does_not_repeat_the_calibration_runs_that_it_has_checked():
     starts = []
@@ -90,6 +91,7 @@ def test_a_schedule_is_the_same_wherever_a_campaign_starts(events, monkeypatch):
     assert digests[0][RUNS:] == digests[RUNS]
 
 
+@pytest.mark.medium
 def test_calibration_ends_in_the_middle_of_a_busy_run(monkeypatch):
     monkeypatch.setattr(calibration, "EVENTS", 100)
     writes = []

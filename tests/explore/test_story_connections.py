@@ -118,6 +118,7 @@ def report(scenario, *injected, verbose=False):
     return " ".join(" ".join(lines).partition("Story, from")[2].split())
 
 
+@pytest.mark.medium
 def test_a_write_after_the_peer_has_closed_is_shown_as_discarded():
     text = report(Forgets, Kill(target="store", duration=0.2))
     assert "store closes connection 1 from c1" in text
@@ -125,11 +126,13 @@ def test_a_write_after_the_peer_has_closed_is_shown_as_discarded():
     assert "writes 41" not in text
 
 
+@pytest.mark.medium
 def test_a_write_to_a_dropped_connection_is_shown_once():
     text = report(Forgets, ConnectionDrop(target="store"))
     assert text.count("writes 42 to connection 1 to store:7000, which was dropped silently; it does not arrive") == 1
 
 
+@pytest.mark.medium
 def test_unread_data_is_counted_when_its_socket_closes():
     class Unread(Forgets):
         @operation(final=True)
@@ -146,24 +149,28 @@ def test_unread_data_is_counted_when_its_socket_closes():
     assert "resets connection 1 from c1, and discards 3 unread bytes" in report(Unread)
 
 
+@pytest.mark.medium
 def test_a_retry_after_a_lost_reply_is_shown_on_the_other_connection_of_the_pool():
     text = report(Retries, ConnectionReset(target="store", segment=2, duration=2.0))
     assert "writes ok to connection 1 from c1, which is reset; it does not arrive" in text
     assert "writes 42 again, to connection 2 to store:7000" in text
 
 
+@pytest.mark.medium
 def test_a_timeout_is_shown_with_its_wait():
     text = report(Retries, Pause(target="store", duration=1.2))
     assert "closes connection 1 to store:7000 after 0.5 s without a reply" in text
     assert "writes 42 again" in text
 
 
+@pytest.mark.medium
 def test_a_read_that_hangs_names_its_silent_connection():
     text = report(Waits, ConnectionDrop(target="store", segment=2, duration=2.0))
     assert "writes ok to connection 1 from c1, which was dropped silently" in text
     assert "still has connection 1 to store:7000 open, and has received nothing on it for" in text
 
 
+@pytest.mark.medium
 def test_the_timeout_of_the_kernel_is_shown():
     class Probes(Forgets):
         @operation(item=unique)
@@ -177,6 +184,7 @@ def test_the_timeout_of_the_kernel_is_shown():
     assert "connection 1 to store:7000 times out (ETIMEDOUT)" in report(Probes, ConnectionDrop(target="store"))
 
 
+@pytest.mark.medium
 def test_refused_attempts_share_a_row_before_the_new_connection():
     class Reconnects(Forgets):
         @operation(item=unique)
@@ -192,6 +200,7 @@ def test_refused_attempts_share_a_row_before_the_new_connection():
     assert "opens connection 2 to store:7000" in text
 
 
+@pytest.mark.medium
 def test_a_healthy_connection_has_no_row_even_if_it_is_half_closed():
     class HalfCloses(Base):
         properties = (NoDuplicates("stored"),)
@@ -224,6 +233,7 @@ def test_an_idle_connection_has_no_row_when_another_host_crashes():
     assert "connection" not in {row.kind for row in story.rows}
 
 
+@pytest.mark.medium
 def test_the_refused_connections_of_a_bystander_have_no_row():
     def knock(_host):
         while True:
@@ -256,6 +266,7 @@ class Link:
 """
 
 
+@pytest.mark.medium
 def test_the_wake_ups_and_the_connection_objects_of_a_library_are_left_out(tmp_path):
     folder = tmp_path / "site-packages" / "library"
     folder.mkdir(parents=True)
@@ -278,6 +289,7 @@ def test_the_wake_ups_and_the_connection_objects_of_a_library_are_left_out(tmp_p
     assert "written 3 -> 6" not in text
 
 
+@pytest.mark.medium
 def test_a_connection_object_of_a_library_shows_only_its_class(tmp_path):
     path = tmp_path / "site-packages" / "library" / "link.py"
     path.parent.mkdir(parents=True)

@@ -202,6 +202,7 @@ def test_the_change_of_another_thread_is_shown_before_a_crash():
     assert rows[-1].kind == "crash"
 
 
+@pytest.mark.medium
 def test_a_long_run_is_recorded_at_its_start_and_its_end():
     def program(host):
         store = Store()
@@ -249,6 +250,7 @@ def test_the_last_write_that_touched_a_lost_item_is_a_main_row(program):
     assert any("# loses" in read_line(row) for _, row in rows)
 
 
+@pytest.mark.medium
 def test_a_routine_start_has_one_row():
     async def program(host):
         for name in "abc":

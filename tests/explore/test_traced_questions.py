@@ -265,6 +265,7 @@ def test_an_unknown_subject_is_refused(kind, subject, hint):
         prepare(on_trio)(kind, subject)
 
 
+@pytest.mark.medium
 def test_the_recovery_probes_can_be_asked_about():
     async def serve(host):
         while True:

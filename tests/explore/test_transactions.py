@@ -113,6 +113,7 @@ def test_a_cluster_machine_fills_in_placeholders(source):
     run_state_machine_as_test(Machine, settings=settings(max_examples=10, database=None, deadline=None, derandomize=True))
 
 
+@pytest.mark.medium
 def test_each_round_of_a_race_has_different_clients_and_two_new_keys():
     calls = generate(declare(transactions()), 1, 10, nemesis="transaction-races").actions
     assert len(calls) > 100
@@ -158,6 +159,7 @@ def test_placeholders_are_filled_and_renewed_in_every_kind_of_container():
     assert renewed == {"steps": Batch(frozenset({Order(Row(1, 8))}), ("k1", "o9"))}
 
 
+@pytest.mark.medium
 def test_a_copy_keeps_the_other_numbers_of_a_value_that_is_not_among_the_examples():
     step = st.tuples(st.just("put"), st.integers(), st.just(unique)) | st.tuples(st.just("add"), st.integers(), st.integers())
     spec = declare(st.lists(step, max_size=3).map(tuple)).operations()["txn"]

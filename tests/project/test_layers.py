@@ -45,6 +45,7 @@ def test_no_import_goes_upward(package):
     assert find_upward_imports(package, modules(package)) == set()
 
 
+@pytest.mark.medium
 def test_an_upward_import_is_found_in_a_function_and_in_a_block_for_types():
     source = "if TYPE_CHECKING:\n    from ..world import World\ndef f():\n    from ..session import Session"
     found = find_upward_imports("sim", {"sim/disk/errors.py": ast.parse(source)})

@@ -77,6 +77,7 @@ def test_other_packages_use_only_the_exports_of_the_listed_modules(used_by_file)
     assert [(path, name) for path, used in used_by_file.items() for name in find_internals(path, used)] == []
 
 
+@pytest.mark.medium
 def test_every_listed_module_is_needed(used_by_file):
     for_all, for_real = read_interface()
     by_real = {module for path, used in used_by_file.items() if path.startswith("real/") for module in used}

@@ -194,6 +194,7 @@ def test_tracing_does_not_matter(expected):
     assert events
 
 
+@pytest.mark.medium
 def test_different_schedules_have_different_digests(expected):
     assert len(set(expected)) == len(expected)
 

@@ -205,6 +205,7 @@ def test_an_existing_alarm_handler_is_left_alone():
         signal.signal(signal.SIGALRM, before)
 
 
+@pytest.mark.medium
 def test_calibration_checks_no_properties():
     assert calibrate(Patient).points == calibrate(OneServer).points
 

@@ -37,6 +37,7 @@ def test_explore_finds_a_failure_that_replays_from_another_folder_and_shrinks(
     assert "Same failure" in capsys.readouterr().out
 
 
+@pytest.mark.medium
 def test_explore_does_not_pass_a_script_whose_end_no_fault_reaches(written: Written, capsys: pytest.CaptureFixture[str]) -> None:
     written("slow", UNFINISHED)
     assert main(["explore", "slow.py", "--examples", "3"]) == 2

@@ -41,6 +41,7 @@ def test_a_missing_sync_in_recovery_is_found_by_a_second_crash(written: Written)
     assert failed(surveyed(scenario, 8, seed=3, again=True)) == {"Linearizable(KeyValue)"}
 
 
+@pytest.mark.medium
 def test_noise_duplicates_messages(written: Written) -> None:
     scenario = written("store", TWICE)
     record = run(workload(scenario, 100, noise=True), scenario)

@@ -53,6 +53,7 @@ def test_the_minority_halts_and_the_majority_continues() -> None:
     assert result.convergence_ms is not None
 
 
+@pytest.mark.medium
 def test_a_minority_that_does_not_report_its_mode_fails_the_partition_drill() -> None:
     # A leader that was just cut off has not noticed it yet.
     hasty = msgspec.structs.replace(PARTITION, then=tuple(msgspec.structs.replace(call, at=0.01) for call in PARTITION.then[:1]))
@@ -77,6 +78,7 @@ def test_a_stolen_key_is_replaced_even_if_the_operator_is_interrupted(interrupte
     assert min(result.flagged, result.still_valid) > 0
 
 
+@pytest.mark.medium
 def test_a_stolen_key_that_still_signs_fails_the_key_compromise_drill() -> None:
     result = KeyCompromiseRunbook(mutant="revocation-off-by-one", seed=1).start_issuance(20).steal_key("registry").wait_and_verify()
     assert not result.passed
@@ -107,6 +109,7 @@ def test_every_row_of_the_matrix_reaches_its_degraded_mode() -> None:
     assert json.loads(result.json())["passed"] == 8
 
 
+@pytest.mark.medium
 def test_a_row_that_fails_or_crashes_says_so_and_stops_no_other() -> None:
     def broken(_record: object) -> str | None:
         raise RuntimeError("cannot look")

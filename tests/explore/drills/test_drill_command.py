@@ -47,6 +47,7 @@ def test_a_leader_is_killed_and_nothing_is_lost(capsys: pytest.CaptureFixture[st
     assert (counts["lost"], counts["duplicated"], counts["stale"], counts["pending"]) == (0, 0, 0, 0)
 
 
+@pytest.mark.medium
 def test_documents_that_are_issued_twice_are_counted(capsys: pytest.CaptureFixture[str]) -> None:
     code, out, _ = drilled(capsys, "drill", "civictrust", "node-crash", "--mutant", "no-request-dedup")
     assert code == 1
@@ -74,6 +75,7 @@ def test_a_report_repeats_its_drill(capsys: pytest.CaptureFixture[str], folder: 
     assert json.loads(drilled(capsys, *arguments, "--json")[1])["drills"][0]["digest"] == drill["digest"]
 
 
+@pytest.mark.medium
 def test_all_drills_run_and_end_with_a_table_even_if_one_crashes(capsys: pytest.CaptureFixture[str], folder: Path) -> None:
     code, out, _ = drilled(capsys, "drill", "drilled.py:Crashing", "--report", "out")
     rows = [line.split()[:2] for line in out.splitlines()]

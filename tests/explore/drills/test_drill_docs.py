@@ -68,6 +68,7 @@ def test_the_results_have_the_fields_that_the_page_lists() -> None:
         assert listed == own
 
 
+@pytest.mark.medium
 def test_the_drill_of_a_partial_issuance_prints_what_the_page_shows(capsys: pytest.CaptureFixture[str]) -> None:
     (command,) = (block for block in blocks("docs/systems/civictrust.md", "console") if block.startswith("killpoint drill"))
     (shown,) = blocks("docs/systems/civictrust.md", "text")

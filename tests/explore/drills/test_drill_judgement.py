@@ -57,6 +57,7 @@ def test_lost_items_are_named() -> None:
     assert found.counts.duplicated is None, "no property checks duplicates, so the count is not 0"
 
 
+@pytest.mark.medium
 def test_an_ends_sign_matches_or_reports_the_actual_outcomes() -> None:
     assert check(report(Planned, "outage"), "adds have no answer").status is Status.VALID
     refused = check(report(Planned, "refusal"), "adds are refused")
@@ -97,6 +98,7 @@ async def mute_host(_host: object) -> None:
     await trio.sleep_forever()
 
 
+@pytest.mark.medium
 def test_a_drill_that_crashes_does_not_stop_the_others() -> None:
     drills = [drills_of(Crashing)[name] for name in ("broken", "node-crash")]
     broken, crash = conduct(
@@ -107,6 +109,7 @@ def test_a_drill_that_crashes_does_not_stop_the_others() -> None:
     assert crash.status is Status.VALID
 
 
+@pytest.mark.medium
 def test_half_of_the_requests_are_in_flight_when_the_fault_is_injected() -> None:
     schedule = planned(drills_of(Store)["node-crash"], Store, requests=40)
     (injection,) = [action for action in schedule.actions if isinstance(action, Inject)]

@@ -106,6 +106,7 @@ def test_the_journal_of_a_missed_fault_is_well_formed_and_does_not_pass() -> Non
     assert all(datetime.fromisoformat(run[field]) for run in journal["run"] for field in ("start", "end"))
 
 
+@pytest.mark.medium
 def test_only_a_part_of_many_calls_is_drawn_but_every_one_that_failed(passed: DrillReport) -> None:
     calls = [DrillCall(place / 1000, 0.01, "info" if place % 1000 == 0 else "ok", "c1 add(1)") for place in range(3 * MOST)]
     page = drill_page(msgspec.structs.replace(passed, calls=tuple(calls)))

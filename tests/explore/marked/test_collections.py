@@ -140,6 +140,7 @@ def test_a_finalizer_interrupts_code_without_a_lock(copy, failure):
     assert find_failure(mark(change_a_registry_during_a_loop, copy=copy), 100) == failure
 
 
+@pytest.mark.medium
 def test_an_entry_of_a_weak_dictionary_vanishes_between_check_and_use():
     def look_up(cache):
         if "key" in cache:
@@ -221,6 +222,7 @@ def test_a_correct_program_passes(test):
     assert find_failure(mark(test), 50) is None
 
 
+@pytest.mark.medium
 def test_garbage_from_before_the_run_is_left_alone():
     scenario = mark(take_leases, lock="RLock")
     schedule, outside = generate(scenario, 0, 4), Pool(threading.RLock())
@@ -239,6 +241,7 @@ def test_garbage_from_before_the_run_is_left_alone():
 MAIN = threading.current_thread()
 
 
+@pytest.mark.medium
 def test_a_test_without_such_garbage_spends_no_run_on_collections():
     scenario = mark(lambda: run_together(Cycle, Cycle))
     assert not any(isinstance(override, CollectionNoise) for number in range(10) for override in generate(scenario, 0, number).overrides)

@@ -80,6 +80,7 @@ SEQUENTIAL = [call_the_target, join_each_thread_at_once, wait_for_each_job, gath
 SEQUENTIAL += [await_each_task_at_once, await_each_job_at_once, never_suspend_on_trio, suspend]
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("test", SEQUENTIAL)
 def test_a_pass_says_that_nothing_overlapped(test):
     [warning] = list_warnings(test)
@@ -144,6 +145,7 @@ CONCURRENT = [two_threads, a_thread_beside_the_main_thread, jobs_in_a_pool_that_
 CONCURRENT += [tasks_wait_for_jobs, a_cancelled_task_beside_the_main_task, one_task_with_a_timeout, suspend_on_trio]
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("test", CONCURRENT)
 def test_a_pass_without_a_gap_has_no_warning(test):
     assert list_warnings(test) == []
@@ -179,6 +181,7 @@ def leave_a_task_in_its_own_loop():
     asyncio.run(leave_a_task())
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(
     ("test", "phrase"),
     [

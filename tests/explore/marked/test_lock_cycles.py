@@ -114,11 +114,13 @@ def test_a_ring_deadlocks_within_ten_runs(ring):
     assert find_failure(mark(dine, **ring), 10) in ("crash:Deadlock", "crash:Hang")
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("ring", RINGS, ids=name_ring)
 def test_one_order_of_the_locks_removes_the_deadlock(ring):
     assert find_failure(mark(dine, ordered=True, **ring), 12) is None
 
 
+@pytest.mark.medium
 def test_a_ring_of_the_programs_own_locks_is_found():
     assert find_failure(mark(dine, kind="Gate"), 200) == "crash:Hang"
 
@@ -137,6 +139,7 @@ def test_a_deadlock_is_found_if_the_later_thread_must_go_first():
     assert find_failure(mark(take_in_both_orders, first_step=with_a_stack), 10) == "crash:Deadlock"
 
 
+@pytest.mark.medium
 def test_a_cycle_under_a_common_lock_gets_no_plan_and_does_not_fail():
     def test():
         outer, one, other = threading.Lock(), threading.Lock(), threading.Lock()

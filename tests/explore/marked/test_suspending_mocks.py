@@ -53,6 +53,7 @@ async def refresh_once(create, on_trio=False, locked=False):
     fetch.assert_awaited_once()
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("loop", ["asyncio", "trio"])
 @pytest.mark.parametrize("kind", MOCKS)
 @pytest.mark.parametrize(("locked", "failure"), [(False, "crash:AssertionError"), (True, None)])

@@ -160,6 +160,7 @@ def test_calls_on_one_key_go_to_different_hosts():
     assert sum(one["via"] != other["via"] for one, other in about_one_slot) > len(about_one_slot) / 2
 
 
+@pytest.mark.medium
 def test_the_shrinker_tries_bridges_for_a_failure_that_had_none():
     record = run(Schedule(Paxos.label(), 1, ()), Paxos)
     assert 5 < sum(has_bridge(generate_contention_prefix(record, Paxos, (), Random(number))) for number in range(40)) < 30

@@ -73,6 +73,7 @@ def declare_tickets(timeout, *, has_roles=True):
     return Tickets
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("has_roles", [True, False])
 @pytest.mark.parametrize("timeout", [0.01, 2.1, 60.0])
 def test_a_failover_is_measured_and_its_bug_is_found_at_any_time_scale(timeout, has_roles):
@@ -104,6 +105,7 @@ def test_a_directed_run_replays_from_its_ordinary_actions_and_depends_only_on_it
     assert generate_named(scenario, 1, 3, nemesis=nemesis).schedule == record.schedule
 
 
+@pytest.mark.medium
 def test_a_directed_schedule_needs_no_injection_points():
     fresh = type("Fresh", (Paxos,), {})
     assert generate_named(fresh, 1, 1).nemeses[0] == "hand-overs"
@@ -120,6 +122,7 @@ def test_only_the_kinds_and_hosts_of_the_mix_are_hit(nemesis):
     assert {(fault.kind(), fault.target) for fault in drawn} == {("kill", "n1"), ("kill", "n2")}
 
 
+@pytest.mark.medium
 def test_a_single_server_is_paused_and_cut_off():
     class Alone(OneServer):
         faults = killpoint.faults.pauses() | killpoint.faults.partitions()
@@ -128,6 +131,7 @@ def test_a_single_server_is_paused_and_cut_off():
     assert {strike.fault for strike in strikes if strike.struck} == {"pause", "partition"}
 
 
+@pytest.mark.medium
 def test_a_background_action_after_the_last_phase_is_kept():
     late = Inject(500.0, faults.Pause(target="n1", duration=0.1))
     quiet = type("Quiet", (Leaderless,), {"clients": 1, "faults": faults.pauses()})
@@ -148,6 +152,7 @@ def test_a_quorum_safe_run_stays_within_its_budget_and_checks_liveness():
     assert all(any(verdict.name.startswith("Progress") for verdict in record.verdicts) for record in records)
 
 
+@pytest.mark.medium
 def test_no_action_comes_after_run_for():
     record = direct(type("Short", (Paxos,), {"run_for": 2.0}), 0)
     assert list_faults(record)
@@ -188,6 +193,7 @@ def test_a_partition_places_single_clients_on_either_side():
         cluster.call("put", client="c2", key="k1")
 
 
+@pytest.mark.medium
 def test_unique_values_rise_with_time():
     values = [
         action.arguments["value"] for action in direct(Paxos, 0).schedule.actions if isinstance(action, Call) and action.operation == "put"

@@ -398,6 +398,7 @@ def play(monkeypatch, scenario=Paxos, *, keep=None, runs=RUNS, **scene):
 each_move = pytest.mark.parametrize("move", MOVES, ids=lambda move: move.sign.__name__)
 
 
+@pytest.mark.medium
 @each_move
 def test_the_director(move, monkeypatch):
     assert any(map(move.sign, play(monkeypatch, move.scenario, keep=move.constant, **move.scene)))

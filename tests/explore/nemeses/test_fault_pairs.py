@@ -63,6 +63,7 @@ def test_durations_follow_the_systems_time_scale() -> None:
     assert 5 < longest(10.0) / longest(1.0) < 15
 
 
+@pytest.mark.medium
 def test_a_fault_for_an_external_host_keeps_its_target() -> None:
     drawn = FaultMix([("elsewhere", lambda random, _cast: PowerLoss(target="registry", duration=random.random()))])
     outside = type("Outside", (Leased,), {"faults": drawn | faults.kills()})

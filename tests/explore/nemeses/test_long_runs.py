@@ -323,6 +323,7 @@ def test_a_long_run_gives_up_its_loads_after_one_costly_check(monkeypatch):
     assert budgets == [nemesis._CHECK_STEPS] * 2  # the check that gave up, and the final one
 
 
+@pytest.mark.medium
 def test_payloads_count_as_work():
     def measure(item):
         with closing(Session(Log)) as session:
@@ -354,6 +355,7 @@ def test_merged_tallies_state_the_longest_outage_and_history():
     assert json.loads(as_json(total))["longest_outage"] == 40
 
 
+@pytest.mark.medium
 @pytest.mark.long_runs
 def test_the_default_search_of_a_correct_system_passes_its_first_long_run():
     records = []
@@ -361,6 +363,7 @@ def test_the_default_search_of_a_correct_system_passes_its_first_long_run():
     assert [record.nemeses[0] for record in records] == ["long-runs"]
 
 
+@pytest.mark.medium
 @pytest.mark.long_runs
 def test_a_long_run_of_the_default_search_replays():
     records = []

@@ -212,6 +212,7 @@ def test_a_results_file_belongs_to_one_selection_of_nemeses(tmp_path, capsys):
     assert "has results with the nemesis targeted, not None" in capsys.readouterr().err
 
 
+@pytest.mark.medium
 def test_a_kill_point_that_a_nemesis_misspells_is_named_in_the_warnings():
     def misspelt(ctx):
         yield ctx.inject(0.0, "cut", boundary="apended")

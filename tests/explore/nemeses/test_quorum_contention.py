@@ -147,6 +147,7 @@ def test_some_plans_repeat_messages_after_the_next_broadcast_and_early_in_the_re
     assert all(0.2 <= seconds <= 0.5 for seconds in copies)
 
 
+@pytest.mark.medium
 def test_the_shrinker_tries_contention_under_partial_broadcasts_for_a_failure_that_had_none():
     calls = tuple(Call(0.1 * number, "c1", "propose", {"slot": 0, "value": number}) for number in range(1, 9))
     population = Population(run(Schedule(Paxos.label(), 1, calls), Paxos), Paxos, (), 0)

@@ -31,6 +31,7 @@ def list_faults(scenario, nemesis, **attributes):
     return [action.fault for record in records for action in record.schedule.actions if isinstance(action, Inject)]
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(FIELDS, BUGS)
 def test_a_few_schedules_find_the_bug_and_the_correction_survives_the_failing_one(nemesis, planted, correct, symptom):
     record = next(record for record in draw_records(planted, nemesis, 12) if record.failure)
@@ -76,17 +77,20 @@ def test_a_machine_refuses_a_nemesis_that_does_not_apply():
         state.hand_over(phases=1, variant=0, nemesis="recovery-faults")
 
 
+@pytest.mark.medium
 def test_a_database_that_the_mix_spares_has_no_outage():
     drawn = list_faults(programs.Outbox, "recovery-faults", faults=faults.kills(hosts=["mailer"], longest=0.1))
     assert {fault.target for fault in drawn} == {"mailer"}
     assert max(fault.duration for fault in drawn) <= 0.1
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("mix", [faults.delays(max_delay=0.1), faults.pauses(longest=0.1)])
 def test_a_request_is_held_no_longer_than_the_mix_allows(mix):
     assert max(fault.seconds for fault in list_faults(programs.Drafts, "late-writes", faults=mix)) == 0.1
 
 
+@pytest.mark.medium
 def test_no_request_is_overtaken_on_a_network_that_keeps_its_order():
     with pytest.raises(ScenarioError, match="late-writes does not apply"):
         check_nemesis(type("Ordered", (programs.Drafts,), {"message_noise": ()}), "late-writes")

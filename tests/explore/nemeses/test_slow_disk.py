@@ -63,6 +63,7 @@ def slow_disks(scenario: type[Scenario]) -> list[Inject]:
     return found
 
 
+@pytest.mark.medium
 @pytest.mark.usefixtures("without_director")
 def test_in_a_share_of_the_schedules_one_disk_is_slow_to_the_end() -> None:
     found = slow_disks(Stores)

@@ -105,6 +105,7 @@ def test_a_late_timer_names_its_task(loop):
     assert list_sources(interleaving, "reader")[-2:] == ["await sleep(0.0185)", "seen.extend(tokens)"]
 
 
+@pytest.mark.medium
 @on_both_loops
 def test_a_slow_job_names_the_task_that_submitted_it(loop):
     to_thread = asyncio.to_thread if loop == "asyncio" else trio.to_thread.run_sync

@@ -152,6 +152,7 @@ def test_many_calls_give_way_to_one_of_an_operation_that_the_failure_never_calle
     assert "flush" in [action.operation for action in smallest.actions]
 
 
+@pytest.mark.medium
 def test_many_changes_of_leader_are_tried_as_one_also_under_simpler_settings():
     away = [Inject(at, Pause(target="leader", duration=0.25)) for at in (1.0, 2.0, 3.0, 4.0)]
     struck = [Inject(one.at, Kill(target="any", duration=0.01), Boundary("any", "send")) for one in away]

@@ -87,6 +87,7 @@ def test_the_candidates_of_a_crash_are_not_probed_for_hangs(monkeypatch):
     assert shrink(Shelf, fail(*ADDS[:3], kill(0.25), UNLUCKY)).actions == 2
 
 
+@pytest.mark.medium
 def test_a_failure_before_the_recovery_phase_never_waits_to_catch_up(waits):
     shrunk = shrink(Shelf, fail(*ADDS[:3], kill(0.25), UNLUCKY, catch_up=True))
     assert shrunk.actions == 2

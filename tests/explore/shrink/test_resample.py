@@ -75,6 +75,7 @@ def clues(count: int | None = None, *, named: tuple[Call, ...] = ()) -> Clues:
     return Clues(whole.replace(actions=whole.actions[:count]), named, injected, list_calls(), 7)
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("count", [2, 5, 60])
 @pytest.mark.parametrize("has_named", [False, True], ids=["nothing named", "calls named"])
 def test_a_resampled_schedule_is_small_valid_and_deterministic(count: int, has_named: bool) -> None:
@@ -148,6 +149,7 @@ def documents(schedule: Schedule) -> list[object]:
     return [a.arguments["document"] for a in schedule.actions if isinstance(a, Call) and a.operation == "issue"]
 
 
+@pytest.mark.medium
 def test_repeated_resampling_keeps_unique_arguments_unique() -> None:
     """Otherwise the shrinker itself could cause a duplicate."""
     issues = tuple(call for call in list_calls() if call.operation == "issue")
@@ -229,6 +231,7 @@ def test_the_evidence_names_the_calls_of_its_operations_the_decisive_one_last() 
     assert named_calls(run(Schedule(ReplicatedRegister.label(), seed=1), ReplicatedRegister)) == ()
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(("unnamed", "patience"), [((), TINY), ((Call(0.3, "c2", "write", {"value": 2}),), 4 * PER_ACTION)])
 def test_only_a_tiny_failure_gets_a_brief_search(unnamed: tuple[Call, ...], patience: int) -> None:
     record = shrink(ReplicatedRegister, failing(ReplicatedRegister)).record

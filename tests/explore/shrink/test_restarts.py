@@ -90,6 +90,7 @@ def restarts_only(schedule):
     return {action.fault for action in schedule.actions if isinstance(action, Inject)} == {Kill(target="leader", duration=AT_ONCE)}
 
 
+@pytest.mark.medium
 def test_quick_failovers_are_readable_and_keep_the_calls_that_the_evidence_names(failure):
     for number in range(50):
         candidate = quick_failovers(failure, Gateways, (), Random(number))

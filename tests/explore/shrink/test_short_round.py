@@ -68,6 +68,7 @@ def expensive(monkeypatch):
     monkeypatch.setattr("killpoint.explore.shrink.passes.table.is_expensive", lambda _scenario: True)
 
 
+@pytest.mark.medium
 @pytest.mark.usefixtures("expensive")
 def test_a_timed_crash_becomes_one_call_and_one_fault_at_an_injection_point():
     shrunk = shrink(TwoSteps, run(FAILING, TwoSteps))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from killpoint.explore.simpler import lulls
 
 from killpoint.explore.generate import generate
@@ -47,6 +48,7 @@ def test_simplification_makes_progress_and_terminates() -> None:
     assert Inject(0.1, Partition(target="n1", shape="isolate")) in simpler_actions(Inject(0.1, Partition(target="n1", shape="inbound")))
 
 
+@pytest.mark.medium
 def test_variants_keep_the_actions_and_draw_other_seeds() -> None:
     schedule = generate(CivicTrust, 2, 3).replace(noise=Noise())
     variants = [variant(schedule, number, CivicTrust) for number in range(30)]

@@ -50,6 +50,7 @@ def stall(scenario, *kills, calls=20):
     return record
 
 
+@pytest.mark.medium
 def test_everything_after_the_last_success_goes_first():
     shrinker = Shrinker(Fragile, stall(Fragile, 0.35, calls=200))
     delete_after_last_success(shrinker)
@@ -57,6 +58,7 @@ def test_everything_after_the_last_success_goes_first():
     assert shrinker.runs == 2
 
 
+@pytest.mark.medium
 def test_few_candidates_wait_for_the_deadline(monkeypatch):
     glances = []
     monkeypatch.setattr(runner, "run", lambda *given, **named: glances.append(is_glance()) or run(*given, **named))
@@ -73,6 +75,7 @@ def test_a_glance_takes_a_slow_recovery_for_a_stall():
     assert run(slow, Slow).failure is None
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("budget", [3, 6, 9, 60])
 def test_a_misleading_glance_never_decides_the_result(budget):
     shrinker = Shrinker(Slow, stall(Slow, 0.35, 0.75), budget=budget)

@@ -38,6 +38,7 @@ def test_fewer_calls_with_larger_arguments_replace_many():
     assert any(run(schedule, ShardexScenario).failure is not None for schedule in exchanges(SCHEDULE, ShardexScenario))
 
 
+@pytest.mark.medium
 def test_a_repeated_fault_replaces_many_calls():
     added = (Call(0.1, "c1", "add", {"document": 10, "count": 2}), Call(0.2, "c1", "add", {"document": 22, "count": 3}))
     removed = Call(0.4, "c1", "remove", {"document": 10})

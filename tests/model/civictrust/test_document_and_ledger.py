@@ -114,6 +114,7 @@ def test_a_bad_document_is_refused_with_its_cause(typed: bytes, why: str) -> Non
     assert "\n" not in str(refused.value)
 
 
+@pytest.mark.medium
 def test_damaged_content_is_refused_or_has_another_digest() -> None:
     # 20,000 inputs.  The store checks the digest, so damaged bytes must either raise ValueError or change the digest.
     content, random = content_of(signed("d1")), Random(1)

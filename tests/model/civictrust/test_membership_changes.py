@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from killpoint import Call, Inject, Schedule
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.properties import Observe
@@ -15,6 +17,7 @@ def history(*actions, seed=1, **more):
     return record.history
 
 
+@pytest.mark.medium
 def test_clients_find_a_leader_that_joined_later():
     issue = Call(4.0, "c1", "issue", {"document": 1, "issuer": "court"})
     for seed in range(12):

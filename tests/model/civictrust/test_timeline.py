@@ -189,6 +189,7 @@ def histories() -> Iterator[Random]:
     yield from (Random(seed) for seed in range(60))
 
 
+@pytest.mark.medium
 def test_a_key_is_always_active_unless_revoked() -> None:
     gaps = 0
     for random in histories():

@@ -24,6 +24,7 @@ def test_a_value_round_trips(value):
     assert (found, type(found)) == (value, type(value))
 
 
+@pytest.mark.medium
 @seeded
 @given(st.binary())
 def test_arbitrary_bytes_decode_or_raise_a_wire_error(data):
@@ -52,6 +53,7 @@ def test_a_value_that_is_nested_too_deeply_is_refused_in_either_form():
         decode(b"\x91" * 100_000 + b"\xc0")
 
 
+@pytest.mark.medium
 @seeded
 @given(st.lists(st.binary(max_size=50)), st.integers(1, 20))
 def test_frames_are_the_same_however_the_network_cuts_them(bodies, size):

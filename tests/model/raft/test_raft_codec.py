@@ -71,6 +71,7 @@ def test_malformed_bytes_raise_value_error(data):
         decode_message(data)
 
 
+@pytest.mark.medium
 def test_damaged_messages_decode_or_raise_value_error():
     rng = Random(5)
     whole = [encode_message(message) for message in MESSAGES]

@@ -365,6 +365,7 @@ class SendsBeforePersist(RaftNode):
         await super().perform_effects(effects)
 
 
+@pytest.mark.medium
 def test_nothing_is_promised_before_it_is_durable():
     assert promises(RaftNode) == []
     assert {type(body) for body in promises(SendsBeforePersist)} == {Append, AppendReply, VoteReply}

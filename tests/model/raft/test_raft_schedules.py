@@ -27,6 +27,7 @@ def test_an_override_under_a_released_name_takes_effect():
     assert run(1, 2000, core=Deaf).commit == 0
 
 
+@pytest.mark.medium
 def test_a_host_that_lost_acknowledged_entries_is_notified():
     for seed in range(40):
         network = run(seed)
@@ -94,6 +95,7 @@ def test_compaction_and_changing_members_are_safe_under_250_schedules(part):
     assert committed > 250 * 6
 
 
+@pytest.mark.medium
 def test_when_faults_end_every_member_catches_up_despite_compaction():
     installed = 0
     for seed in range(30):

@@ -90,6 +90,7 @@ def test_a_record_that_does_not_fit_those_before_it_is_corruption():
         after(disk=wal_of(gap))
 
 
+@pytest.mark.medium
 def test_fuzz_20000_records_give_a_state_or_a_clear_error():
     rng = random.Random(5)
     record = RaftStorage(Disk()).record(Persist(HardState(3, "n1"), 1, (Entry(3), Entry(3, Request("c", 1, ("a", b"b"))))))

@@ -79,6 +79,7 @@ def test_a_reader_in_another_process_survives_shard_replacement(tmp_path):
         assert documents_in(reader) == documents_in(index)
 
 
+@pytest.mark.medium
 def test_most_neighbours_are_found_without_looking_at_everything(tmp_path):
     random = np.random.default_rng(5)
     centers = random.normal(size=(60, 24))
@@ -108,6 +109,7 @@ def test_the_space_of_removed_documents_is_reclaimed(tmp_path):
         assert documents_in(index) == [3]
 
 
+@pytest.mark.medium
 @settings(max_examples=30, deadline=None)
 @given(seed=st.integers(0, 10**6), count=st.integers(1, 200), size=st.integers(2, 30), alike=st.booleans())
 def test_placing_loses_nothing_and_keeps_to_the_size(seed, count, size, alike):

@@ -211,6 +211,7 @@ def test_a_write_that_was_lost_ends_its_transaction() -> None:
     check(made)
 
 
+@pytest.mark.medium
 def test_a_replay_resumes_on_a_new_connection() -> None:
     async def act(host: Host, statehouse: Statehouse) -> None:
         for number in range(30):

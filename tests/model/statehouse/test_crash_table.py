@@ -54,6 +54,7 @@ def test_a_crash_while_idle_loses_nothing(crash: Fault, storage: str) -> None:
     assert kept(record) == {1, 2}
 
 
+@pytest.mark.medium
 @BOTH
 @EVERY_WAY
 def test_a_transaction_that_was_not_committed_is_gone_whole(crash: Fault, storage: str) -> None:

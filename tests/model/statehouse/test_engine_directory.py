@@ -152,6 +152,7 @@ def test_a_clock_that_goes_back_changes_nothing(tmp_path, monkeypatch):
     opened(look, tmp_path)
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("storage", KINDS)
 def test_names_and_values_may_be_empty_or_large(tmp_path, storage):
     small, large = RecordKey("", "", ""), RecordKey("", "a", "k" * 3_000_000)

@@ -329,6 +329,7 @@ def fill_up_everywhere(host_of, engine, storage):
     raise AssertionError("the commit did not end")
 
 
+@pytest.mark.medium
 def test_a_commit_for_which_there_was_no_space_does_not_come_back(host_of):
     assert fill_up_everywhere(host_of, planted(segment_size=512), "log") >= 1
     assert fill_up_everywhere(host_of, Engine, "sqlite") >= 1
@@ -378,6 +379,7 @@ def kill_everywhere(host_of, engine, storage):
     raise AssertionError("the commit did not end")
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("storage", KINDS)
 def test_recovered_state_survives_a_power_loss(host_of, storage):
     assert kill_everywhere(host_of, Engine, storage) >= 1

@@ -59,6 +59,7 @@ def test_power_may_be_lost_again_while_the_daemon_starts(keep):
     pytest.fail("the start never ended")
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("keep", ["none", "subset:5"])
 def test_power_may_be_lost_while_the_log_recovers_from_an_error(keep):
     for operation in range(1, 100):

@@ -103,6 +103,7 @@ TRIGGERS = {
 }
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("name", TRIGGERS)
 def test_the_trigger_exposes_the_bug_and_nothing_else(name: str) -> None:
     trigger = TRIGGERS[name]

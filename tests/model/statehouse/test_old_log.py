@@ -94,6 +94,7 @@ def test_a_crash_at_any_disk_operation_of_the_conversion_costs_nothing():
     assert reached > 10
 
 
+@pytest.mark.medium
 def test_damage_is_refused_and_the_remains_of_a_write_are_dropped(tmp_path):
     path = tmp_path / "events.wal"
     counts = {"refused": 0, "dropped": 0}

@@ -110,6 +110,7 @@ def test_the_watchdog_message_names_the_limit_and_its_variable(impatient):
     )
 
 
+@pytest.mark.medium
 def test_the_line_of_an_endless_loop(impatient):
     with open_world(computes) as world:
         world.advance(1)
