@@ -27,22 +27,19 @@ def verdict_lines(verdict: Verdict, history: History | None = None) -> list[str]
     details = [clean(line, 2000) for line in verdict.evidence.lines]
     wanted = frozenset(verdict.evidence.operations)
     named = [operation for operation in history.operations if operation.id in wanted] if history is not None else []
-    unlisted = [one for one in named if not any(_is_about(line, one) for line in details)]
+    unlisted = [one for one in named if not any(line.startswith((_format_call(one), f"T{one.id} (")) for line in details)]
     return [*lines, *indent_lines(operation_lines(unlisted, history.operations if history is not None else ())), *indent_lines(details)]
 
 
 def find_decisive_line(lines: Sequence[str], verdict: Verdict, history: History) -> int | None:
-    """Return the index of the last line about the decisive operation of a verdict's evidence, or None."""
-    if verdict.evidence is None or not verdict.evidence.operations:
+    """Return the index of the line in which the evidence comments on its decisive operation, or None."""
+    if verdict.evidence is None:
         return None
-    for operation in history.operations:
-        if operation.id == verdict.evidence.operations[-1]:
-            return max((place for place, line in enumerate(lines) if _is_about(line.lstrip(), operation)), default=None)
-    return None
-
-
-def _is_about(line: str, operation: Operation) -> bool:
-    return line.startswith((_format_call(operation), f"T{operation.id} ("))
+    decisive = verdict.evidence.operations[-1:]
+    calls = tuple(_format_call(one) for one in history.operations if one.id in decisive)
+    if not any(line.startswith(calls) for line in verdict.evidence.lines):
+        return None  # a row that `verdict_lines` adds explains nothing
+    return max((place for place, line in enumerate(lines) if line.lstrip().startswith(calls)), default=None)
 
 
 def operation_lines(operations: Sequence[Operation], history: Sequence[Operation] = ()) -> list[str]:

@@ -5,6 +5,7 @@ import re
 import traceback
 from pathlib import Path
 
+import msgspec
 import pytest
 import trio
 
@@ -92,6 +93,14 @@ def test_the_decisive_operation_is_kept_among_concurrent_ones(room):
     assert len(rows) <= room
     assert "cannot be placed" in "".join(rows)
     assert "(-v shows all)" in "".join(rows)
+
+
+def test_a_list_of_operations_does_not_displace_the_explanation():
+    record = run(make_unshrunk(), Forgetful)
+    operations = tuple(one.id for one in record.history.operations)
+    evidence = msgspec.structs.replace(record.failure.evidence, lines=("a detail", "the explanation"), operations=operations)
+    verdict = msgspec.structs.replace(record.failure, evidence=evidence)
+    assert fit_violation(msgspec.structs.replace(record, verdicts=(verdict,)), 3)[-1] == "    the explanation"
 
 
 @pytest.mark.medium
