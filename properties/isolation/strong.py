@@ -21,6 +21,7 @@ If the search gives up, the level is reported as undecided.
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from typing import TypeAlias
 
 from .anomalies import Anomaly
 from .commit_order import CommitOrderSearch, LevelSpec
@@ -30,6 +31,8 @@ from .visibility import VisibilitySearch
 from .weak import CommitIndex
 
 __all__ = ["strong_anomalies"]
+
+_Search: TypeAlias = CommitOrderSearch | VisibilitySearch
 
 SHRINK_BUDGET = 100_000
 """The budget for shrinking a refuted set, as the total number of transactions over all attempts."""
@@ -101,7 +104,7 @@ def strong_anomalies(
                 refuted = search
         unasked += [promise.level for promise in table[rows:holding]]
         if refuted is not None:
-            broken = _find_failed_searches(commits, _shrink_failed_search(refuted), out)
+            broken = _find_failed_searches(refuted, out)
             kinds += [search.promise.kind for search in broken]
             anomalies += [explain_refutation(commits, search.promise, _shrink_failed_search(search)) for search in broken]
     for levels in (undecided, unasked):
@@ -111,22 +114,25 @@ def strong_anomalies(
     return anomalies, [level for level in undecided if level not in known], [level for level in unasked if level not in known]
 
 
-def _make_search(commits: CommitIndex, promise: LevelSpec, numbers: Sequence[int]) -> CommitOrderSearch | VisibilitySearch:
+def _make_search(commits: CommitIndex, promise: LevelSpec, numbers: Sequence[int]) -> _Search:
     return (CommitOrderSearch if promise.order else VisibilitySearch)(commits, promise, numbers)
 
 
-def _find_failed_searches(commits: CommitIndex, numbers: Sequence[int], out: Collection[str]) -> list[CommitOrderSearch | VisibilitySearch]:
-    """Return a failed search for each level that the transactions `numbers` rule out, weakest first.  Skip implied levels."""
-    found: list[CommitOrderSearch | VisibilitySearch] = []
+def _find_failed_searches(refuted: _Search, out: Collection[str]) -> list[_Search]:
+    """Return a failed search for each level that the shrunk proof of `refuted` rules out, weakest first.  Skip implied levels."""
+    commits, numbers = refuted.commits, _shrink_failed_search(refuted)
+    found: list[_Search] = []
     for promise in (*reversed(PARTIAL_ORDERS), *reversed(SNAPSHOTS), *reversed(SERIAL)):
         if promise.level not in out and promise.level not in ruled_out(search.promise.kind for search in found):
             search = _make_search(commits, promise, numbers)
             if search.is_satisfiable() is False:
                 found.append(search)
+            elif promise == refuted.promise:  # fewer transactions get a smaller budget, so the second search can give up
+                found.append(refuted)
     return found
 
 
-def _shrink_failed_search(search: CommitOrderSearch | VisibilitySearch) -> Sequence[int]:
+def _shrink_failed_search(search: _Search) -> Sequence[int]:
     """Shrink a failed search to a small set of transactions that still violates the level."""
     commits, promise = search.commits, search.promise
     numbers = search.conflicting_transactions()

@@ -33,6 +33,14 @@ def test_isolation_never_contradicts_the_oracle(monkeypatch, workload, draw):
             assert Isolation(level, workload).judge(history).status != ("invalid" if holds else "valid"), (seed, level)
 
 
+def test_a_refuted_level_stays_refuted_if_the_search_of_its_shrunk_proof_gives_up(monkeypatch):
+    lower(monkeypatch, "isolation", "arbitration.EFFORT cycles.EFFORT cycles.MEMORY inferred_order.EFFORT")
+    lower(monkeypatch, "isolation", "commit_order.MIN_BUDGET commit_order.EVENTS_PER_TRANSACTION")
+    verdict = Isolation("serializable", "rw-register").judge(random_reads(Random(349)))
+    assert verdict.status == "invalid"
+    assert verdict.reason.startswith("G2-item")
+
+
 def draw_accesses(random):
     tale = Tale()
     for _ in range(3):
