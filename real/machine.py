@@ -48,6 +48,8 @@ class RealMachine:
     """Always empty, because disk errors cannot be injected into a real disk."""
     last_loss = None
     """Always None, because a power loss cannot discard the unsynced writes of a real disk."""
+    processes = None
+    """Always None, because the simulator schedules none of a real host's processes."""
 
     def __init__(self, name: str, role: str, folder: Path, setup: Callable[[RealMachine], Setup], hash_seed: int = 0) -> None:
         self.name = name

@@ -230,6 +230,7 @@ def test_a_memory_limit_reaches_the_program_and_its_next_incarnation_both_ways(t
 
 
 @pytest.mark.real_time
+@pytest.mark.smoke
 def test_wall_clocks_are_set_wrong_and_right_again_both_ways(tmp_path):
     reference = f"{FILE}:Clocks"
     actions = (
