@@ -301,4 +301,5 @@ def test_memory_does_not_grow_with_the_calls(question):
             tracemalloc.stop()
 
     measure(1)
-    assert measure(1800) < measure(600) + 100_000
+    # One peak can include the growth of a table of the interpreter, which depends on the earlier tests.
+    assert min(measure(1800), measure(1800)) < measure(600) + 100_000

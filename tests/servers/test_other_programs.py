@@ -45,8 +45,7 @@ def run_python(folder, *arguments):
     )
 
 
-def explore(folder, program, scenario):
-    schedules = SCHEDULES[program]
+def explore(folder, scenario, schedules):
     return run_python(folder, "-m", "killpoint", "explore", ROOT / "examples" / scenario, f"--examples={schedules}", "--jobs=1")
 
 
@@ -61,7 +60,7 @@ def explore(folder, program, scenario):
 )
 def test_the_default_search_finds_the_bug(program, scenario, failure, tmp_path):
     require(program)
-    done = explore(tmp_path, program, scenario)
+    done = explore(tmp_path, scenario, 20)  # as the examples say, and the search ends at the failure
     assert done.returncode == 1, done.stdout
     assert f"failed: {failure}" in done.stdout
     assert "confirmed in a fresh process" in done.stdout
@@ -78,7 +77,7 @@ def test_the_default_search_finds_the_bug(program, scenario, failure, tmp_path):
 )
 def test_the_correction_passes(program, scenario, tmp_path):
     require(program)
-    done = explore(tmp_path, program, scenario)
+    done = explore(tmp_path, scenario, SCHEDULES[program])
     assert done.returncode == 0, done.stdout
 
 

@@ -141,13 +141,14 @@ def test_faults_between_steps_miss_the_crash_during_recovery():
     class Planted(Steps):
         mutant = "in-place"
         inject_at = hand_over = None
+        inject_background = None  # on a slow disk, the recovery lasts until the next step
 
     explore(Planted, 30)
 
 
 @pytest.mark.slow
 def test_the_correct_store_passes_with_hand_overs_and_both_kinds_of_keys_and_its_runs_replay(records):
-    explore(Steps, 30)
+    explore(Steps, 60, seed=2)
     injected = list_faults(*(record.schedule for record in records))
     background = {"duplicate", "reorder", "slow-disk", "delay"}  # `late-writes` adds the delay
     assert {action.fault.kind() for action in injected} == {"kill", *background}

@@ -150,33 +150,29 @@ def test_a_kill_that_loses_a_write_shrinks_to_write_kill_read() -> None:
     assert {action.client for action in schedule.actions if isinstance(action, Call)} == {"c1"}
 
 
-async def computes_once_told(host: Host) -> None:
-    while True:
-        message = await host.receive()
-        while message.body[:2] == ("write", 5):
-            pass
-        message.reply(None)
-
-
 @pytest.mark.slow
 def test_shrinking_a_host_that_hangs_hangs_twice_at_most(monkeypatch: pytest.MonkeyPatch) -> None:
+    hangs = []
+
+    async def computes_once_told(host: Host) -> None:
+        while True:
+            message = await host.receive()
+            if message.body[:2] == ("write", 5):
+                hangs.append(message.body)
+                while message.body:
+                    pass
+            message.reply(None)
+
     monkeypatch.setattr(watchdog, "limit", 0.1)
     hanging = type("Hanging", (OneServer,), {"hosts": {"n1": computes_once_told}, "properties": ()})
     record = search(hanging, seed=0, examples=50)
     assert record is not None
     assert record.failure is not None
     assert record.failure.signature == ("NoCrash", "crash:NeverYields")
-    hung = 0
     shrinker = Shrinker(hanging, record, budget=600)
-    monkeypatch.setattr("killpoint.explore.shrink.runner.run", lambda *given, **named: counted(run(*given, **named)))
-
-    def counted(record: Record) -> Record:
-        nonlocal hung
-        hung += record.failure is not None
-        return record
-
+    hangs.clear()
     shrunk = shrinker.shrink()
-    assert hung == 2
+    assert len(hangs) == 2
     assert shrunk.cut_short
     assert shrunk.actions < len(record.schedule.actions)
 

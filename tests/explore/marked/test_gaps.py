@@ -15,8 +15,8 @@ from killpoint.explore.generate import generate
 from killpoint.sim.session import run
 
 
-def list_warnings(test):
-    failed, gaps = search(mark(test, loop="trio" if test.__name__.endswith("trio") else "asyncio"), 25)
+def list_warnings(test, runs=25):
+    failed, gaps = search(mark(test, loop="trio" if test.__name__.endswith("trio") else "asyncio"), runs)
     assert failed is None
     return [doubt.text for doubt in gaps.list_doubts()]
 
@@ -148,7 +148,9 @@ CONCURRENT += [tasks_wait_for_jobs, a_cancelled_task_beside_the_main_task, one_t
 @pytest.mark.medium
 @pytest.mark.parametrize("test", CONCURRENT)
 def test_a_pass_without_a_gap_has_no_warning(test):
-    assert list_warnings(test) == []
+    # No plan stops a thread without Python code.  Noise does in one run of about 17, and its draws depend on this file's line numbers.
+    runs = 200 if test is a_thread_beside_the_main_thread else 25
+    assert list_warnings(test, runs) == []
 
 
 def sleep():

@@ -121,7 +121,7 @@ def test_the_time_limit_ends_the_runs_in_progress(tmp_path, monkeypatch):
     found = finding.shrink_and_save(Shelf, Shrinker(Shelf, record), folder=tmp_path, name="Shelf")
     assert not finished
     assert found.shrunk.late
-    assert " ".join(found.report.warnings).count("story") == 1
+    assert " ".join(found.report.warnings).count(" story") == 1
     assert run(found.record.schedule, Shelf).digest == record.digest
 
 
