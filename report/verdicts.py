@@ -32,8 +32,8 @@ def verdict_lines(verdict: Verdict, history: History | None = None) -> list[str]
 
 
 def find_decisive_line(lines: Sequence[str], verdict: Verdict, history: History) -> int | None:
-    """Return the index of the line in which the evidence comments on its decisive operation, or None."""
-    if verdict.evidence is None:
+    """Return the index of the row of the operation that cannot be linearized.  Other evidence ends with its conclusion, and gets None."""
+    if verdict.evidence is None or verdict.evidence.kind != "cannot-be-placed":
         return None
     decisive = verdict.evidence.operations[-1:]
     calls = tuple(_format_call(one) for one in history.operations if one.id in decisive)

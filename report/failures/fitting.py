@@ -99,7 +99,10 @@ def fit_lines(lines: Sequence[str], room: int, *, indent: int | None = None, few
 
 
 def fit_evidence(lines: Sequence[str], room: int, decisive: int | None) -> list[str]:
-    """Apply `fit_lines`.  If that loses the line at index `decisive`, keep that line and its predecessors instead."""
+    """Apply `fit_lines`.  If that loses the line at index `decisive`, keep that line and its predecessors instead.
+
+    That line and the note on the omitted lines are kept even if they exceed `room`.
+    """
     fitted = fit_lines(lines, room)
     if decisive is None:
         return fitted
@@ -112,7 +115,7 @@ def fit_evidence(lines: Sequence[str], room: int, decisive: int | None) -> list[
             break
         rows = earlier + rows
         omitted -= 1
-    return [*rows, note_omission(omitted, "more line")]
+    return [note_omission(omitted, "more line"), *rows]
 
 
 def fit_stacks(lines: Sequence[str], room: int, is_frame: Sequence[bool]) -> list[str]:

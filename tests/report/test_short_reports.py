@@ -13,6 +13,7 @@ from killpoint import Call, Inject, Scenario, Schedule, operation, unique
 from killpoint.cli import main
 from killpoint.explore.explain.failure import explain_failure
 from killpoint.properties import Converges, Linearizable, Refusal, Register, Specification
+from killpoint.properties.consistency import SessionGuarantee
 from killpoint.report.failures.fitting import WIDTH, fit_lines, wrap_line
 from killpoint.report.failures.sections import fit_violation
 from killpoint.report.failures.story import SourceLine, Story, StoryRow, fit_story
@@ -93,6 +94,15 @@ def test_the_decisive_operation_is_kept_among_concurrent_ones(room):
     assert len(rows) <= room
     assert "cannot be placed" in "".join(rows)
     assert "(-v shows all)" in "".join(rows)
+
+
+def test_a_cycle_keeps_its_conclusion():
+    class Sessions(Forgetful):
+        properties = (SessionGuarantee(),)
+
+    actions = Call(0.1, "c1", "write", {"value": 1}), Inject(0.7, Kill(target="db", duration=0.1)), Call(1.0, "c1", "read")
+    record = run(Schedule("sessions", 0, actions=actions), Sessions)
+    assert fit_violation(record, 3)[-1].strip() == record.failure.evidence.lines[-1]
 
 
 def test_a_list_of_operations_does_not_displace_the_explanation():
