@@ -110,7 +110,9 @@ class Isolation:
         if self.level in analysis.ruled_out:
             # Users want to know which levels do hold, but deciding that is slow on long histories.
             if analysis.unasked and len(chosen) <= FULL_ANALYSIS_LIMIT:
-                analysis = self._analyse(chosen, None)
+                full = self._analyse(chosen, None)
+                if self.level in full.ruled_out:  # its searches have budgets too
+                    analysis = full
             return self._invalid_verdict(analysis, chosen)
         if analysis.ambiguous:
             return Verdict(self.name, Status.UNKNOWN, self._ambiguity_reason(analysis, chosen))
