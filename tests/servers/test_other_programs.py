@@ -24,7 +24,7 @@ COMMANDS = {
     "etcd": ["etcd"],
     "nats": ["nats-server"],
 }
-SCHEDULES = dict.fromkeys(COMMANDS, 20) | {"mariadb": 8, "zookeeper": 4, "nats": 5, "rabbitmq": 2}  # these are slow
+SCHEDULES = dict.fromkeys(COMMANDS, 20) | {"mariadb": 8, "zookeeper": 8, "nats": 5, "rabbitmq": 2}  # these are slow
 CLIENTS = ["kazoo", "paho", "pymysql"]
 
 
@@ -45,7 +45,8 @@ def run_python(folder, *arguments):
     )
 
 
-def explore(folder, scenario, schedules):
+def explore(folder, program, scenario):
+    schedules = SCHEDULES[program]
     return run_python(folder, "-m", "killpoint", "explore", ROOT / "examples" / scenario, f"--examples={schedules}", "--jobs=1")
 
 
@@ -60,7 +61,7 @@ def explore(folder, scenario, schedules):
 )
 def test_the_default_search_finds_the_bug(program, scenario, failure, tmp_path):
     require(program)
-    done = explore(tmp_path, scenario, 20)  # as the examples say, and the search ends at the failure
+    done = explore(tmp_path, program, scenario)
     assert done.returncode == 1, done.stdout
     assert f"failed: {failure}" in done.stdout
     assert "confirmed in a fresh process" in done.stdout
@@ -77,7 +78,7 @@ def test_the_default_search_finds_the_bug(program, scenario, failure, tmp_path):
 )
 def test_the_correction_passes(program, scenario, tmp_path):
     require(program)
-    done = explore(tmp_path, scenario, SCHEDULES[program])
+    done = explore(tmp_path, program, scenario)
     assert done.returncode == 0, done.stdout
 
 

@@ -137,7 +137,7 @@ def test_a_hand_over_finds_a_crash_during_recovery_and_is_shrunk_and_saved_as_or
 
 
 @pytest.mark.slow
-def test_faults_between_steps_miss_the_crash_during_recovery():
+def test_faults_between_steps_miss_the_crash_during_a_quick_recovery():
     class Planted(Steps):
         mutant = "in-place"
         inject_at = hand_over = None
