@@ -1,4 +1,4 @@
-"""Hash numbered schedules and run digests, so that a refactoring cannot change them unnoticed.
+"""Hash the numbered schedules of a search and their runs, so that a refactoring cannot change them unnoticed.
 
 After an intended change to the generator or the simulator, record the new values:
 
@@ -34,10 +34,7 @@ SCENARIOS = {
 
 
 def fingerprint(name):
-    """Return the hash of a scenario's first schedules, and the digests of its first runs.
-
-    The director's runs have their own entry.  Their schedules change with the simulator, so `behaviour.py` would miss that change.
-    """
+    """Return the hash of a scenario's first schedules, and the digests of its first runs and of the director's."""
     reference, faults = SCENARIOS[name]
     scenario = with_faults(find_scenario(reference), faults)
     schedules = [generate_named(scenario, SEED, number, may_direct=False).schedule for number in range(SCHEDULES)]
