@@ -221,7 +221,7 @@ class Calibration:
         scenario = self.scenario
         if not scenario.versions:
             return None
-        if not scenario._draws_calls() and scenario._duration() is None:  # all its programs are meant to return
+        if not scenario._kp_draws_calls() and scenario._kp_duration() is None:  # all its programs are meant to return
             return ()
         return self._recall("jobs", tuple[str, ...], partial(_measure_jobs, scenario))
 
@@ -422,7 +422,7 @@ def observe_run(schedule: Schedule, scenario: type[Scenario]) -> RunObservation:
 
 def _choose_opening_work(scenario: type[Scenario]) -> float:
     """Return the work limit that needs no measurement.  There is none if the run would last as long without its actions."""
-    if scenario._draws_calls() and scenario._duration() is None:
+    if scenario._kp_draws_calls() and scenario._kp_duration() is None:
         return choose_most_work(scenario)
     return inf
 
@@ -453,7 +453,7 @@ def _observe_checked_run(schedule: Schedule, scenario: type[Scenario]) -> tuple[
 
 def _summarize(record: Record, scenario: type[Scenario], probe: _ThreadProbe) -> RunObservation:
     trace = record.trace or ()
-    useful = drop_scratch_work(trace, has_calls=scenario._draws_calls()) if find_process_hosts(scenario) else trace
+    useful = drop_scratch_work(trace, has_calls=scenario._kp_draws_calls()) if find_process_hosts(scenario) else trace
     points = frozenset(point for _, point in injection_point_hits(useful, scenario))
     return RunObservation(points, len(trace), probe.found, aborted=record.failure is not None)
 

@@ -66,11 +66,11 @@ class Recorder:
     """
 
     def __init__(self) -> None:
-        self._events: list[Invoke | Complete] = []
-        self._lock = threading.Lock()
-        self._began = time.monotonic()
-        self._operations = 0
-        self._incarnations: dict[str, int] = {}
+        self._kp_events: list[Invoke | Complete] = []
+        self._kp_lock = threading.Lock()
+        self._kp_began = time.monotonic()
+        self._kp_operations = 0
+        self._kp_incarnations: dict[str, int] = {}
 
     @contextmanager
     def call(self, process: str | int, function: str, argument: object = None) -> Iterator[Attempt]:
@@ -90,11 +90,11 @@ class Recorder:
             HistoryError: The argument or result cannot be converted to a history value.
         """
         name, given, attempt = str(process), _to_value(argument), Attempt()
-        with self._lock:
-            incarnation, number = self._incarnations.setdefault(name, 1), self._operations
+        with self._kp_lock:
+            incarnation, number = self._kp_incarnations.setdefault(name, 1), self._kp_operations
             called = name if incarnation == 1 else f"{name}/{incarnation}"
-            self._operations += 1
-            self._events.append(Invoke(*self._now(), called, number, function, given))
+            self._kp_operations += 1
+            self._kp_events.append(Invoke(*self._kp_now(), called, number, function, given))
         outcome, error, result = Outcome.INFO, "interrupted", None
         try:
             yield attempt
@@ -105,11 +105,11 @@ class Recorder:
             raise
         finally:
             outcome = outcome if attempt.failure is None else Outcome.FAIL
-            with self._lock:
+            with self._kp_lock:
                 if outcome is Outcome.INFO:
-                    self._incarnations[name] = incarnation + 1
+                    self._kp_incarnations[name] = incarnation + 1
                 why = {Outcome.OK: None, Outcome.FAIL: attempt.failure, Outcome.INFO: error}[outcome]
-                self._events.append(Complete(*self._now(), called, number, outcome, result, why))
+                self._kp_events.append(Complete(*self._kp_now(), called, number, outcome, result, why))
 
     def history(self) -> History:
         """Return the history recorded so far, for example to pass to `killpoint.check`.
@@ -117,15 +117,15 @@ class Recorder:
         Raises:
             HistoryError: A process began an operation while its previous one was still open.
         """
-        with self._lock:
-            return History(self._events)
+        with self._kp_lock:
+            return History(self._kp_events)
 
     def save(self, path: str | Path) -> None:
         """Write the history atomically to `path`, in the JSON Lines format that `killpoint check` reads."""
         write_history(self.history(), path)
 
-    def _now(self) -> tuple[int, float]:
-        return len(self._events), time.monotonic() - self._began
+    def _kp_now(self) -> tuple[int, float]:
+        return len(self._kp_events), time.monotonic() - self._kp_began
 
 
 def _to_value(thing: object) -> Value:

@@ -115,7 +115,7 @@ def draw(
     if isinstance(model, GraphProperty):
         return Picture.of(Examined(check(history, model, PATIENCE if timeout is None else timeout), history, operations), title)
     if isinstance(model, Workload):
-        return Picture.of(Examined(model._learn_recovery(history).judge(operations), history, operations), title)
+        return Picture.of(Examined(model._kp_learn_recovery(history).judge(operations), history, operations), title)
     if not isinstance(model, Linearizable | Isolation):
         specification, operations = as_meant(model, refused(operations, returns=getattr(model, "cas_returns", "")), keys=history.keyed)
         model = Linearizable(specification)

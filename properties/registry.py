@@ -71,7 +71,7 @@ class Checker:
     @cached_property
     def kind(self) -> Literal["specification", "transactions", "workload"]:
         """The kind of check that the model needs."""
-        return getattr(self.instance, "_checker_kind", "specification")  # `Isolation` and `Workload` define it
+        return getattr(self.instance, "_kp_checker_kind", "specification")  # `Isolation` and `Workload` define it
 
     @property
     def description(self) -> str:

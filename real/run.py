@@ -115,7 +115,7 @@ def run_for_real(
         raise ScenarioError(problem)
     if kind.shared_localhost is True:
         raise ScenarioError(f"{kind.label()} does not support real runs: `shared_localhost` works only in the simulator")
-    for name, set_up in kind._list_set_ups().items():
+    for name, set_up in kind._kp_list_set_ups().items():
         if isinstance(set_up, App):
             raise ScenarioError(f"{kind.label()} has a set-up ({name}) that is an app, which runs only in the simulator: leave out --real")
     if servers := find_process_hosts(kind):
@@ -196,10 +196,10 @@ class _RealRun:
         self.missed = dict.fromkeys(range(len(schedule.actions)), ENDED)
         self.clients = list_clients(kind, schedule)
         self.unfinished: list[str] = []
-        self._release_seconds = self.kind._declared_deadline() or BOOT_TIMEOUT
+        self._release_seconds = self.kind._kp_declared_deadline() or BOOT_TIMEOUT
         self.survived: bool | None = None
         """Whether the system tolerates its lasting damage.  None until all faults have ended."""
-        names = [*self.scenario.hosts, *self.clients, *self.scenario.outsiders, *self.scenario.spares, *kind._set_ups]
+        names = [*self.scenario.hosts, *self.clients, *self.scenario.outsiders, *self.scenario.spares, *kind._kp_set_ups]
         self.ports = dict(zip(names, _find_free_ports(len(names)), strict=True))
         self.addresses = addresses_for(names)
 
@@ -211,7 +211,7 @@ class _RealRun:
                 self.scenario,
                 nursery,
                 seed=self.schedule.seed,
-                tolerates=self.kind._count_tolerated(self.schedule.jobs) if self.schedule.budget == QUORUM_SAFE else None,
+                tolerates=self.kind._kp_count_tolerated(self.schedule.jobs) if self.schedule.budget == QUORUM_SAFE else None,
             )
             world.expect_jobs(self.schedule.jobs, lambda world: find_returned(world.diary.sort_events()[0]))
             self.world = world
@@ -264,7 +264,7 @@ class _RealRun:
     async def _create_clients(self) -> dict[str, ClientRunner]:
         desks: dict[str, ClientRunner] = {}
         for name in self.clients:
-            if desks and self.kind._clients_share_host:
+            if desks and self.kind._kp_clients_share_host:
                 desks[name] = desks[self.clients[0]].create_guest(name, self.schedule.seed)
                 continue
             client = await self._start_client(name, threaded=needs_threads(self.kind))
@@ -308,11 +308,11 @@ class _RealRun:
 
     async def _run_set_ups(self, desks: Mapping[str, ClientRunner]) -> bool:
         """Run the set-ups in turn, and move time 0 to their end.  Return False if one has crashed."""
-        if not self.kind._set_ups:
+        if not self.kind._kp_set_ups:
             return True
         world, login = self.world, Login()
         await self._sleep_until(STARTUP)
-        for name, spec in self.kind._set_ups.items():
+        for name, spec in self.kind._kp_set_ups.items():
             program = getattr(self.scenario, name)
             client = await self._start_client(name, threaded=self.kind.loop == "asyncio" or not inspect.iscoroutinefunction(program))
             calls = HttpCalls(name, spec.timeout, lambda server, _port: partial(self._has_ended, server, 0.0))
@@ -346,7 +346,7 @@ class _RealRun:
                 self._inject_fault(number, action)
             else:
                 self._arm_fault(number, action)
-        await self._sleep_until(max(self.world.now + LINGER, self.schedule.calm_at, self.kind._duration() or 0.0))
+        await self._sleep_until(max(self.world.now + LINGER, self.schedule.calm_at, self.kind._kp_duration() or 0.0))
 
     def _admit(self, calls: LoadCalls, number: int) -> Action:
         """Return an action without the `unique` values that loads have taken, and keep it in the schedule."""
@@ -579,7 +579,7 @@ class _RealRun:
                 messages_dropped=counts.get("drop", 0),
                 busy=self.busy,
             ),
-            hosts=(*self.scenario.hosts, *self.clients, *self.scenario.outsiders, *self.scenario.spares, *self.kind._set_ups),
+            hosts=(*self.scenario.hosts, *self.clients, *self.scenario.outsiders, *self.scenario.spares, *self.kind._kp_set_ups),
             trace=trace,
             calmed=self.calmed,
             missed=missed,

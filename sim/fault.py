@@ -160,16 +160,16 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         fields = (f for f in self.__struct_fields__ if f != "duration")
         return " ".join([self.kind(), *(str(value) for f in fields if (value := getattr(self, f)) not in (None, ""))])
 
-    def _list_targets(self) -> tuple[str, ...]:
+    def _kp_list_targets(self) -> tuple[str, ...]:
         """Return the hosts, roles or groups at which the fault is aimed."""
         target = getattr(self, "target", None) if "target" in self.__struct_fields__ else None
         return (target,) if isinstance(target, str) else ()
 
-    def _draw_target_from(self, hosts: Sequence[str], random: Random) -> Self:
+    def _kp_draw_target_from(self, hosts: Sequence[str], random: Random) -> Self:
         """Return the fault with a target from `hosts`."""
         return msgspec.structs.replace(self, target=random.choice(hosts))
 
-    def _measure_length(self) -> float:
+    def _kp_measure_length(self) -> float:
         """Return the seconds that the limit `longest` bounds.  They are infinite for a fault that lasts until the recovery phase."""
         if self._length_field is None:
             return 0.0
@@ -177,7 +177,7 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     def _apply_limits(self, limits: Limits, cast: Cast) -> Self:  # noqa: ARG002  # the interface of every kind
         """Return the fault with its parameters reduced to the limits.  Its target stays."""
-        if self._length_field is None or self._measure_length() <= (limits.longest or inf):
+        if self._length_field is None or self._kp_measure_length() <= (limits.longest or inf):
             return self
         return msgspec.structs.replace(self, **{self._length_field: limits.longest})
 
@@ -245,8 +245,8 @@ class LimitedDraw(msgspec.Struct, frozen=True):
     def __call__(self, random: Random, cast: Cast) -> Fault:
         """Draw a fault within the limits."""
         fault = self.draw(random, cast)
-        if self.limits.hosts is not None and fault._list_targets():
-            fault = fault._draw_target_from(self.limits.hosts, random)
+        if self.limits.hosts is not None and fault._kp_list_targets():
+            fault = fault._kp_draw_target_from(self.limits.hosts, random)
         longest = self.limits.longest or inf
         if longest < inf and fault._length_field is not None and random.random() < _AT_LIMIT:
             fault = msgspec.structs.replace(fault, **{fault._length_field: longest})

@@ -32,6 +32,7 @@ from .devices.clock import UPTIME
 from .fault import Fault
 from .fs.models import EXT4, MODELS, POSIX
 from .injecting.targeting import CHILD_POINT, UNSYNCED
+from .recording.certificates import RealValidity
 
 __all__ = ["BUDGETS", "EXT4", "MODELS", "QUORUM_SAFE", "READ_BACK", "UNLIMITED", "UNSYNCED", "UPTIME", "Action", "Boundary", "Call"]
 __all__ += ["CollectionNoise", "DelayNoise", "DiskNoise", "Inject", "MessageNoise", "Noise", "Override", "Place", "PreemptNoise"]
@@ -237,7 +238,7 @@ def _may_choose(action: Inject) -> bool:
     if not is_built_in or isinstance(action.boundary, Trigger):
         return True
     # Even `all` has an order, which decides the hosts that fit into the fault budget.
-    return any(target in ("minority", "majority", "all") or target.isdecimal() for target in action.fault._list_targets())
+    return any(target in ("minority", "majority", "all") or target.isdecimal() for target in action.fault._kp_list_targets())
 
 
 def follows_read_back(action: Action) -> bool:
@@ -270,6 +271,8 @@ class Schedule(msgspec.Struct, frozen=True):
         keeps_fault: Whether `Available` is checked under the faults that are still active, before the recovery phase ends them.
         jobs: The hosts that a rolling restart runs to their end, because their programs returned in a run without faults.  With None,
             they are the hosts of its version that have returned when it is injected.  A file without this field has no jobs.
+        certificates: The start and the end, as Unix times, of each certificate that the real clock has judged, with its answer.  A run
+            adds those that it meets, so that it still replays after they have expired.
     """
 
     scenario: str
@@ -290,6 +293,12 @@ class Schedule(msgspec.Struct, frozen=True):
     catch_up: bool = False
     keeps_fault: bool = False
     jobs: tuple[str, ...] | None = None
+    certificates: tuple[RealValidity, ...] = ()
+
+    def __repr__(self) -> str:
+        # Processes compare their schedules by this text, and each process may have made its own certificates.
+        fields = (f"{name}={getattr(self, name)!r}" for name in self.__struct_fields__ if name != "certificates")
+        return f"{type(self).__name__}({', '.join(fields)})"
 
     def replace(self, **changes: object) -> Schedule:
         """Return a copy with the given fields changed."""

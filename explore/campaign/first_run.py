@@ -49,7 +49,7 @@ def check_first_run(scenario: type[Scenario], searched: Record, seed: int) -> Re
     if not list_apps(owner) or _shows_service(owner, searched):
         return None
     quiet = header.replace(actions=(), noise=Noise(), overrides=())
-    if not owner._draws_calls():
+    if not owner._kp_draws_calls():
         record = run(quiet, scenario)
         return record if _has_crashed(record) else None
     opening = [generate(scenario, seed, number, mutant=header.mutant, where=()) for number in range(RUNS)]
@@ -67,7 +67,7 @@ def check_first_run(scenario: type[Scenario], searched: Record, seed: int) -> Re
 
 def _shows_service(scenario: type[Scenario], record: Record) -> bool:
     """Return True if a run has no violation, and a success of each operation that the first run would call."""
-    if record.failure is not None or not scenario._draws_calls():
+    if record.failure is not None or not scenario._kp_draws_calls():
         return False
     served = {call.function for call in record.history.operations if call.ok}
     return all(spec.name in served for spec in scenario.operations().values() if spec.weight > 0 or spec.final)

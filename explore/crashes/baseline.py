@@ -125,7 +125,7 @@ class BaselineRun(Session):
 
     def _may_shorten(self) -> bool:
         """Return True if the recovery phase may end early.  It may not if the scenario sets the length of its runs."""
-        return not self.patient and not self._header.until_return and self.scenario._duration() is None
+        return not self.patient and not self._header.until_return and self.scenario._kp_duration() is None
 
     def _calm_down(self) -> None:
         if not self._may_shorten() or not self.crashes:  # a crash may still occur during the last calls

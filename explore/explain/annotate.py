@@ -41,7 +41,7 @@ def annotate_run(record: Record, scenario: type[Scenario]) -> Record:
     has_kills |= any(strike.struck and strike.fault == "kill-child" for strike in record.strikes)
     hung = find_hung_call(record)
     has_choice = len(kind.hosts) + len(kind.spares) > 1 and any(isinstance(action, Call) for action in schedule.actions)
-    has_servers = any(hasattr(program, "wire_protocol") for _, program in kind._list_programs())
+    has_servers = any(hasattr(program, "wire_protocol") for _, program in kind._kp_list_programs())
     if not has_kills and hung is None and (record.trace is not None or not (has_choice or has_servers)):
         return record
     observer = _StackObserver(hung)

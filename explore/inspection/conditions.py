@@ -26,7 +26,7 @@ _found: WeakKeyDictionary[type[Scenario], tuple[str, ...]] = WeakKeyDictionary()
 def declared_conditions(scenario: type[Scenario]) -> tuple[str, ...]:
     """Return the sorted names of the conditions that the scenario's code can report.  The result is cached."""
     if scenario not in _found:
-        pending: list[object] = [program for _, program in scenario._list_programs()]
+        pending: list[object] = [program for _, program in scenario._kp_list_programs()]
         pending += [member for _, member in _list_members(scenario) if inspect.isfunction(member)]
         package = scenario.__module__.partition(".")[0]
         seen: dict[int, object] = {}

@@ -40,7 +40,7 @@ _FIRST_UNSYNCED = (12, 28)
 
 def _rate_director(scenario: type[Scenario]) -> int:
     """Return how much rarer the director is.  Its runs are long, and gain most where several hosts run a protocol."""
-    if not scenario.faults or not scenario._draws_calls():
+    if not scenario.faults or not scenario._kp_draws_calls():
         return 0
     return 1 if is_protocol(scenario) else 4
 

@@ -82,7 +82,7 @@ def lasting_fault(ctx: Context) -> list[Action] | None:
         at = _add_lag(ctx, random, actions, lagging, at, recovery)
     elif ctx.earlier > 0 and random.random() < _WITH_HISTORY:
         at = _add_history(ctx, random, actions, at, recovery)
-        if not set(fault._list_targets()).isdisjoint(ctx.cast.roles):  # during an election, no host has the role
+        if not set(fault._kp_list_targets()).isdisjoint(ctx.cast.roles):  # during an election, no host has the role
             at += recovery / 2
     if ctx.contract.fit(Inject(at, fault), ctx.contract.enforce(actions)) is None:  # limited faults must stay apart
         at *= 2
@@ -103,7 +103,7 @@ def _draw_lasting(ctx: Context, random: Random, patience: float, target: Callabl
         if fitted is None or not can_last(fitted.fault, ctx.clients):
             continue
         shape = getattr(fitted.fault, "shape", "")
-        leaves_quorum = shape != "majorities-ring" and set(fitted.fault._list_targets()).isdisjoint(ctx.cast.outsiders)
+        leaves_quorum = shape != "majorities-ring" and set(fitted.fault._kp_list_targets()).isdisjoint(ctx.cast.outsiders)
         if leaves_quorum and (fitted.fault.duration or inf) > patience + LINGER:
             by_shape.setdefault((fitted.fault.kind(), shape), fitted.fault)
     if not by_shape:

@@ -119,7 +119,7 @@ def list_program_files(scenario: type[Scenario]) -> set[Path]:
     elif definition is not None and is_user_module("", definition):
         files |= find_sources(Path(definition).resolve())  # scripts and functions import modules that are not loaded yet
     roots = set()
-    for _, program in scenario._list_programs():
+    for _, program in scenario._kp_list_programs():
         for file in getattr(program, "source_files", tuple)():
             if file.suffix == ".py" and is_user_module("", str(file)) and not file.is_relative_to(_KILLPOINT):  # not gunicorn's, say
                 files.add(file)

@@ -57,7 +57,7 @@ def generate_prefix(record: Record, scenario: type[Scenario], _points: Sequence[
 
 def has_quorum_contention(scenario: type[Scenario]) -> bool:
     """Return True if clients can contend for quorums: a majority leaves a host out, and no leader orders their requests."""
-    return scenario._draws_calls() and scenario.clients > 1 and len(scenario.hosts) > 2 and calibrate(scenario).failover is None
+    return scenario._kp_draws_calls() and scenario.clients > 1 and len(scenario.hosts) > 2 and calibrate(scenario).failover is None
 
 
 def generate_contention(scenario: type[Scenario], seed: int, *, mutant: str | None = None, bridged: bool = False) -> Schedule:

@@ -99,7 +99,7 @@ class Draft:
 
         calibration = calibrate(scenario)
         ctx = Context(calibration, random, seed=seed, mutant=mutant, budget=budget, where=where, selects=selects, arguments=draw_argument)
-        if ctx.has_calls and scenario.mutant(mutant)._duration() is None:
+        if ctx.has_calls and scenario.mutant(mutant)._kp_duration() is None:
             self._actions: Iterator[Action] = iter(nemesis(ctx) or ())
         else:  # the times of the actions depend on the last one
             self._actions = iter(apply_nemesis(ctx, nemesis).actions)

@@ -307,7 +307,7 @@ def _check_workload(
     checker: Workload, name: str, history: History, operations: Sequence[Operation], judged: Sequence[Operation], path: str | None
 ) -> Examined:
     """Run a workload checker, key by key if the history has keys."""
-    checker = checker._learn_recovery(history)
+    checker = checker._kp_learn_recovery(history)
     split = bool(keyless_functions(name)) and (history.keyed or is_keyed_history(judged, keyless_functions(name)))
     if split:
         checker.refuse_unfit(operations)

@@ -66,7 +66,7 @@ def ask(
         QuestionError: The request is malformed, or names something that the run lacks.
     """
     variant = scenario.mutant(schedule.mutant)
-    hosts = [*variant.hosts, *variant.client_names(), *variant.outsiders, *variant.spares, *variant._list_set_ups()]
+    hosts = [*variant.hosts, *variant.client_names(), *variant.outsiders, *variant.spares, *variant._kp_list_set_ups()]
     question = _check(request, hosts)
     notes = []
     if request.row is not None:

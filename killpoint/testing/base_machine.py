@@ -67,11 +67,11 @@ class BaseMachine(RuleBasedStateMachine):
     failing: ClassVar[Record | None] = None
     shrinks_schedules: ClassVar[bool] = False
     """True if Killpoint's shrinker, and not Hypothesis's, shrinks a violated property."""
-    _opening_rule: ClassVar[str]
+    _kp_opening_rule: ClassVar[str]
     """The `@initialize` rule that starts the cluster."""
-    _steps_format: ClassVar[int] = 0
+    _kp_steps_format: ClassVar[int] = 0
     """Raise this when the same choices of Hypothesis come to mean other steps, so that saved steps count as stale."""
-    _machine_run: ClassVar[MachineRun | None] = None
+    _kp_machine_run: ClassVar[MachineRun | None] = None
 
     def __init_subclass__(cls) -> None:
         """Check the class's attributes, and give it a `TestCase` of its own.
@@ -103,25 +103,27 @@ class BaseMachine(RuleBasedStateMachine):
 
     def __init__(self) -> None:
         super().__init__()
-        self._cluster: Cluster | None = None
-        self._follower: Follower | None = None
-        self._finished = False
-        self._nemeses: tuple[str, ...] = ()
-        self._outer_error = sys.exception()
+        self._kp_cluster: Cluster | None = None
+        self._kp_follower: Follower | None = None
+        self._kp_finished = False
+        self._kp_nemeses: tuple[str, ...] = ()
+        self._kp_outer_error = sys.exception()
         # Hypothesis runs @initialize rules in any order, but the user's need a running cluster.
-        self._release_initializers = postpone_initializers(self, self._opening_rule)
+        self._kp_release_initializers = postpone_initializers(self, self._kp_opening_rule)
         rules = wrap_rules(self, _count_calls)
-        if self._machine_run is not None and self._machine_run.progress is not None:
+        if self._kp_machine_run is not None and self._kp_machine_run.progress is not None:
             for function in rules:
                 if not function.__module__.startswith(f"{__package__}."):
-                    self._machine_run.progress.rule_calls.setdefault(function.__name__, 0)
+                    self._kp_machine_run.progress.rule_calls.setdefault(function.__name__, 0)
 
     @property
     def cluster(self) -> Cluster:
         """The cluster of this run.  It exists from the first `@initialize` rule on."""
-        if self._cluster is None:
-            raise ScenarioError(f"the cluster starts in {self._opening_rule}(): use it in rules or in an @initialize rule, not in __init__")
-        return self._cluster
+        if self._kp_cluster is None:
+            raise ScenarioError(
+                f"the cluster starts in {self._kp_opening_rule}(): use it in rules or in an @initialize rule, not in __init__"
+            )
+        return self._kp_cluster
 
     @classmethod
     def is_stateful(cls) -> bool:
@@ -129,23 +131,23 @@ class BaseMachine(RuleBasedStateMachine):
         return True
 
     @classmethod
-    def _plans_runs(cls) -> bool:
+    def _kp_plans_runs(cls) -> bool:
         """Return True if the machine takes each run's plan from `MachineRun.plan`."""
         return False
 
     @classmethod
-    def _plan_run(cls, earlier: int, /) -> RunPlan:
+    def _kp_plan_run(cls, earlier: int, /) -> RunPlan:
         """Return the plan of the run that comes after `earlier` runs."""
         return RunPlan(earlier)
 
     @classmethod
-    def _find_drawn_scenario(cls) -> type[Scenario]:
+    def _kp_find_drawn_scenario(cls) -> type[Scenario]:
         """Return the scenario for which the nemeses draw this machine's schedules."""
         return cls.scenario
 
-    def _has_long_steps(self) -> bool:
+    def _kp_has_long_steps(self) -> bool:
         """Return True if single steps of this run do so much that Hypothesis would shrink it slowly."""
-        return LONG in self._nemeses
+        return LONG in self._kp_nemeses
 
     @classmethod
     def chosen_nemesis(cls) -> str | NemesisLike | None:
@@ -159,45 +161,45 @@ class BaseMachine(RuleBasedStateMachine):
 
     def teardown(self) -> None:
         """End all faults, let the system recover and check every property.  This happens even if an override does not call it."""
-        self._finish_run()
+        self._kp_finish_run()
 
-    def _open(self, cluster: Cluster, *, simplest: bool = False) -> None:
-        cluster._hand_over()
-        self._cluster = cluster
-        self._release_initializers()
+    def _kp_open(self, cluster: Cluster, *, simplest: bool = False) -> None:
+        cluster._kp_hand_over()
+        self._kp_cluster = cluster
+        self._kp_release_initializers()
         # Hypothesis starts every batch with its simplest example.
-        if simplest and self._machine_run is not None and self._machine_run.batch:
+        if simplest and self._kp_machine_run is not None and self._kp_machine_run.batch:
             reject()
 
-    def _complete_example(self) -> None:
+    def _kp_complete_example(self) -> None:
         """Do the work that is left when Hypothesis ends the example."""
 
-    def _finish_run(self) -> None:
-        cluster = self._cluster
-        if cluster is None or self._finished:
+    def _kp_finish_run(self) -> None:
+        cluster = self._kp_cluster
+        if cluster is None or self._kp_finished:
             return
-        self._finished = True
-        error = None if sys.exception() is self._outer_error else sys.exception()
+        self._kp_finished = True
+        error = None if sys.exception() is self._kp_outer_error else sys.exception()
         try:
             if error is None:
-                self._complete_example()
-                cluster._record = repeat_with_catch_up(cluster._finish(), partial(run_schedule, scenario=self.scenario))
-                cluster._conclude()
+                self._kp_complete_example()
+                cluster._kp_record = repeat_with_catch_up(cluster._kp_finish(), partial(run_schedule, scenario=self.scenario))
+                cluster._kp_conclude()
         except BaseException as raised:
             error = raised
             raise
         finally:
-            run = cluster._record or cluster._session.pin(cluster.schedule) or cluster.schedule
+            run = cluster._kp_record or cluster._kp_session.pin(cluster.schedule) or cluster.schedule
             cluster.close()
-            self._note_run(run, error)
+            self._kp_note_run(run, error)
 
-    def _note_run(self, run: Record | Schedule, error: BaseException | None) -> None:
+    def _kp_note_run(self, run: Record | Schedule, error: BaseException | None) -> None:
         """Count the run and remember it if it failed."""
-        state = self._machine_run
+        state = self._kp_machine_run
         if isinstance(run, Record):
-            run = msgspec.structs.replace(run, nemeses=self._nemeses, failover=calibrate(self.scenario).report_failover())
-            if self._follower is not None and not self._follower.remaining:
-                run = msgspec.structs.replace(run, single_fault=self._follower.single_fault)
+            run = msgspec.structs.replace(run, nemeses=self._kp_nemeses, failover=calibrate(self.scenario).report_failover())
+            if self._kp_follower is not None and not self._kp_follower.remaining:
+                run = msgspec.structs.replace(run, single_fault=self._kp_follower.single_fault)
             if currently_in_test_context():
                 for name in events_of(run):
                     event(name)
@@ -205,13 +207,13 @@ class BaseMachine(RuleBasedStateMachine):
             return
         if state.progress is not None and state.failing is None and isinstance(run, Record):
             state.progress.add(run)
-            state.progress.sought.update(self.cluster._sought)
+            state.progress.sought.update(self.cluster._kp_sought)
         if error is None:
             return
         is_first, state.failing = state.failing is None, run
         if not is_first:
             return
-        shrinks_itself = state.shrinks_itself or self._has_long_steps()
+        shrinks_itself = state.shrinks_itself or self._kp_has_long_steps()
         if shrinks_itself and isinstance(error, PropertyFailedError) and isinstance(run, Record):
             raise UnshrunkFailure(run)
         if state.before_shrinking is not None:
@@ -226,7 +228,7 @@ def _count_calls(function: Callable[..., Any]) -> Callable[..., Any]:
 
     @wraps(function)
     def wrapped(self: Any, /, **arguments: object) -> Any:
-        state = getattr(self, "_machine_run", None)  # a mixin's rules may also serve a machine without Killpoint
+        state = getattr(self, "_kp_machine_run", None)  # a mixin's rules may also serve a machine without Killpoint
         if state is not None and state.progress is not None:
             state.progress.rule_calls[function.__name__] += 1
         try:
@@ -246,7 +248,7 @@ def _require_base_init(init: Callable[..., None]) -> Callable[..., None]:
     @wraps(init)
     def wrapped(self: BaseMachine, /, *arguments: object, **keywords: object) -> None:
         init(self, *arguments, **keywords)
-        if "_release_initializers" not in vars(self):
+        if "_kp_release_initializers" not in vars(self):
             raise ScenarioError(f"{init.__qualname__} does not set up the state machine: call super().__init__() in its first line")
 
     return wrapped
@@ -260,7 +262,7 @@ def _then_finish(teardown: Callable[[Any], None]) -> Callable[[BaseMachine], Non
         try:
             teardown(self)
         finally:
-            self._finish_run()
+            self._kp_finish_run()
 
     wrapped.finishes_run = True  # type: ignore[attr-defined]
     return wrapped

@@ -111,7 +111,7 @@ def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) 
         progress.write_notes(failed=False)
         raise
     if found is None and tally.single_faults:
-        tally.single_faults.names = list_single_faults(kind._find_drawn_scenario(), config.seed, mutant=kind.mutant, budget=kind.budget)
+        tally.single_faults.names = list_single_faults(kind._kp_find_drawn_scenario(), config.seed, mutant=kind.mutant, budget=kind.budget)
     progress.write_notes(failed=found is not None)
     kind.tally, kind.failing = tally, found if isinstance(found, Record) else None
     reporter = Reporter(kind.scenario, config.options, config.name, tried=format_count(tally.schedules, "schedule"), again=progress.again)

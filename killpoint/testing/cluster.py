@@ -68,7 +68,7 @@ class PendingCall:
     def __init__(self, cluster: Cluster, call: Call, position: int, timeout: float) -> None:
         self.client, self.operation, self.arguments = call.client, call.operation, call.arguments
         self._cluster = cluster
-        self._history = cluster._session.world.event_log.history
+        self._history = cluster._kp_session.world.event_log.history
         self._invoke = next((event for event in self._history[position:] if isinstance(event, Invoke)), None)
         self._position = position
         self._complete: Complete | None = None
@@ -93,7 +93,7 @@ class PendingCall:
             PropertyFailedError: a property was violated meanwhile.
         """
         if not self.done:
-            self._cluster._run_until(lambda: self.done, self._timeout + 1.0)
+            self._cluster._kp_run_until(lambda: self.done, self._timeout + 1.0)
         if self._complete is None:
             raise Unknown(f"{self.operation} of {self.client} has not ended: its client is paused, or the run is over")
         if self._complete.outcome is not Outcome.OK:
@@ -166,8 +166,8 @@ class Cluster:
             persistence=persistence,
             reload=find_reloaded(scenario, mutant) if may_start_apps(scenario.mutant(mutant)) else (),
         )
-        self._open(scenario, session, check=check)
-        self._infer_budget = budget is None
+        self._kp_open(scenario, session, check=check)
+        self._kp_infer_budget = budget is None
 
     @classmethod
     def from_schedule(cls, scenario: type[Scenario], schedule: Schedule, *, check: bool = True) -> Self:
@@ -185,65 +185,65 @@ class Cluster:
             PropertyFailedError: a property was violated, and `check` is true.
         """
         cluster = cls.__new__(cls)
-        cluster._open(scenario, Session.under(schedule, scenario, reference=find_reference(scenario, Path.cwd())), check=check)
-        cluster._reserve_unique(*schedule.actions)
+        cluster._kp_open(scenario, Session.under(schedule, scenario, reference=find_reference(scenario, Path.cwd())), check=check)
+        cluster._kp_reserve_unique(*schedule.actions)
         try:
-            cluster._apply(*schedule.actions)
+            cluster._kp_apply(*schedule.actions)
         finally:
-            cluster._unreported = False
+            cluster._kp_unreported = False
         return cluster
 
-    def _open(self, scenario: type[Scenario], session: Session, *, check: bool) -> None:
+    def _kp_open(self, scenario: type[Scenario], session: Session, *, check: bool) -> None:
         self.scenario = scenario
-        self._session = session
-        self._kind = type(session.scenario)
-        self._check = check
-        self._infer_budget = False
-        self._saves = True
-        self._unique = 0
-        self._awaited: list[int] = []
-        self._sought: dict[str, None] = {}
+        self._kp_session = session
+        self._kp_kind = type(session.scenario)
+        self._kp_check = check
+        self._kp_infer_budget = False
+        self._kp_saves = True
+        self._kp_unique = 0
+        self._kp_awaited: list[int] = []
+        self._kp_sought: dict[str, None] = {}
         """The names that `find` was asked for."""
-        self._record: Record | None = None
-        self._closed = False
-        self._unreported = False
+        self._kp_record: Record | None = None
+        self._kp_closed = False
+        self._kp_unreported = False
         """True if a method has raised a violation, which the script may have caught and ignored."""
-        self._options = current()
+        self._kp_options = current()
         weakref.finalize(self, session.close)  # a notebook drops a cluster whenever its cell runs again
         problems = [message for _, _, message in find_unknown_names(session.schedule, scenario.fitted(session.schedule.settings))]
         if problems:
             session.close()
             raise ScenarioError(problems[0])
-        if self._options.clusters is not None:
-            self._options.clusters.append(self)
+        if self._kp_options.clusters is not None:
+            self._kp_options.clusters.append(self)
 
-    def _hand_over(self) -> None:
+    def _kp_hand_over(self) -> None:
         """Leave saving and finishing to the state machine that owns this cluster."""
-        self._saves = False
-        if self._options.clusters is not None:
-            self._options.clusters.remove(self)
+        self._kp_saves = False
+        if self._kp_options.clusters is not None:
+            self._kp_options.clusters.remove(self)
 
-    def _reserve_unique(self, *actions: Action) -> None:
+    def _kp_reserve_unique(self, *actions: Action) -> None:
         """Keep the `unique` values of these actions from being filled in again."""
-        self._unique = max(self._unique, next(count_unused(self._session.operations, actions)) - 1)
+        self._kp_unique = max(self._kp_unique, next(count_unused(self._kp_session.operations, actions)) - 1)
 
-    def _fill_unique(self, operation: str, given: Mapping[str, Value]) -> dict[str, Value]:
+    def _kp_fill_unique(self, operation: str, given: Mapping[str, Value]) -> dict[str, Value]:
         """Return the arguments in the order of `@operation`, with their placeholders and the missing `unique` ones filled in."""
-        numbers, random = count(self._unique + 1), Random(f"{self._unique} {self.now}")
+        numbers, random = count(self._kp_unique + 1), Random(f"{self._kp_unique} {self.now}")
         given = {name: fill(value, numbers, random.choice) for name, value in given.items()}
-        self._unique = next(numbers) - 1
-        operations = self._session.operations
+        self._kp_unique = next(numbers) - 1
+        operations = self._kp_session.operations
         declared = operations[operation].arguments if operation in operations else {}
         missing = [(name, description) for name, description in declared.items() if isinstance(description, Unique) and name not in given]
-        filled = {**given, **{name: each.make_value(number) for number, (name, each) in enumerate(missing, self._unique + 1)}}
+        filled = {**given, **{name: each.make_value(number) for number, (name, each) in enumerate(missing, self._kp_unique + 1)}}
         return {name: filled[name] for name in (*declared, *filled) if name in filled}
 
-    def _fill_trigger(self, trigger: Trigger) -> Trigger:
+    def _kp_fill_trigger(self, trigger: Trigger) -> Trigger:
         """Return the trigger with the `unique` arguments of its calls filled in and reserved."""
         calls = []
         for call in trigger.calls:
-            calls.append(replace(call, arguments=self._fill_unique(call.operation, call.arguments)))
-            self._reserve_unique(calls[-1])
+            calls.append(replace(call, arguments=self._kp_fill_unique(call.operation, call.arguments)))
+            self._kp_reserve_unique(calls[-1])
         return replace(trigger, calls=tuple(calls))
 
     # -- operations -------------------------------------------------------------------------------
@@ -280,26 +280,26 @@ class Cluster:
             ScenarioError: there is no such operation or client, or the arguments do not fit.
             ClusterError: the client stayed busy, down or paused.
         """
-        spec = self._session.operations.get(operation)
+        spec = self._kp_session.operations.get(operation)
         names = list(spec.arguments) if spec is not None else []
         if spec is not None and (len(values) > len(names) or not arguments.keys().isdisjoint(names[: len(values)])):
             raise ScenarioError(f"operation {operation} takes {', '.join(names) or 'no arguments'}, each at most once")
-        return self._start(operation, client, dict(zip(names, values, strict=False)) | arguments)
+        return self._kp_start(operation, client, dict(zip(names, values, strict=False)) | arguments)
 
-    def _start(self, operation: str, client: str | None, given: dict[str, Value]) -> PendingCall:
-        session = self._session
+    def _kp_start(self, operation: str, client: str | None, given: dict[str, Value]) -> PendingCall:
+        session = self._kp_session
         if not session.operations:
-            raise ScenarioError(f"{self._kind.label()} has no operations, so {operation} cannot be called")
-        given = self._fill_unique(operation, given)
+            raise ScenarioError(f"{self._kp_kind.label()} has no operations, so {operation} cannot be called")
+        given = self._kp_fill_unique(operation, given)
         clients = self.clients if client is None else (client,)
-        self._validate(Call(self.now, clients[0], operation, given))
+        self._kp_validate(Call(self.now, clients[0], operation, given))
         longest = max(each.timeout for each in session.operations.values())
-        if not self._run_until(lambda: any(map(session.is_idle, clients)), longest + 1.0) and not session.stopped:
+        if not self._kp_run_until(lambda: any(map(session.is_idle, clients)), longest + 1.0) and not session.stopped:
             raise ClusterError(f"{operation} cannot start, because {' and '.join(clients)} stayed busy, down or paused")
         action = Call(self.now, next(filter(session.is_idle, clients), clients[0]), operation, given)
-        self._reserve_unique(action)
+        self._kp_reserve_unique(action)
         position = len(session.world.event_log.history)
-        self._apply(action)
+        self._kp_apply(action)
         action = session.last_call or action  # a load may have taken its `unique` value
         return PendingCall(self, action, position, session.operations[operation].timeout)
 
@@ -315,7 +315,7 @@ class Cluster:
         Raises:
             ClusterError: the host is already down, no host has the role, or the budget does not allow it.
         """
-        self._require(Kill(target=host), None if at is None else Boundary(host, at))
+        self._kp_require(Kill(target=host), None if at is None else Boundary(host, at))
 
     def power_loss(self, host: str, *, keep: str = "none", at: str | None = None) -> None:
         """Cut a host's power.  This is `kill`, except that the disk can lose unsynced data.
@@ -325,7 +325,7 @@ class Cluster:
             keep: The unsynced changes that survive, as for `faults.PowerLoss`.
             at: As for `kill`.
         """
-        self._require(PowerLoss(target=host, keep=keep), None if at is None else Boundary(host, at))
+        self._kp_require(PowerLoss(target=host, keep=keep), None if at is None else Boundary(host, at))
 
     def restart(self, host: str | None = None) -> None:
         """Restart a host that is down.
@@ -337,7 +337,7 @@ class Cluster:
             ClusterError: the named host is not down.
         """
         for name in self.down if host is None else (host,):
-            self._require(Restart(target=name))
+            self._kp_require(Restart(target=name))
 
     def pause(self, host: str, *, at: str | None = None) -> None:
         """Pause a host as SIGSTOP does, until `resume`.
@@ -349,7 +349,7 @@ class Cluster:
         Raises:
             ClusterError: the host is down or already paused, no host has the role, or the budget does not allow it.
         """
-        self._require(Pause(target=host), None if at is None else Boundary(host, at))
+        self._kp_require(Pause(target=host), None if at is None else Boundary(host, at))
 
     def resume(self, host: str | None = None) -> None:
         """Resume a paused host.
@@ -361,7 +361,7 @@ class Cluster:
             ClusterError: the named host is not paused.
         """
         for name in self.paused if host is None else (host,):
-            self._require(Resume(target=name))
+            self._kp_require(Resume(target=name))
 
     def partition(self, host: str, *others: str, shape: str = "isolate", outsiders: bool = False, clients: bool = False) -> None:
         """Cut one host, or a group of hosts, off from the rest of the system until `heal`.
@@ -383,11 +383,11 @@ class Cluster:
         if others and (outsiders or clients):
             raise ScenarioError("a partition from outsiders or clients takes a single host: call partition once for each host")
         if others:
-            self._require(Split(hosts=(host, *others)))
+            self._kp_require(Split(hosts=(host, *others)))
             return
         if len(self.hosts) == 1 and not (outsiders or clients):
             outsiders = clients = True
-        self._require(Partition(target=host, shape=shape, outsiders=outsiders, clients=clients))
+        self._kp_require(Partition(target=host, shape=shape, outsiders=outsiders, clients=clients))
 
     def heal(self) -> None:
         """End all partitions, if there are any."""
@@ -399,10 +399,10 @@ class Cluster:
         Raises:
             ScenarioError: The scenario does not declare `Available`.
         """
-        self._ensure_open()
-        if not list_promises(self._kind):
-            raise ScenarioError(f"keep_faults() has nothing to check: add Available() to the `liveness` of {self._kind.label()}")
-        self._session.keep_faults()
+        self._kp_ensure_open()
+        if not list_promises(self._kp_kind):
+            raise ScenarioError(f"keep_faults() has nothing to check: add Available() to the `liveness` of {self._kp_kind.label()}")
+        self._kp_session.keep_faults()
 
     def compromise_key(self, key: str) -> None:
         """Simulate the theft of a key.  This calls `Scenario.compromise`.
@@ -413,7 +413,7 @@ class Cluster:
         Raises:
             ClusterError: `Scenario.compromise` returned no host.
         """
-        self._require(CompromiseKey(issuer=key))
+        self._kp_require(CompromiseKey(issuer=key))
 
     def notice_theft(self, key: str) -> None:
         """Let the system discover that a key was stolen.  This calls `Scenario.notice`, which typically starts the revocation.
@@ -424,7 +424,7 @@ class Cluster:
         Raises:
             ClusterError: the key is not stolen, or the theft was already noticed.
         """
-        self._require(NoticeTheft(issuer=key))
+        self._kp_require(NoticeTheft(issuer=key))
 
     def inject(self, fault: Fault, boundary: Boundary | None = None) -> Strike | None:
         """Inject any fault now, or when a host reaches `boundary`.  It is not an error if the fault has no effect.
@@ -437,14 +437,14 @@ class Cluster:
             The effect of the fault, or None while it waits for its boundary or if the run is over.
         """
         if isinstance(boundary, Trigger):
-            boundary = self._fill_trigger(boundary)
+            boundary = self._kp_fill_trigger(boundary)
         action = Inject(self.now, fault, boundary)
-        self._validate(action)
-        number = self._session.applied
-        self._apply(action)
-        return next((strike for strike in reversed(self._session.strikes) if strike.action == number), None)
+        self._kp_validate(action)
+        number = self._kp_session.applied
+        self._kp_apply(action)
+        return next((strike for strike in reversed(self._kp_session.strikes) if strike.action == number), None)
 
-    def _require(self, fault: Fault, boundary: Boundary | None = None) -> None:
+    def _kp_require(self, fault: Fault, boundary: Boundary | None = None) -> None:
         """Inject a fault, and raise `ClusterError` if it has no effect.  Otherwise the test could pass without the fault."""
         strike = self.inject(fault, boundary)
         if strike is not None and not strike.struck:
@@ -452,14 +452,14 @@ class Cluster:
             why = strike_text(strike, at_length=True) if has_reason else f"did nothing in {self!r}"
             raise ClusterError(f"{fault.describe()} {why}")
         if boundary is not None:
-            self._awaited.append(self._session.applied - 1)
+            self._kp_awaited.append(self._kp_session.applied - 1)
 
     # -- time -------------------------------------------------------------------------------------
 
     @property
     def now(self) -> float:
         """The virtual time in seconds."""
-        return self._session.now
+        return self._kp_session.now
 
     def advance(self, seconds: float) -> None:
         """Let virtual time pass.  Events at exactly the new time have not happened yet.
@@ -470,9 +470,9 @@ class Cluster:
         Raises:
             ValueError: `seconds` is negative or not finite.
         """
-        self._ensure_open()
-        self._session.advance_to(round(self.now + _duration(seconds), 6))
-        self._raise_if_violated()
+        self._kp_ensure_open()
+        self._kp_session.advance_to(round(self.now + _duration(seconds), 6))
+        self._kp_raise_if_violated()
 
     def run_until(self, condition: Callable[[], object], *, within: float = 10.0) -> None:
         """Advance time until `condition()` is true.  It is evaluated after every event.
@@ -484,16 +484,16 @@ class Cluster:
         Raises:
             ClusterError: it was still false after `within` virtual seconds.
         """
-        if not self._run_until(condition, _duration(within)) and not self._session.stopped:
+        if not self._kp_run_until(condition, _duration(within)) and not self._kp_session.stopped:
             raise ClusterError(f"the condition was still false after {within:g} virtual seconds, in {self!r}")
 
-    def _run_until(self, condition: Callable[[], object], within: float) -> bool:
-        self._ensure_open()
+    def _kp_run_until(self, condition: Callable[[], object], within: float) -> bool:
+        self._kp_ensure_open()
         if condition():
             return True
-        held = self._session.world.run_until(lambda: bool(condition()), within=within)
-        self._session.advance_to(round(self.now + TICK, 6))
-        self._raise_if_violated()
+        held = self._kp_session.world.run_until(lambda: bool(condition()), within=within)
+        self._kp_session.advance_to(round(self.now + TICK, 6))
+        self._kp_raise_if_violated()
         return held
 
     # -- state ------------------------------------------------------------------------------------
@@ -501,28 +501,28 @@ class Cluster:
     @property
     def hosts(self) -> tuple[str, ...]:
         """The names of the system's hosts."""
-        return self._session.world.membership.members
+        return self._kp_session.world.membership.members
 
     @property
     def clients(self) -> tuple[str, ...]:
         """The names of the client hosts."""
-        return self._session.world.clients
+        return self._kp_session.world.clients
 
     @property
     def down(self) -> tuple[str, ...]:
         """The hosts, clients and outsiders that are not running."""
-        machines = self._session.world.machines
-        return tuple(name for name in (*self.hosts, *self.clients, *self._kind.outsiders) if not machines[name].alive)
+        machines = self._kp_session.world.machines
+        return tuple(name for name in (*self.hosts, *self.clients, *self._kp_kind.outsiders) if not machines[name].alive)
 
     @property
     def paused(self) -> tuple[str, ...]:
         """The hosts that are paused."""
-        return tuple(name for name, machine in self._session.world.machines.items() if machine.paused)
+        return tuple(name for name, machine in self._kp_session.world.machines.items() if machine.paused)
 
     @property
     def cuts(self) -> tuple[tuple[str, str], ...]:
         """The directed links (from, to) that are cut."""
-        return self._session.world.network.cuts
+        return self._kp_session.world.network.cuts
 
     def observed(self, host: str) -> dict[str, Value]:
         """Return the latest values that a host has passed to `host.observe` since it last started.
@@ -533,7 +533,7 @@ class Cluster:
         Raises:
             ScenarioError: there is no such host.
         """
-        machines = self._session.world.machines
+        machines = self._kp_session.world.machines
         if host not in machines:
             raise ScenarioError(f"there is no host {host!r}; there are {', '.join(machines)}")
         return dict(machines[host].observed)
@@ -544,28 +544,28 @@ class Cluster:
         Args:
             observed: The values to match, as in `find(role="leader")`.
         """
-        self._sought.update(dict.fromkeys(observed))
-        machines = self._session.world.machines.values()
+        self._kp_sought.update(dict.fromkeys(observed))
+        machines = self._kp_session.world.machines.values()
         return tuple(machine.name for machine in machines if machine.alive and observed.items() <= machine.observed.items())
 
     @property
     def history(self) -> History:
         """A copy of the history so far.  Its `operations` are the calls and their results."""
-        return History.simulated(list(self._session.world.event_log.history))
+        return History.simulated(list(self._kp_session.world.event_log.history))
 
     @property
     def schedule(self) -> Schedule:
         """The actions so far, as a schedule that replays them."""
-        return self._record.schedule if self._record is not None else self._session.schedule.replace(calm_at=self._calm_at())
+        return self._kp_record.schedule if self._kp_record is not None else self._kp_session.schedule.replace(calm_at=self._kp_calm_at())
 
     def __repr__(self) -> str:
         links = [f"{sender}->{to}" for sender, to in self.cuts]
         parts = [f"{what} {' '.join(names)}" for what, names in (("down", self.down), ("paused", self.paused), ("cut", links)) if names]
         parts = parts or ["all hosts up"]
-        if self._kind.roles:
-            role = self._kind.roles[0]
+        if self._kp_kind.roles:
+            role = self._kp_kind.roles[0]
             parts.append(f"{' '.join(self.find(role=role)) or 'no host'} is {role}")
-        state = "finished" if self._closed else "; ".join(parts)
+        state = "finished" if self._kp_closed else "; ".join(parts)
         return f"<Cluster of {self.scenario.label()} at {self.now:g} s: {state}>"
 
     # -- ending -----------------------------------------------------------------------------------
@@ -580,8 +580,8 @@ class Cluster:
             PropertyFailedError: a property is violated, and `check` is true.
             ClusterError: a fault was still waiting for its `at`.
         """
-        self._conclude()
-        return Run(self._finish(), self.scenario)
+        self._kp_conclude()
+        return Run(self._kp_finish(), self.scenario)
 
     def save(self, path: str | Path) -> Path:
         """Write the schedule to a file for `killpoint replay` and `killpoint.load`, and return its path.
@@ -589,119 +589,119 @@ class Cluster:
         Args:
             path: The file to write.  An existing file is replaced.
         """
-        save_script(Path(path), self._record or self.schedule, self.scenario)
+        save_script(Path(path), self._kp_record or self.schedule, self.scenario)
         return Path(path)
 
     def close(self) -> None:
         """Free the simulation without checking anything more."""
-        self._unreported = False
-        self._closed = True
-        self._session.close()
+        self._kp_unreported = False
+        self._kp_closed = True
+        self._kp_session.close()
 
     def __enter__(self) -> Self:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
         """Finish the run.  If the block has failed, save the schedule and name it in a note on the exception instead."""
-        if self._closed and not (error is None and self._unreported):
-            self._unreported = False
+        if self._kp_closed and not (error is None and self._kp_unreported):
+            self._kp_unreported = False
             return
         try:
             if error is None:
-                self._conclude()
-            elif is_failure(error) and self._saves and is_final_attempt():
-                path = self._options.portable(script_path(self._options, self.scenario))
-                error.add_note("\n".join(self._try_saving(path) or command_lines(path)))
+                self._kp_conclude()
+            elif is_failure(error) and self._kp_saves and is_final_attempt():
+                path = self._kp_options.portable(script_path(self._kp_options, self.scenario))
+                error.add_note("\n".join(self._kp_try_saving(path) or command_lines(path)))
         finally:
             self.close()
 
-    def _conclude(self) -> None:
-        record = self._finish()
+    def _kp_conclude(self) -> None:
+        record = self._kp_finish()
         try:
-            self._raise_if_violated()
+            self._kp_raise_if_violated()
         finally:
-            self._unreported = False
-        unreached = [each for each in record.strikes if each.action in self._awaited and not each.struck]
-        if self._check and unreached:
+            self._kp_unreported = False
+        unreached = [each for each in record.strikes if each.action in self._kp_awaited and not each.struck]
+        if self._kp_check and unreached:
             strike = unreached[0]
             raise ClusterError(f"{strike.fault} (step {strike.action + 1}) {strike_text(strike, at_length=True)}")
-        if self._check and self._saves:
-            report_script_doubts(record, self._kind, self._options, self._sought)
+        if self._kp_check and self._kp_saves:
+            report_script_doubts(record, self._kp_kind, self._kp_options, self._kp_sought)
 
-    def _finish(self) -> Record:
-        if self._record is None:
-            self._ensure_open()
-            self._closed = True
-            session = self._session
+    def _kp_finish(self) -> Record:
+        if self._kp_record is None:
+            self._kp_ensure_open()
+            self._kp_closed = True
+            session = self._kp_session
             if not session.stopped:
-                session.end_faults_at(self._calm_at())
+                session.end_faults_at(self._kp_calm_at())
             record = session.finish()
             has_held = record.failure is None or record.failure.name == "NoHang"  # that check comes after all properties
-            if self._infer_budget and session.scenario.liveness and has_held:
+            if self._kp_infer_budget and session.scenario.liveness and has_held:
                 # Liveness is owed only within the budget.  If the budget would have held nothing back, the run is the same under it.
                 with ignoring_breakpoints():
                     safe = run(record.schedule.replace(budget=QUORUM_SAFE), self.scenario)
                 record = record if any(strike.effect == "over-budget" for strike in safe.strikes) else safe
-            self._record = record
-            if self._saves and record.status is Status.UNKNOWN:
-                note_undecided(record, self._kind, self._options)
-        return self._record
+            self._kp_record = record
+            if self._kp_saves and record.status is Status.UNKNOWN:
+                note_undecided(record, self._kp_kind, self._kp_options)
+        return self._kp_record
 
-    def _calm_at(self) -> float:
+    def _kp_calm_at(self) -> float:
         """Return the schedule's `calm_at`, which must cover the time that has passed since the last action."""
-        schedule = self._session.schedule
+        schedule = self._kp_session.schedule
         last = schedule.actions[-1].at if schedule.actions else 0.0
         return max(schedule.calm_at, round(self.now + TICK, 6) if self.now + TICK > last + LINGER else 0.0)
 
     # -- shared by all actions --------------------------------------------------------------------
 
-    def _validate(self, action: Action) -> None:
-        problem = next(find_unknown_names_in(action, self._kind), None)
+    def _kp_validate(self, action: Action) -> None:
+        problem = next(find_unknown_names_in(action, self._kp_kind), None)
         if problem is not None:
             raise ScenarioError(problem)
 
-    def _apply(self, *actions: Action) -> None:
-        self._ensure_open()
-        if not self._session.stopped:
-            with self._session.world.drive:
+    def _kp_apply(self, *actions: Action) -> None:
+        self._kp_ensure_open()
+        if not self._kp_session.stopped:
+            with self._kp_session.world.drive:
                 for action in actions:
-                    self._session.apply(action)
-        self._raise_if_violated()
+                    self._kp_session.apply(action)
+        self._kp_raise_if_violated()
 
-    def _play(self, play: Callable[[Session], None]) -> None:
+    def _kp_play(self, play: Callable[[Session], None]) -> None:
         """Let a function apply actions to the session, as one advance."""
-        self._ensure_open()
-        play(self._session)
-        self._reserve_unique(*self._session.schedule.actions)
-        self._session.advance_to(round(self.now + TICK, 6))
-        self._raise_if_violated()
+        self._kp_ensure_open()
+        play(self._kp_session)
+        self._kp_reserve_unique(*self._kp_session.schedule.actions)
+        self._kp_session.advance_to(round(self.now + TICK, 6))
+        self._kp_raise_if_violated()
 
-    def _ensure_open(self) -> None:
-        if self._closed:
-            if self._unreported:
-                self._raise_if_violated()
+    def _kp_ensure_open(self) -> None:
+        if self._kp_closed:
+            if self._kp_unreported:
+                self._kp_raise_if_violated()
             raise ClusterError("this cluster's run is over; start a new Cluster")
 
-    def _raise_if_violated(self) -> None:
-        if not self._check or (self._record is None and not self._session.stopped):
+    def _kp_raise_if_violated(self) -> None:
+        if not self._kp_check or (self._kp_record is None and not self._kp_session.stopped):
             return
-        record = self._finish()
+        record = self._kp_finish()
         for verdict in record.verdicts:
-            if verdict.name == NO_REFUSAL and "failed-after-refusal" not in list_waived(self._kind.waive):
+            if verdict.name == NO_REFUSAL and "failed-after-refusal" not in list_waived(self._kp_kind.waive):
                 raise UndecidedError(str(verdict))
         if record.failure is not None:
-            self._unreported = True
-            path = self._options.portable(script_path(self._options, self.scenario))
+            self._kp_unreported = True
+            path = self._kp_options.portable(script_path(self._kp_options, self.scenario))
             report = FailureReport(record)
             commands = command_lines(path)
-            if self._saves and is_final_attempt():
-                problem = self._try_saving(path)
+            if self._kp_saves and is_final_attempt():
+                problem = self._kp_try_saving(path)
                 report = explain_in_time(record, self.scenario)
                 commands = problem or command_lines(path, report)
-            lines = [*report.lines("Schedule", verbose=self._options.verbose), *commands]
+            lines = [*report.lines("Schedule", verbose=self._kp_options.verbose), *commands]
             raise PropertyFailedError(lines, path, f"killpoint replay {shlex.quote(str(path))}", self.scenario, record)
 
-    def _try_saving(self, path: Path) -> list[str]:
+    def _kp_try_saving(self, path: Path) -> list[str]:
         """Save the schedule.  Return no line, or the reason why it has no file."""
         with SaveAttempt(path) as attempt:
             self.save(path)

@@ -133,9 +133,9 @@ class ClusterMachine(BaseMachine):
     Without the standard `inject_background`, the machine injects only the kinds of fault in the mix.
     """
 
-    _opening_rule = "start"
-    _steps_format = 2
-    _followed_scenario: ClassVar[type[Scenario]]
+    _kp_opening_rule = "start"
+    _kp_steps_format = 2
+    _kp_followed_scenario: ClassVar[type[Scenario]]
     """The scenario without the faults and calls whose rules the user has overridden or removed."""
 
     def __init_subclass__(cls) -> None:
@@ -145,59 +145,59 @@ class ClusterMachine(BaseMachine):
             raise ScenarioError(f"{cls.__name__}.nemesis has no effect, because Hypothesis draws the steps; subclass machine(...) instead")
         if hasattr(cls, "scenario"):
             _install_rules(cls)
-            cls._followed_scenario = _restrict_to_standard_rules(cls)
+            cls._kp_followed_scenario = _restrict_to_standard_rules(cls)
 
     def __init__(self) -> None:
-        if self._machine_run is not None and self._plans_runs():
-            skip_repeated_simplest(self._machine_run)  # this early, it costs no cluster and calls no `teardown`
+        if self._kp_machine_run is not None and self._kp_plans_runs():
+            skip_repeated_simplest(self._kp_machine_run)  # this early, it costs no cluster and calls no `teardown`
         super().__init__()
-        self._stolen: list[str] = []
-        self._background_end = 0.0
-        self._phases = 0
-        self._number = 0
+        self._kp_stolen: list[str] = []
+        self._kp_background_end = 0.0
+        self._kp_phases = 0
+        self._kp_number = 0
         names = [each.function.__name__ for each in self.rules]
         own = [name for name in names if not _is_generated(getattr(self, name, None))]
         long, directed, following = ([] if name in own else [name] for name in ("run_long", "hand_over", "follow_schedule"))
-        prefer_rules(self, [long, directed, own, following], self._find_shares)
+        prefer_rules(self, [long, directed, own, following], self._kp_find_shares)
         drawn_rules = (self.inject_at, self.hand_over, self.inject_background)
         if currently_in_test_context() and any(map(_is_generated, drawn_rules)):
             measure(self.scenario)
 
-    def _find_shares(self) -> tuple[float, float, float, float]:
+    def _kp_find_shares(self) -> tuple[float, float, float, float]:
         """Return the shares of the next step for `run_long`, for `hand_over`, for the user's rules and for `follow_schedule`."""
-        if self._follower is not None:
-            if not self._follower.remaining:
+        if self._kp_follower is not None:
+            if not self._kp_follower.remaining:
                 return 0.0, 0.0, 1.0, 0.0
-            return 0.0, 0.0, _BETWEEN_SHARE if self._follower.interleaves else 0.0, 1.0
-        long = _LONG_SHARE if _is_long(self.scenario, self._number) else 0.0
-        directed = _HAND_OVER_SHARE if _hands_over(self._number) else 0.0
-        own = _OWN_SHARE if (self._number + 1) % _SWARM_ONE_IN else 0.0
+            return 0.0, 0.0, _BETWEEN_SHARE if self._kp_follower.interleaves else 0.0, 1.0
+        long = _LONG_SHARE if _is_long(self.scenario, self._kp_number) else 0.0
+        directed = _HAND_OVER_SHARE if _hands_over(self._kp_number) else 0.0
+        own = _OWN_SHARE if (self._kp_number + 1) % _SWARM_ONE_IN else 0.0
         return long, directed, own, 0.0
 
     @classmethod
-    def _plans_runs(cls) -> bool:
+    def _kp_plans_runs(cls) -> bool:
         return _is_generated(cls.start)
 
     @classmethod
-    def _plan_run(cls, earlier: int) -> RunPlan:
+    def _kp_plan_run(cls, earlier: int) -> RunPlan:
         has_own_rules = _has_user_rules(cls)
         free = range(2, earlier + 1, 2) if has_own_rules else range(_FIRST_FREE, earlier + 1, _FREE_ONE_IN)
         if earlier in free or not _is_generated(cls.follow_schedule):
-            return RunPlan(earlier, steps=cls._limit_steps(earlier))
+            return RunPlan(earlier, steps=cls._kp_limit_steps(earlier))
         number = earlier - len(free) - 1  # run 0 is free too
         if has_own_rules or not _may_follow(cls, number):
             return RunPlan(number, follows=True, steps=_NEMESIS_STEPS)
         return RunPlan(number, follows=True, steps=0 if _is_plain(cls) else 2)  # `start` and `follow_schedule`
 
     @classmethod
-    def _find_drawn_scenario(cls) -> type[Scenario]:
-        return cls._followed_scenario
+    def _kp_find_drawn_scenario(cls) -> type[Scenario]:
+        return cls._kp_followed_scenario
 
-    def _has_long_steps(self) -> bool:
-        return self._follower is not None or super()._has_long_steps()
+    def _kp_has_long_steps(self) -> bool:
+        return self._kp_follower is not None or super()._kp_has_long_steps()
 
     @classmethod
-    def _limit_steps(cls, number: int) -> int | None:
+    def _kp_limit_steps(cls, number: int) -> int | None:
         """Return the steps of a free run, if it should have fewer than Hypothesis's default."""
         if _hands_over(number) and _is_generated(cls.hand_over):
             return _NEMESIS_STEPS
@@ -206,7 +206,7 @@ class ClusterMachine(BaseMachine):
         return None if _plan_header(cls, number) is None else _NEMESIS_STEPS
 
     @cached_property
-    def _key_drawer(self) -> KeyDrawer:
+    def _kp_key_drawer(self) -> KeyDrawer:
         """The source of this run's `any_key` arguments.  The run's seed decides between contended and fresh keys."""
         return KeyDrawer(self.scenario.mutant(self.mutant).operations(), Random(self.cluster.schedule.seed))
 
@@ -252,12 +252,12 @@ class ClusterMachine(BaseMachine):
         if schedule is not None:
             if (budget, noisy, settings, noise_variant) != (QUORUM_SAFE, False, None, None):
                 raise ScenarioError("start() takes the budget, the noise and the settings from `schedule`; leave them out")
-            self._start_following(*schedule, interleaves=variant // NUMBERS % 2 == 1)
+            self._kp_start_following(*schedule, interleaves=variant // NUMBERS % 2 == 1)
             return
         if noisy and noise_variant is not None:
             raise ScenarioError("start() takes `noisy` for fixed noise or `noise_variant` for drawn noise; leave out one of them")
-        self._number = variant % NUMBERS
-        if _is_long(self.scenario, self._number) and _is_generated(self.run_long):
+        self._kp_number = variant % NUMBERS
+        if _is_long(self.scenario, self._kp_number) and _is_generated(self.run_long):
             calibration = calibrate(self.scenario)
             _ = calibration.election_seconds, calibration.usual_work  # they run the scenario, so take them before the cluster starts
         if noise_variant is None:
@@ -268,13 +268,13 @@ class ClusterMachine(BaseMachine):
         else:
             header = draw_noisy_header(self.scenario, self.mutant, noise_variant)
             cluster = Cluster.from_schedule(self.scenario, header.replace(seed=variant, settings=dict(settings or {}), budget=budget))
-        self._open(cluster)
+        self._kp_open(cluster)
 
-    def _start_following(self, seed: int, number: int, *, interleaves: bool) -> None:
-        drawn = draw_followed(self._followed_scenario, self.mutant, self.budget, seed, number)  # type: ignore[arg-type]  # hashable
-        self._nemeses = drawn.nemeses
-        self._open(Cluster.from_schedule(self.scenario, drawn.schedule.replace(actions=())))
-        self._follower = Follower(self.cluster, drawn, interleaves=interleaves and _has_user_rules(type(self)))
+    def _kp_start_following(self, seed: int, number: int, *, interleaves: bool) -> None:
+        drawn = draw_followed(self._kp_followed_scenario, self.mutant, self.budget, seed, number)  # type: ignore[arg-type]  # hashable
+        self._kp_nemeses = drawn.nemeses
+        self._kp_open(Cluster.from_schedule(self.scenario, drawn.schedule.replace(actions=())))
+        self._kp_follower = Follower(self.cluster, drawn, interleaves=interleaves and _has_user_rules(type(self)))
 
     def follow_schedule(self, actions: Sequence[Action]) -> None:
         """Apply actions of the schedule that `start` has named, and check the invariants after each.
@@ -287,10 +287,10 @@ class ClusterMachine(BaseMachine):
         Raises:
             ScenarioError: `start` was called without `schedule`.
         """
-        if self._follower is None:
+        if self._kp_follower is None:
             raise ScenarioError("follow_schedule() needs start(schedule=...); use inject_chain() for actions of your own")
         for action in actions:
-            self._follower.apply(action)
+            self._kp_follower.apply(action)
             run_invariants(self)
 
     def advance(self, seconds: float) -> None:
@@ -307,7 +307,7 @@ class ClusterMachine(BaseMachine):
         Args:
             host: A host's name or a role.
         """
-        self._inject_within_limits(faults.Kill(target=host))
+        self._kp_inject_within_limits(faults.Kill(target=host))
 
     def kill_at(self, host: str, point: str) -> None:
         """Kill a host when it next reaches an injection point, and restart it 10 ms later.
@@ -316,7 +316,7 @@ class ClusterMachine(BaseMachine):
             host: A host's name, a role, or `"any"` for the first host that reaches the point.
             point: The name of a kill point, or an event such as `"send"` or `"disk:fsync"`.
         """
-        self._inject_within_limits(faults.Kill(target=host, duration=0.01), Boundary(host, point))
+        self._kp_inject_within_limits(faults.Kill(target=host, duration=0.01), Boundary(host, point))
 
     def power_loss(self, host: str, keep: str = "none") -> None:
         """Cut a host's power.  It stays down until `restart`.
@@ -325,7 +325,7 @@ class ClusterMachine(BaseMachine):
             host: A host's name or a role.
             keep: The unsynced changes that survive, as for `faults.PowerLoss`.
         """
-        self._inject_within_limits(faults.PowerLoss(target=host, keep=keep))
+        self._kp_inject_within_limits(faults.PowerLoss(target=host, keep=keep))
 
     def restart(self, host: str) -> None:
         """Restart a host that is down.
@@ -341,7 +341,7 @@ class ClusterMachine(BaseMachine):
         Args:
             host: A host's name or a role.
         """
-        self._inject_within_limits(faults.Pause(target=host))
+        self._kp_inject_within_limits(faults.Pause(target=host))
 
     def resume(self, host: str) -> None:
         """Resume a paused host.
@@ -358,7 +358,7 @@ class ClusterMachine(BaseMachine):
             host: A host's name or a role.
             shape: Selects the links to cut, as for `Cluster.partition`.
         """
-        self._inject_within_limits(faults.Partition(target=host, shape=shape))
+        self._kp_inject_within_limits(faults.Partition(target=host, shape=shape))
 
     def heal(self) -> None:
         """End all partitions."""
@@ -370,9 +370,9 @@ class ClusterMachine(BaseMachine):
         Args:
             key: One of the names in the scenario's `keys`.
         """
-        self._inject_within_limits(faults.CompromiseKey(issuer=key))
-        if key not in self._stolen:
-            self._stolen.append(key)
+        self._kp_inject_within_limits(faults.CompromiseKey(issuer=key))
+        if key not in self._kp_stolen:
+            self._kp_stolen.append(key)
 
     def notice_theft(self, key: str) -> None:
         """Let the system discover that a key was stolen, so that the scenario can revoke it.
@@ -381,7 +381,7 @@ class ClusterMachine(BaseMachine):
             key: The name that was passed to `compromise_key`.
         """
         self.cluster.inject(faults.NoticeTheft(issuer=key))
-        self._stolen = [other for other in self._stolen if other != key]
+        self._kp_stolen = [other for other in self._kp_stolen if other != key]
 
     def inject(self, fault: Fault) -> None:
         """Inject a fault whose kind has no rule of its own.  It ends after its duration.
@@ -389,7 +389,7 @@ class ClusterMachine(BaseMachine):
         Args:
             fault: The fault.  Hypothesis draws it from the scenario's `faults`.
         """
-        self._inject_within_limits(fault)
+        self._kp_inject_within_limits(fault)
 
     def inject_at(self, step: Injection) -> None:
         """Inject a fault at an injection point.  It ends after its duration.
@@ -397,7 +397,7 @@ class ClusterMachine(BaseMachine):
         Args:
             step: The fault, and its `Boundary` or None for now.  Hypothesis draws them from the nemeses.
         """
-        self._inject_within_limits(*step)
+        self._kp_inject_within_limits(*step)
 
     def hand_over(self, phases: int, variant: int, nemesis: str = "hand-overs") -> None:
         """Let impaired hosts return, and then let the director pass the work from one bare majority to the next.
@@ -415,9 +415,9 @@ class ClusterMachine(BaseMachine):
             raise ScenarioError(f"hand_over needs a fault and an operation whose rules {type(self).__name__} has not replaced or removed")
         ctx = drawer.make_context(variant)
         play = _find_player(ctx, nemesis)
-        self._prepare_nemesis(nemesis, ctx)
-        self._phases += phases
-        self.cluster._play(lambda session: play(ctx, session, operations, phases))
+        self._kp_prepare_nemesis(nemesis, ctx)
+        self._kp_phases += phases
+        self.cluster._kp_play(lambda session: play(ctx, session, operations, phases))
 
     def run_long(self, variant: int) -> None:
         """Let impaired hosts return, and then age the system and inject outages of up to ten minutes.
@@ -429,30 +429,30 @@ class ClusterMachine(BaseMachine):
         """
         operations = _list_standard_operations(type(self))
         ctx = _create_drawer(type(self)).make_context(variant)
-        self._prepare_nemesis(long_runs.name, ctx)
-        self.cluster._play(lambda session: play_long_run(ctx, session, operations))
+        self._kp_prepare_nemesis(long_runs.name, ctx)
+        self.cluster._kp_play(lambda session: play_long_run(ctx, session, operations))
 
-    def _has_actions_left(self) -> bool:
-        return self._follower is not None and bool(self._follower.remaining)
+    def _kp_has_actions_left(self) -> bool:
+        return self._kp_follower is not None and bool(self._kp_follower.remaining)
 
-    def _may_run_long(self) -> bool:
-        return _is_long(self.scenario, self._number) and long_runs.name not in self._nemeses
+    def _kp_may_run_long(self) -> bool:
+        return _is_long(self.scenario, self._kp_number) and long_runs.name not in self._kp_nemeses
 
-    def _may_hand_over(self) -> bool:
-        if self._plans_runs() and not _hands_over(self._number):  # a user's `start` may give every run the same number
+    def _kp_may_hand_over(self) -> bool:
+        if self._kp_plans_runs() and not _hands_over(self._kp_number):  # a user's `start` may give every run the same number
             return False
-        return self._phases < self._enough_phases
+        return self._kp_phases < self._kp_enough_phases
 
     @cached_property
-    def _enough_phases(self) -> int:
+    def _kp_enough_phases(self) -> int:
         return EXPENSIVE_PHASES if is_expensive(self.scenario) else _ENOUGH_PHASES
 
-    def _prepare_nemesis(self, nemesis: str, ctx: Context) -> None:
+    def _kp_prepare_nemesis(self, nemesis: str, ctx: Context) -> None:
         """Let impaired hosts return, and let the context continue the calls of this run."""
-        self._undo_faults()
-        ctx.calls.continue_after(self.cluster._unique, self._key_drawer)
+        self._kp_undo_faults()
+        ctx.calls.continue_after(self.cluster._kp_unique, self._kp_key_drawer)
         ctx.calls.collect_examples()
-        self._note_nemeses([nemesis])
+        self._kp_note_nemeses([nemesis])
 
     def inject_chain(self, chain: Sequence[Action]) -> None:
         """Queue faults that follow the events of the run, and make the calls that cause such events.
@@ -467,11 +467,11 @@ class ClusterMachine(BaseMachine):
         for action in chain:
             cluster.advance(max(start + action.at - cluster.now, 0.0))
             if isinstance(action, Inject):
-                self._inject_within_limits(action.fault, action.boundary)
+                self._kp_inject_within_limits(action.fault, action.boundary)
             elif isinstance(action, Load):
-                cluster._apply(Load.repeat(cluster.now, action.pattern, action.count, action.gap, fresh_keys=action.fresh_keys))
-            elif cluster._session.is_idle(action.client):
-                cluster._start(action.operation, action.client, dict(action.arguments))
+                cluster._kp_apply(Load.repeat(cluster.now, action.pattern, action.count, action.gap, fresh_keys=action.fresh_keys))
+            elif cluster._kp_session.is_idle(action.client):
+                cluster._kp_start(action.operation, action.client, dict(action.arguments))
 
     def inject_background(self, background: Mapping[str, Fault]) -> None:
         """Inject faults that last through the next rules, such as late messages and a slow disk.  Each ends after its duration.
@@ -479,12 +479,12 @@ class ClusterMachine(BaseMachine):
         Args:
             background: The faults, by the name of the background nemesis that has drawn each.
         """
-        self._note_nemeses(background)
+        self._kp_note_nemeses(background)
         for fault in background.values():
-            self._background_end = max(self._background_end, self.cluster.now + fault.duration)
-            self._inject_within_limits(fault)
+            self._kp_background_end = max(self._kp_background_end, self.cluster.now + fault.duration)
+            self._kp_inject_within_limits(fault)
 
-    def _undo_faults(self) -> None:
+    def _kp_undo_faults(self) -> None:
         for undo, hosts in ((self.restart, self.cluster.down), (self.resume, self.cluster.paused)):
             if _is_generated(undo):
                 for host in hosts:
@@ -492,48 +492,48 @@ class ClusterMachine(BaseMachine):
         if self.cluster.cuts and _is_generated(self.heal):
             self.heal()
 
-    def _complete_example(self) -> None:
+    def _kp_complete_example(self) -> None:
         """End some runs with a lasting fault, if the scenario declares `Available`."""
         cluster = self.cluster
-        if self._follower is not None:
+        if self._kp_follower is not None:
             return
-        if cluster._closed or cluster.schedule.budget != QUORUM_SAFE:
+        if cluster._kp_closed or cluster.schedule.budget != QUORUM_SAFE:
             return
         ctx = _make_lasting_context(type(self), cluster.schedule.seed)
         if ctx is None:
             return
-        ctx.calls.continue_after(cluster._unique, self._key_drawer)
+        ctx.calls.continue_after(cluster._kp_unique, self._kp_key_drawer)
         actions = lasting_fault(ctx)
         if actions is not None:
-            self._end_with(drop_placeholders(actions))
+            self._kp_end_with(drop_placeholders(actions))
 
-    def _end_with(self, actions: Sequence[Action]) -> None:
+    def _kp_end_with(self, actions: Sequence[Action]) -> None:
         cluster = self.cluster
-        self._undo_faults()
-        self._note_nemeses([lasting_fault.name])
+        self._kp_undo_faults()
+        self._kp_note_nemeses([lasting_fault.name])
         start = cluster.now
         for action in actions:
             cluster.advance(max(start + action.at - cluster.now, 0.0))
             if isinstance(action, Inject):
-                self._inject_within_limits(action.fault)
+                self._kp_inject_within_limits(action.fault)
             else:
-                cluster._apply(replace(action, at=cluster.now))
+                cluster._kp_apply(replace(action, at=cluster.now))
         # Earlier rules may have used up the budget.  Only a mix without any fault that can last is an unmet need.
-        if cluster._session._owes_service() or not any(isinstance(action, Inject) for action in actions):
+        if cluster._kp_session._owes_service() or not any(isinstance(action, Inject) for action in actions):
             cluster.keep_faults()
 
-    def _inject_within_limits(self, fault: Fault, boundary: Boundary | None = None) -> None:
+    def _kp_inject_within_limits(self, fault: Fault, boundary: Boundary | None = None) -> None:
         contract = find_contract(self.scenario, self.mutant)
         action = Inject(self.cluster.now, fault, boundary)
         if not contract.allows_target(action):  # moving the fault would make the printed rule name the wrong host
-            self.cluster._validate(action)  # a misspelt name is still an error
+            self.cluster._kp_validate(action)  # a misspelt name is still an error
             return
-        fitted = contract.fit(action, self.cluster._session.schedule.actions)
+        fitted = contract.fit(action, self.cluster._kp_session.schedule.actions)
         if fitted is not None:
             self.cluster.inject(fitted.fault, fitted.boundary)
 
-    def _note_nemeses(self, names: Iterable[str]) -> None:
-        self._nemeses = tuple(dict.fromkeys([*self._nemeses, *names]))
+    def _kp_note_nemeses(self, names: Iterable[str]) -> None:
+        self._kp_nemeses = tuple(dict.fromkeys([*self._kp_nemeses, *names]))
 
 
 def _hands_over(number: int) -> bool:
@@ -620,7 +620,7 @@ def _is_plain(cls: type[ClusterMachine]) -> bool:
         is_override = isfunction(getattr(ClusterMachine, name, None))
         if (is_override or is_rule_or_invariant(member)) and not _is_standard(cls, name):
             return False
-    return cls._followed_scenario is cls.scenario
+    return cls._kp_followed_scenario is cls.scenario
 
 
 def _restrict_to_standard_rules(cls: type[ClusterMachine]) -> type[Scenario]:
@@ -682,14 +682,14 @@ def _standard_rules(cls: type[ClusterMachine]) -> dict[str, Callable[..., Any]]:
         rules.append(precondition(lambda state: bool(state.cluster.cuts))(rule()(base.heal)))
     if "compromise-key" in kinds:
         rules.append(rule(key=st.sampled_from(list(scenario.keys)))(base.compromise_key))
-        rules.append(_undo_rule(base.notice_theft, "key", lambda state: state._stolen))
+        rules.append(_undo_rule(base.notice_theft, "key", lambda state: state._kp_stolen))
     others = [kind for kind in mix if not _has_own_rules(cls, kind[0])]
     if others:
         choices = st.tuples(st.sampled_from(others), st.integers(0, 2**16))
         rules.append(rule(fault=choices.map(lambda choice: draw_from_mix(choice[0], Random(choice[1]), scenario.cast())))(base.inject))
     rules += _nemesis_rules(cls)
     if _list_standard_operations(cls) and _is_standard(cls, "hand_over") and _is_standard(cls, "inject_chain"):
-        rules.append(precondition(base._may_run_long)(rule(variant=SEEDS)(base.run_long)))
+        rules.append(precondition(base._kp_may_run_long)(rule(variant=SEEDS)(base.run_long)))
     return {each.__name__: each for each in rules}
 
 
@@ -756,14 +756,14 @@ def _nemesis_rules(cls: type[ClusterMachine]) -> list[Callable[..., Any]]:
     rules = [rule(step=drawer.injections())(ClusterMachine.inject_at)]
     if backgrounds:
         # Overlapping duplicates would multiply, and flood a protocol that answers every message.
-        after_the_last = precondition(lambda state: state.cluster.now >= state._background_end)
+        after_the_last = precondition(lambda state: state.cluster.now >= state._kp_background_end)
         rules.append(after_the_last(rule(background=drawer.backgrounds(backgrounds))(ClusterMachine.inject_background)))
     if _list_standard_operations(cls) and _is_standard(cls, "inject_chain"):
         players = st.deferred(lambda: st.sampled_from([hand_overs.name] * _DIRECTOR_WEIGHT + _list_rehearsed(drawer.make_context(0))))
         hand_over = rule(phases=PHASES, variant=SEEDS, nemesis=players)(ClusterMachine.hand_over)
-        rules.append(precondition(ClusterMachine._may_hand_over)(hand_over))
+        rules.append(precondition(ClusterMachine._kp_may_hand_over)(hand_over))
         if all(_is_standard(cls, name) for name in ("start", "inject_at", "hand_over")):
-            rules.append(precondition(ClusterMachine._has_actions_left)(rule(actions=schedule_parts())(ClusterMachine.follow_schedule)))
+            rules.append(precondition(ClusterMachine._kp_has_actions_left)(rule(actions=schedule_parts())(ClusterMachine.follow_schedule)))
     return rules
 
 
@@ -789,7 +789,7 @@ def _call_rule(spec: OperationSpec) -> Callable[..., Any]:
     }
 
     def call(self: ClusterMachine, *, wait: bool = True, **arguments: Value) -> None:
-        pending = self.cluster._start(spec.name, None, {names.get(name, name): value for name, value in arguments.items()})
+        pending = self.cluster._kp_start(spec.name, None, {names.get(name, name): value for name, value in arguments.items()})
         if wait:
             with suppress(Failed, Unknown):  # the history has the outcome, and the properties check it
                 pending.wait()
@@ -802,11 +802,11 @@ def _call_rule(spec: OperationSpec) -> Callable[..., Any]:
 def _as_strategy(spec: OperationSpec, name: str) -> st.SearchStrategy[Any]:
     description = spec.arguments[name]
     if description is any_key:
-        return st.runner().flatmap(lambda state: keys(state._key_drawer, spec, name))
+        return st.runner().flatmap(lambda state: keys(state._kp_key_drawer, spec, name))
     templates = _draw_from(description)
     if is_pool(description) and not find_layout(description).templates:
         return templates
-    return nested_keys(templates, lambda state: state._key_drawer)
+    return nested_keys(templates, lambda state: state._kp_key_drawer)
 
 
 def _draw_from(description: object) -> st.SearchStrategy[Any]:

@@ -79,7 +79,7 @@ def openings(may_follow: Callable[[int], bool]) -> st.SearchStrategy[Opening]:
     """Return a strategy whose draws in one run give the same value.  `may_follow` takes the number of a schedule."""
 
     def build(draw: Callable[..., Any], _draw_boolean: Callable[[float], bool]) -> Opening:
-        search = draw(st.runner())._machine_run or MachineRun()
+        search = draw(st.runner())._kp_machine_run or MachineRun()
         digits = draw(_DIGITS)
         planned: tuple[int | None, ...] = (None, None, None)
         if search.plan is not None and search.progress is not None:
@@ -94,7 +94,7 @@ def openings(may_follow: Callable[[int], bool]) -> st.SearchStrategy[Opening]:
 
 def schedule_parts() -> st.SearchStrategy[list[Action]]:
     """Return a strategy for the next actions of the schedule that a run follows.  Shrinking deletes some of them."""
-    return _Built(lambda draw, draw_boolean: draw(st.runner())._follower.take_part(partial(draw_boolean, KEEP)))
+    return _Built(lambda draw, draw_boolean: draw(st.runner())._kp_follower.take_part(partial(draw_boolean, KEEP)))
 
 
 def skip_repeated_simplest(search: MachineRun) -> None:

@@ -43,8 +43,8 @@ class Follower:
         self._part = ceil(len(actions) / _PARTS) if self.interleaves else len(actions)
         self._may_renumber = all(map(is_built_in, generated.nemeses))  # a user's nemesis may use a value in another call
         if not self._may_renumber:
-            cluster._reserve_unique(*actions)
-        self._unique = cluster._unique
+            cluster._kp_reserve_unique(*actions)
+        self._unique = cluster._kp_unique
         """The highest `unique` number, for as long as no rule has taken one."""
 
     def take_part(self, keeps: Callable[[], bool]) -> list[Action]:
@@ -59,13 +59,13 @@ class Follower:
         self._delay = max(self._delay, now - action.at)
         if self._delay:
             action = replace(action, at=max(round(action.at + self._delay, 6), now))
-        is_overtaken = cluster._unique != self._unique
+        is_overtaken = cluster._kp_unique != self._unique
         if is_overtaken and self._may_renumber:  # `unique` values rise with time
-            action = renumber_action(cluster._session.operations, action, count(cluster._unique + 1))
-        cluster._reserve_unique(action)
+            action = renumber_action(cluster._kp_session.operations, action, count(cluster._kp_unique + 1))
+        cluster._kp_reserve_unique(action)
         if not is_overtaken:
-            self._unique = cluster._unique
-        cluster._apply(action)
+            self._unique = cluster._kp_unique
+        cluster._kp_apply(action)
 
 
 @lru_cache(maxsize=1)  # Hypothesis asks for the same schedule in each attempt to shrink, and drawing it can cost a run

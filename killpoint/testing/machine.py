@@ -50,8 +50,8 @@ class ScenarioMachine(BaseMachine):
 
     nemesis: ClassVar[str | NemesisLike | None] = None
     shrinks_schedules = True
-    _follower: Follower
-    _opening_rule = "begin"
+    _kp_follower: Follower
+    _kp_opening_rule = "begin"
 
     @classmethod
     def is_stateful(cls) -> bool:
@@ -78,18 +78,18 @@ class ScenarioMachine(BaseMachine):
     @initialize(schedule=st.runner().flatmap(_draw_schedule))  # type: ignore[untyped-decorator, unused-ignore]
     def begin(self, schedule: _Drawn) -> None:
         """Start the cluster under a generated schedule."""
-        drawn, self._nemeses, *_ = schedule.generated
-        self._open(Cluster.from_schedule(self.scenario, drawn.replace(actions=())), simplest=schedule.simplest)
-        self._follower = Follower(self.cluster, schedule.generated)
+        drawn, self._kp_nemeses, *_ = schedule.generated
+        self._kp_open(Cluster.from_schedule(self.scenario, drawn.replace(actions=())), simplest=schedule.simplest)
+        self._kp_follower = Follower(self.cluster, schedule.generated)
 
     @rule()  # type: ignore[untyped-decorator, unused-ignore]
     def act(self) -> None:
         """Apply the next action of the schedule.  Time that the user's rules have taken delays the rest of the schedule."""
-        if self._follower.remaining:
-            self._follower.apply(self._follower.remaining.popleft())
+        if self._kp_follower.remaining:
+            self._kp_follower.apply(self._kp_follower.remaining.popleft())
 
-    def _complete_example(self) -> None:
-        while self._follower.remaining:
+    def _kp_complete_example(self) -> None:
+        while self._kp_follower.remaining:
             self.act()
             run_invariants(self)
 

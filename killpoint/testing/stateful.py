@@ -115,10 +115,10 @@ def _run_batches(kind: type[BaseMachine], progress: Progress, state: MachineRun)
         state.plan = None
         if progress.statistics.has_targets:
             size = min(TARGETED_BATCH, config.most - done)
-        elif kind._plans_runs():
+        elif kind._kp_plans_runs():
             size = 1
             if done:  # the first batch may repeat examples from the database, which have their own plans
-                state.plan = kind._plan_run(done)
+                state.plan = kind._kp_plan_run(done)
         else:
             size = min(BATCH, config.most - done)
         progress.batch_end = done + size
@@ -171,7 +171,7 @@ def replay_steps(kind: type[BaseMachine], config: Config, steps: str) -> StepsFa
 
 def _signature(kind: type[BaseMachine]) -> str:
     """Return a checksum of the rules' names and arguments.  Saved choices select rules by position, so they need the same ones."""
-    return f"{crc32(repr(list_rule_signatures(kind)).encode(), kind._steps_format):08x}"
+    return f"{crc32(repr(list_rule_signatures(kind)).encode(), kind._kp_steps_format):08x}"
 
 
 def _settings(config: Config, skipped: set[Phase], **more: object) -> settings:
@@ -189,7 +189,7 @@ def _settings(config: Config, skipped: set[Phase], **more: object) -> settings:
 
 def _run(kind: type[BaseMachine], state: MachineRun, chosen: settings) -> StepsFailure | None:
     """Run one batch."""
-    kind._machine_run = state
+    kind._kp_machine_run = state
     try:
         run_state_machine_as_test(kind, settings=chosen)
     except BaseException as error:
@@ -199,7 +199,7 @@ def _run(kind: type[BaseMachine], state: MachineRun, chosen: settings) -> StepsF
         steps = "" if blob is None else f"{hypothesis.__version__} {_signature(kind)} {blob}"
         return StepsFailure(error, state.failing, steps)
     finally:
-        kind._machine_run = None
+        kind._kp_machine_run = None
     return None
 
 

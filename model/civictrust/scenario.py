@@ -238,24 +238,24 @@ class CivicTrust(Scenario):
 
     def __init_subclass__(cls) -> None:
         super().__init_subclass__()
-        cls._build_host_programs()
+        cls._kp_build_host_programs()
 
     @classmethod
-    def _resized(cls, hosts: int | None, clients: int | None) -> type[Scenario]:
-        made = super()._resized(hosts, clients)
+    def _kp_resized(cls, hosts: int | None, clients: int | None) -> type[Scenario]:
+        made = super()._kp_resized(hosts, clients)
         assert issubclass(made, CivicTrust)
-        made._build_host_programs()
+        made._kp_build_host_programs()
         return made
 
     @classmethod
-    def _build_host_programs(cls) -> None:
+    def _kp_build_host_programs(cls) -> None:
         """Build the programs of all hosts from this class's `node`, `log` and initial members."""
         cls.hosts = dict.fromkeys(cls.hosts, program(cls.node, _keys, _log_key, founders=tuple(cls.hosts)))
         cls.spares = dict.fromkeys(cls.spares, program(cls.node, _keys, _log_key, joining=True))
         cls.outsiders = {**cls.outsiders, LOG: transparency_log(_log_secret, log=cls.log)}
 
     def __init__(self) -> None:
-        self._stolen: dict[str, float] = {}
+        self._kp_stolen: dict[str, float] = {}
         """When each key was first stolen, in seconds of the run."""
 
     # -- operations -------------------------------------------------------------------------------
@@ -349,14 +349,14 @@ class CivicTrust(Scenario):
         secret = _keys.secrets.get(key)
         if secret is None:
             return ()
-        self._stolen.setdefault(key, world.now)
+        self._kp_stolen.setdefault(key, world.now)
         world.tell("mallory", ("stolen", key, secret))
         return ("mallory",)
 
     def notice(self, world: World, key: str) -> None:
         """Tell the operator to replace the stolen key, and tell the forging host Mallory that the theft was noticed."""
         world.tell("mallory", ("noticed", key))
-        world.tell("operator", ("revoke", key, world.now - self._stolen.get(key, world.now)))
+        world.tell("operator", ("revoke", key, world.now - self._kp_stolen.get(key, world.now)))
 
     # -- members ----------------------------------------------------------------------------------
 

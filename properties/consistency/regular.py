@@ -135,10 +135,10 @@ class Regular:
             if violation is not None:
                 return _build_verdict(self.name, violation)
         if self.strong:
-            return self._check_strong(found, operations)
+            return self._kp_check_strong(found, operations)
         return Verdict(self.name, Status.VALID, "every read returned the value last written, or one that was being written")
 
-    def _check_strong(self, found: RegisterAccesses, operations: Sequence[Operation]) -> Verdict:
+    def _kp_check_strong(self, found: RegisterAccesses, operations: Sequence[Operation]) -> Verdict:
         repeated = found.describe_repeated_write()
         if repeated:
             if analyse(self.specification, operations, SEARCH_BUDGET).status is Status.VALID:

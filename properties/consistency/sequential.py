@@ -103,7 +103,7 @@ class SequentiallyConsistent:
         how: dict[str, None] = {}
         for group in _group_connected_partitions(parts):
             members = sorted((one for part in group for one in parts[part]), key=lambda one: one.invoked)
-            status, result = self._check_group(members, expired)
+            status, result = self._kp_check_group(members, expired)
             if isinstance(result, Verdict) and status is Status.INVALID:
                 return result
             if isinstance(result, Verdict):
@@ -116,21 +116,21 @@ class SequentiallyConsistent:
             return Verdict(self.name, Status.VALID, "there are no operations to explain")
         return Verdict(self.name, Status.VALID, f"an order of each process's operations explains every result ({', or '.join(how)})")
 
-    def _check_group(self, members: Sequence[Operation], expired: Callable[[], bool] | None) -> tuple[Status, Verdict | str]:
+    def _kp_check_group(self, members: Sequence[Operation], expired: Callable[[], bool] | None) -> tuple[Status, Verdict | str]:
         """Check one connected group.  Return its status, with the method used if it is valid and with a verdict otherwise."""
         if analyse(self.specification, members, LINEARIZABILITY_BUDGET, expired).status is Status.VALID:
             return Status.VALID, "it is linearizable"
         required: Required | None = None
         awaiting: Awaiting | None = None
         counting = members
-        saturation = self._build_saturation(members)
+        saturation = self._kp_build_saturation(members)
         if saturation is not None:
             if saturation.unwritten is not None:
                 read = saturation.unwritten.operation
                 evidence = Evidence("never-written", format_noted_operations((read, "that value was never written")), (read.id,))
                 return Status.INVALID, Verdict(self.name, Status.INVALID, f"{read.describe()}: that value was never written", evidence)
             if not saturation.close(expired):
-                return Status.INVALID, self._cycle_verdict(saturation)
+                return Status.INVALID, self._kp_cycle_verdict(saturation)
             order = saturation.try_greedy_order()
             if order is not None and _is_legal(self.specification, order):
                 return Status.VALID, "by an order built from the required precedences"
@@ -150,9 +150,9 @@ class SequentiallyConsistent:
             further.run(EXPLANATION_BUDGET, expired)
         except Interrupted as stop:  # already invalid, so only the explanation is cut short
             stop.heard = True
-        return Status.INVALID, self._dead_end_verdict(max(further, search, key=lambda one: len(one.longest_order())))
+        return Status.INVALID, self._kp_dead_end_verdict(max(further, search, key=lambda one: len(one.longest_order())))
 
-    def _build_saturation(self, members: Sequence[Operation]) -> Saturation | None:
+    def _kp_build_saturation(self, members: Sequence[Operation]) -> Saturation | None:
         """Return the precedence graph if `members` are register accesses with unique values, or else None."""
         each = self.specification.each if type(self.specification) is Independent else self.specification
         if type(each) not in (Register, CasRegister, KeyValue):
@@ -163,7 +163,7 @@ class SequentiallyConsistent:
             return None
         return None if found.describe_repeated_write() else Saturation(found)
 
-    def _cycle_verdict(self, saturation: Saturation) -> Verdict:
+    def _kp_cycle_verdict(self, saturation: Saturation) -> Verdict:
         edges = saturation.find_cycle()
         path = [hop for edge in edges for hop in (*saturation.find_supporting_path(edge), edge)]
         numbers = dict.fromkeys([source for source, _target, _why in path] + [why for *_ends, why in edges if why >= 0])
@@ -174,8 +174,8 @@ class SequentiallyConsistent:
         why = f"{len(edges)} operations would each have to come before the next, in a cycle: {reasons}"
         return Verdict(self.name, Status.INVALID, why, build_evidence("no-order", lines, operations))
 
-    def _dead_end_verdict(self, search: Interleavings) -> Verdict:
-        rows = [(one, self._describe_refusal(one, state)) for one, state in search.blocked_operations()]
+    def _kp_dead_end_verdict(self, search: Interleavings) -> Verdict:
+        rows = [(one, self._kp_describe_refusal(one, state)) for one, state in search.blocked_operations()]
         rows.sort(key=lambda row: (not row[1], row[0].invoked))
         order = search.longest_order()
         placed = order[-PLACED:]
@@ -190,7 +190,7 @@ class SequentiallyConsistent:
         why = "no order of the operations explains every result and respects each process"
         return Verdict(self.name, Status.INVALID, why, build_evidence("no-order", lines, operations))
 
-    def _describe_refusal(self, operation: Operation, state: State) -> str:
+    def _kp_describe_refusal(self, operation: Operation, state: State) -> str:
         following = self.specification.step(state, call_of(operation))
         return f"cannot come next: {following}" if isinstance(following, Refusal) else ""
 

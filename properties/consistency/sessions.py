@@ -113,9 +113,9 @@ class SessionGuarantee:
 
     def start(self) -> Monitor:
         """Return a new monitor that checks at the end of the run, because a value may be read before its write is recorded."""
-        return BatchMonitor(self, revealing=self._find_revealing())
+        return BatchMonitor(self, revealing=self._kp_find_revealing())
 
-    def _find_revealing(self) -> RevealingOperations:
+    def _kp_find_revealing(self) -> RevealingOperations:
         return READING_TRANSACTIONS if self.workload else find_revealing(self.specification)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
@@ -136,18 +136,18 @@ class SessionGuarantee:
                 return Verdict(self.name, Status.INVALID, f"{wrong.kind}: {describe_anomaly_kind(wrong.kind)}", evidence)
             nodes = build_transaction_nodes(history)
             lists = infer_list_orders(history, nodes)
-            early = self._find_future_read(nodes, lists)
-            return self._check_sessions(nodes, lists) if early is None else early
+            early = self._kp_find_future_read(nodes, lists)
+            return self._kp_check_sessions(nodes, lists) if early is None else early
         found = extract_accesses(self.specification, chosen, f"the guarantee of {self.guarantee}")
         repeated = found.describe_repeated_write()
         if repeated:
             return Verdict(self.name, Status.UNKNOWN, f"{repeated}, so some reads do not identify their writer")
         nodes = register_nodes(found)
-        unreadable = self._find_unwritten_read(found, nodes)
-        unreadable = self._find_future_read(nodes, {}) if unreadable is None else unreadable
-        return self._check_sessions(nodes, {}) if unreadable is None else unreadable
+        unreadable = self._kp_find_unwritten_read(found, nodes)
+        unreadable = self._kp_find_future_read(nodes, {}) if unreadable is None else unreadable
+        return self._kp_check_sessions(nodes, {}) if unreadable is None else unreadable
 
-    def _find_unwritten_read(self, found: RegisterAccesses, nodes: Sequence[SessionNode]) -> Verdict | None:
+    def _kp_find_unwritten_read(self, found: RegisterAccesses, nodes: Sequence[SessionNode]) -> Verdict | None:
         """Return an invalid verdict for the first read of a value that was never written, or None."""
         for node in nodes:
             if not node.writes and node.writer == INITIAL_WRITER and node.value != found.initial:
@@ -156,7 +156,7 @@ class SessionGuarantee:
                 return Verdict(self.name, Status.INVALID, why, Evidence("never-written", lines, (node.operation.id,)))
         return None
 
-    def _find_future_read(self, nodes: Sequence[SessionNode], lists: Mapping[Value, ListOrder]) -> Verdict | None:
+    def _kp_find_future_read(self, nodes: Sequence[SessionNode], lists: Mapping[Value, ListOrder]) -> Verdict | None:
         """Return an invalid verdict for the first read of a value that was written only afterward, or None."""
         latest = {write: other for row in lists.values() for write, other in row.pair_with_latest_invoked(nodes)}
         for number, node in enumerate(nodes):
@@ -175,7 +175,7 @@ class SessionGuarantee:
                 return Verdict(self.name, Status.INVALID, why, Evidence("future-read", rows, (write.id, node.operation.id)))
         return None
 
-    def _check_sessions(self, nodes: Sequence[SessionNode], lists: Mapping[Value, ListOrder]) -> Verdict:
+    def _kp_check_sessions(self, nodes: Sequence[SessionNode], lists: Mapping[Value, ListOrder]) -> Verdict:
         sessions = Sessions(nodes, GUARANTEES[self.guarantee], lists)
         edges = sessions.find_cycle()
         if edges is None:

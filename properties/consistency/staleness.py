@@ -100,7 +100,7 @@ class BoundedStaleness:
         if self.seconds and len(chosen) > 1 and not any(one.invoked_at or one.completed_at for one in chosen):
             why = "the history has no times (all are 0), so the staleness of reads cannot be measured"
             return Verdict(self.name, Status.UNKNOWN, why)
-        stretched = self._move_read_invocations_earlier(chosen)
+        stretched = self._kp_move_read_invocations_earlier(chosen)
         analysis = analyse(self.specification, stretched, self.budget, expired)
         by = f"{self.seconds:g} s"
         if analysis.status is Status.VALID:
@@ -113,7 +113,7 @@ class BoundedStaleness:
         note = (f"(every read was allowed to be {by} behind)",) if self.seconds else ()
         return _invalid_verdict(self.name, "too-stale", self.specification, analysis, chosen, note)
 
-    def _move_read_invocations_earlier(self, operations: Sequence[Operation]) -> list[Operation]:
+    def _kp_move_read_invocations_earlier(self, operations: Sequence[Operation]) -> list[Operation]:
         """Return the operations with each read's invocation moved earlier, and with the events renumbered."""
         ends = sorted((one.completed, one.completed_at or 0.0) for one in operations if one.completed is not None)
         times = [time for _event, time in ends]
@@ -234,7 +234,7 @@ class KAtomic:
             wrong for accesses in found.group_by_key().values() if (wrong := _find_stale_read(accesses, found, self.versions)) is not None
         ]
         if keys:
-            return self._report_stale_read(keys[0])
+            return self._kp_report_stale_read(keys[0])
         # Normalize the operations to `read` and `write`.  Most keys are linearizable, so search only the others.
         keyed = any(access.key is not None for access in found.accesses)
         uniform = [_access_to_operation(access, keyed=keyed) for access in found.accesses]
@@ -249,7 +249,7 @@ class KAtomic:
         note = f"(every read was allowed to return any of the last {self.versions} values)"
         return _invalid_verdict(self.name, "too-stale", judge, analysis, uniform, (note,))
 
-    def _report_stale_read(self, rows: Sequence[tuple[Operation, str]]) -> Verdict:
+    def _kp_report_stale_read(self, rows: Sequence[tuple[Operation, str]]) -> Verdict:
         read = rows[-1][0]
         kind = "too-stale" if len(rows) > 1 else "never-written"
         newer = f"{self.versions} newer value{' had' if self.versions == 1 else 's had'}"

@@ -70,7 +70,7 @@ class Isolation:
     linearizable_keys: bool = False
     initial_value: Value = None
     places: Places = field(default=in_history, repr=False, compare=False)
-    _checker_kind = "transactions"  # see `registry.Checker.kind`
+    _kp_checker_kind = "transactions"  # see `registry.Checker.kind`
 
     def __post_init__(self) -> None:
         if isinstance(self.level, str):
@@ -106,16 +106,16 @@ class Isolation:
             SpecificationError: An operation is not a transaction of this workload.
         """
         chosen = [one for one in operations if self.functions is None or one.function in self.functions]
-        analysis = self._analyse(chosen, self.level)
+        analysis = self._kp_analyse(chosen, self.level)
         if self.level in analysis.ruled_out:
             # Users want to know which levels do hold, but deciding that is slow on long histories.
             if analysis.unasked and len(chosen) <= FULL_ANALYSIS_LIMIT:
-                full = self._analyse(chosen, None)
+                full = self._kp_analyse(chosen, None)
                 if self.level in full.ruled_out:  # its searches have budgets too
                     analysis = full
-            return self._invalid_verdict(analysis, chosen)
+            return self._kp_invalid_verdict(analysis, chosen)
         if analysis.ambiguous:
-            return Verdict(self.name, Status.UNKNOWN, self._ambiguity_reason(analysis, chosen))
+            return Verdict(self.name, Status.UNKNOWN, self._kp_ambiguity_reason(analysis, chosen))
         if self.level in analysis.undecided:
             return Verdict(self.name, Status.UNKNOWN, UNDECIDED)
         if not analysis.transactions:
@@ -124,25 +124,25 @@ class Isolation:
         others = f"; found {found}, which this level allows" if found else ""
         return Verdict(self.name, Status.VALID, f"nothing that {self.level} forbids was read{others}")
 
-    def _analyse(self, operations: Sequence[Operation], level: str | None) -> Analysis:
+    def _kp_analyse(self, operations: Sequence[Operation], level: str | None) -> Analysis:
         assumed = {"sequential_keys": self.sequential_keys, "linearizable_keys": self.linearizable_keys}
         if self.initial_value is not None:
-            normalize = self._normalize_initial_values
+            normalize = self._kp_normalize_initial_values
             operations = [replace(one, argument=normalize(one.argument), result=normalize(one.result)) for one in operations]
         return analyse(operations, self.workload, **assumed, level=level)
 
-    def _normalize_initial_values(self, parts: Value) -> Value:
+    def _kp_normalize_initial_values(self, parts: Value) -> Value:
         """Return the micro-operations with `initial_value` replaced by None."""
         if not isinstance(parts, tuple):
             return parts
         return tuple((*part[:2], None) if isinstance(part, tuple) and part[2:] == (self.initial_value,) else part for part in parts)
 
-    def _ambiguity_reason(self, analysis: Analysis, operations: Sequence[Operation]) -> str:
+    def _kp_ambiguity_reason(self, analysis: Analysis, operations: Sequence[Operation]) -> str:
         writers = [one for one in operations if one.id in analysis.writers]
         names = map(format_txn_name, writers[:MAX_WRITERS_SHOWN], self.places(writers[:MAX_WRITERS_SHOWN]))
         return f"{analysis.ambiguous} (written by {' and '.join(names)})"
 
-    def _invalid_verdict(self, analysis: Analysis, operations: Sequence[Operation]) -> Verdict:
+    def _kp_invalid_verdict(self, analysis: Analysis, operations: Sequence[Operation]) -> Verdict:
         against = {kind for kind, _count in analysis.counts if self.level in ruled_out([kind])}
         decisive = next(anomaly for anomaly in analysis.anomalies if anomaly.kind in against)
         lines = explained(decisive, operations, self.places)

@@ -383,7 +383,7 @@ class Linearizable:
         if analysis.status is Status.UNKNOWN:
             return Verdict(self.name, Status.UNKNOWN, f"{analysis.reason} ({analysis.steps} steps taken)")
         if analysis.deepest is None:
-            return self._brief_verdict(analysis)
+            return self._kp_brief_verdict(analysis)
         # A value that equals nothing can cause a false violation.  It is harmless in a valid history, so check only here.
         if fault := find_unusable_value(analysis.deepest.placed + analysis.deepest.candidates):
             raise fault
@@ -393,7 +393,7 @@ class Linearizable:
             explanation = explain(judge, analysis.deepest, analysis.reason, self.places, given=given, whole=whole)
         except Interrupted as stop:
             stop.heard = True
-            return self._brief_verdict(replace(analysis, stuck=analysis.deepest.stuck, reason=str(stop)))
+            return self._kp_brief_verdict(replace(analysis, stuck=analysis.deepest.stuck, reason=str(stop)))
 
         def is_linearizable(others: Sequence[Operation]) -> bool:
             return analyse(self.specification, others, EXPLAINING, expired, fast=fast).status is Status.VALID
@@ -403,7 +403,7 @@ class Linearizable:
         evidence = Evidence("cannot-be-placed", lines, explanation.operations, explanation.events)
         return Verdict(self.name, Status.INVALID, explanation.reason, evidence)
 
-    def _brief_verdict(self, analysis: LinearizabilityAnalysis) -> Verdict:
+    def _kp_brief_verdict(self, analysis: LinearizabilityAnalysis) -> Verdict:
         """Build a brief verdict for a history that was refuted, but whose explanation was interrupted."""
         stuck = analysis.stuck
         lines = () if stuck is None else (stuck.describe(), f"(an order that places it was not found; {analysis.reason})")

@@ -48,17 +48,17 @@ class KeyValue(Specification):
         if operation.function in ("append", "put") and isinstance(argument, tuple) and len(argument) == 2:
             key: Value = argument[0]
             return key
-        return self._extract_key(call_of(operation))  # raises the appropriate error
+        return self._kp_extract_key(call_of(operation))  # raises the appropriate error
 
     def step(self, state: State, call: Call) -> State | Refusal:
         """Apply a call to the value of one key."""
         if call.function == "get":
             if not call.known or state == call.result or (call.result is None and state == self.missing):
                 return state
-            return Refusal("key {} holds {}, not {}", self._extract_key(call), state, call.result)
+            return Refusal("key {} holds {}, not {}", self._kp_extract_key(call), state, call.result)
         if call.function == "delete":
             return state if call.result is False else self.missing
-        self._extract_key(call)
+        self._kp_extract_key(call)
         assert isinstance(call.argument, tuple)
         value: Value = call.argument[1]
         if call.function == "put":
@@ -110,7 +110,7 @@ class KeyValue(Specification):
         """Return True for gets."""
         return call.function == "get"
 
-    def _extract_key(self, call: Call) -> Value:
+    def _kp_extract_key(self, call: Call) -> Value:
         if call.function in ASKED_BY_KEY:
             return call.argument
         if call.function not in ("put", "append"):

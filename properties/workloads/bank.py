@@ -59,13 +59,13 @@ class Bank(Workload):
         reads.sort(key=lambda one: one.completed or 0)
         for one in operations:
             if one.function == "transfer" and one.outcome is not FAIL:
-                self._parse_amount(one)
+                self._kp_parse_amount(one)
         total, assumed = self.total, ""
         rows = next(map(_count_positional_balances, reads))
         findings = Findings(self.name, *KINDS)
         for read in reads:
-            balances = self._parse_balances(read)
-            unexpected = self._unknown_accounts(balances)
+            balances = self._kp_parse_balances(read)
+            unexpected = self._kp_unknown_accounts(balances)
             amounts = [balance for balance in balances.values() if balance is not None]
             has_nil = len(amounts) < len(balances)
             seen = sum(amounts)
@@ -73,37 +73,37 @@ class Bank(Workload):
                 total, assumed = seen, f" (as the first read, {describe_completion(read)}, shows)"
             if rows and 0 < _count_positional_balances(read) != rows:
                 kind = "missing-account" if len(balances) < rows else "unexpected-account"
-                self._record_bad_read(findings, kind, read, f"shows {count_noun(len(balances), 'account')}, and the first read {rows}")
+                self._kp_record_bad_read(findings, kind, read, f"shows {count_noun(len(balances), 'account')}, and the first read {rows}")
             elif unexpected:
-                self._record_bad_read(findings, "unexpected-account", read, f"shows an unknown account: {_format_accounts(unexpected)}")
+                self._kp_record_bad_read(findings, "unexpected-account", read, f"shows an unknown account: {_format_accounts(unexpected)}")
             elif isinstance(read.result, tuple) and len(balances) < len(read.result):
                 counts = Counter(account for account, _balance in read.result)
                 twice = [account for account, times in counts.items() if times > 1]
-                self._record_bad_read(findings, "repeated-account", read, f"shows more than one balance of {_format_accounts(twice)}")
+                self._kp_record_bad_read(findings, "repeated-account", read, f"shows more than one balance of {_format_accounts(twice)}")
             elif has_nil:
                 nil = [account for account, balance in balances.items() if balance is None]
-                self._record_bad_read(findings, "nil-balance", read, f"shows no balance of {_format_accounts(nil)}")
+                self._kp_record_bad_read(findings, "nil-balance", read, f"shows no balance of {_format_accounts(nil)}")
             elif total is not None and seen != total:
-                self._record_wrong_total(findings, read, total, assumed, operations)
+                self._kp_record_wrong_total(findings, read, total, assumed, operations)
             elif not self.negative and amounts and min(amounts) < 0:
-                self._record_negative_balance(findings, read)
+                self._kp_record_negative_balance(findings, read)
         if findings:
             return findings.verdict()
         return self._valid_verdict(f"{count_noun(len(reads), 'read')}, each with a total of {total}{assumed}")
 
-    def _unknown_accounts(self, accounts: Iterable[Value]) -> list[Value]:
+    def _kp_unknown_accounts(self, accounts: Iterable[Value]) -> list[Value]:
         if self.accounts is None:
             return []
         return [account for account in accounts if account not in self.accounts]
 
-    def _record_negative_balance(self, findings: Findings, read: Operation) -> None:
+    def _kp_record_negative_balance(self, findings: Findings, read: Operation) -> None:
         below = []
-        for account, balance in self._parse_balances(read).items():
+        for account, balance in self._kp_parse_balances(read).items():
             if balance is not None and balance < 0:
                 below.append(f"{render(account)}: {balance}")
-        self._record_bad_read(findings, "negative-balance", read, f"shows a negative balance: {join_with_and(below[:MAX_DESCRIBED])}")
+        self._kp_record_bad_read(findings, "negative-balance", read, f"shows a negative balance: {join_with_and(below[:MAX_DESCRIBED])}")
 
-    def _parse_balances(self, read: Operation) -> dict[Value, int | None]:
+    def _kp_parse_balances(self, read: Operation) -> dict[Value, int | None]:
         result = read.result
         accounts = as_mapping(result)
         if accounts and {*map(type, accounts.values())} == {int}:
@@ -119,7 +119,7 @@ class Bank(Workload):
                 raise malformed_error(self.name, read, f"a balance is a whole number, not {render(balance)}")
         return balances
 
-    def _parse_amount(self, transfer: Operation) -> int:
+    def _kp_parse_amount(self, transfer: Operation) -> int:
         argument = transfer.argument
         if isinstance(argument, tuple) and len(argument) == 3 and type(argument[2]) is int:
             return argument[2]
@@ -131,16 +131,18 @@ class Bank(Workload):
         return amount
 
     @staticmethod
-    def _record_bad_read(findings: Findings, kind: str, read: Operation, what: str) -> None:
+    def _kp_record_bad_read(findings: Findings, kind: str, read: Operation, what: str) -> None:
         findings.record_violation(kind, lambda: f"{describe_completion(read)} {what}", read)
 
-    def _record_wrong_total(self, findings: Findings, read: Operation, total: int, assumed: str, operations: Sequence[Operation]) -> None:
+    def _kp_record_wrong_total(
+        self, findings: Findings, read: Operation, total: int, assumed: str, operations: Sequence[Operation]
+    ) -> None:
         if findings.counts["wrong-total"] >= MAX_DESCRIBED:
             findings.record_violation("wrong-total", lambda: "", read)
             return
-        seen = sum(balance for balance in self._parse_balances(read).values() if balance is not None)
+        seen = sum(balance for balance in self._kp_parse_balances(read).values() if balance is not None)
         transfers = (one for one in operations if one.function == "transfer" and one.outcome is not FAIL and _overlaps(one, read))
-        half = [one for one in transfers if abs(self._parse_amount(one)) == abs(seen - total)][:1]
+        half = [one for one in transfers if abs(self._kp_parse_amount(one)) == abs(seen - total)][:1]
         hint = f"; {describe_completion(half[0])} concurrently moved exactly the difference" if half else ""
         findings.record_violation(
             "wrong-total",

@@ -70,12 +70,12 @@ class CounterBounds(Workload):
             else:
                 reads += 1
                 before = sure.pop(one.id)
-                self._check_read_bounds(one, least + before[0], most + before[1], findings, taken=least != self.initial)
+                self._kp_check_read_bounds(one, least + before[0], most + before[1], findings, taken=least != self.initial)
         if findings:
             return findings.verdict()
         return self._valid_verdict(f"{count_noun(reads, 'read')} within the bounds")
 
-    def _check_read_bounds(self, read: Operation, low: int, high: int, findings: Findings, *, taken: bool) -> None:
+    def _kp_check_read_bounds(self, read: Operation, low: int, high: int, findings: Findings, *, taken: bool) -> None:
         """Record a violation if the read is outside the bounds.  `taken` is True if a decrement may have happened by then."""
         value = parse_read(self.name, read)
         if value < low:

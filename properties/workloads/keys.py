@@ -54,15 +54,15 @@ class ByKey:
         """Return a new monitor that checks the history each time its length doubles."""
         each = self.each
         if isinstance(each, Workload):
-            return WorkloadMonitor(self, growth=2, for_good=each._is_permanent, revealing=each._find_revealing())
-        revealing = READING_TRANSACTIONS if isinstance(each, Isolation) else each._find_revealing()
+            return WorkloadMonitor(self, growth=2, for_good=each._kp_is_permanent, revealing=each._kp_find_revealing())
+        revealing = READING_TRANSACTIONS if isinstance(each, Isolation) else each._kp_find_revealing()
         return BatchMonitor(self, growth=2, for_good=lambda _verdict: False, revealing=revealing)
 
-    def _learn_recovery(self, history: Iterable[Event]) -> ByKey:
+    def _kp_learn_recovery(self, history: Iterable[Event]) -> ByKey:
         """Return a copy whose workload knows when the recovery phase began."""
         informed = copy(self)
         if isinstance(self.each, Workload):
-            object.__setattr__(informed, "each", self.each._learn_recovery(history))
+            object.__setattr__(informed, "each", self.each._kp_learn_recovery(history))
         return informed
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
@@ -89,14 +89,14 @@ class ByKey:
             keys = [key for key, verdict in verdicts.items() if verdict.status is status]
             if keys:
                 parts.sort(key=lambda part: part.name != keys[0])
-                return self._summarize_verdicts(keys, len(verdicts), verdicts[keys[0]]), parts
+                return self._kp_summarize_verdicts(keys, len(verdicts), verdicts[keys[0]]), parts
         if not verdicts:
             return Verdict(self.name, Status.VALID, "there are no operations to judge"), ()
         key, first = next(iter(verdicts.items()))
         reason = f"each of {count_noun(len(verdicts), 'key')} by itself; key {render(key)}: {first.reason}"
         return Verdict(self.name, Status.VALID, reason), parts
 
-    def _summarize_verdicts(self, keys: list[Value], count: int, verdict: Verdict) -> Verdict:
+    def _kp_summarize_verdicts(self, keys: list[Value], count: int, verdict: Verdict) -> Verdict:
         """Return the first key's verdict, extended with the number of other `keys` that have the same status."""
         others = f" (and so are {len(keys) - 1} more of {count} keys)" if len(keys) > 1 else ""
         reason = f"key {render(keys[0])} is {verdict.status.value}: {verdict.reason}{others}"

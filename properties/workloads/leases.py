@@ -93,12 +93,12 @@ class Lease(Workload):
 
     def start(self) -> Monitor:
         """Return a new monitor that checks the history each time its length doubles."""
-        return BatchMonitor(self, growth=2, for_good=self._is_permanent, whole=True, revealing=self._find_revealing())
+        return BatchMonitor(self, growth=2, for_good=self._kp_is_permanent, whole=True, revealing=self._kp_find_revealing())
 
-    def _find_revealing(self) -> RevealingOperations:
-        return replace(super()._find_revealing(), list_further_needs=self._list_contention_need)
+    def _kp_find_revealing(self) -> RevealingOperations:
+        return replace(super()._kp_find_revealing(), list_further_needs=self._kp_list_contention_need)
 
-    def _list_contention_need(self, operations: Sequence[Operation]) -> list[Need]:
+    def _kp_list_contention_need(self, operations: Sequence[Operation]) -> list[Need]:
         """Return the need that a call competes with a lease, because only then can two overlap.  A test of fencing needs no such call."""
         is_met = any(one.function == "write" and one.outcome is OK for one in operations)
         requests = [one for one in operations if one.function in ("acquire", "renew") and one.completed_at is not None]
@@ -109,7 +109,7 @@ class Lease(Workload):
                 is_met = True
             if one.outcome is not OK:
                 continue
-            until = self._held_until(one, self._parse_call(one, one.process))
+            until = self._kp_held_until(one, self._kp_parse_call(one, one.process))
             if until is None:  # the verdict reports such grants
                 continue
             grants += 1
@@ -138,7 +138,7 @@ class Lease(Workload):
         begun: dict[int, tuple[_LeaseCall, _GreatestToken | None, _GreatestToken | None]] = {}
         for beginning, one in events(operations):
             if beginning:
-                call = self._parse_call(one, clients.get(one.process, one.process))
+                call = self._kp_parse_call(one, clients.get(one.process, one.process))
                 lease = leases.get(call.lease)
                 if lease is None:
                     lease = leases[call.lease] = _LeaseState()
@@ -147,7 +147,7 @@ class Lease(Workload):
                 if one.function == "release":
                     lease.begin_release(call.client)
                 elif one.function != "write":
-                    lease.begin_grant(call.client, self._held_until(one, call))
+                    lease.begin_grant(call.client, self._kp_held_until(one, call))
                 continue
             call, given, written = begun.pop(one.id)
             lease = leases[call.lease]
@@ -157,7 +157,7 @@ class Lease(Workload):
                 lease.write(one, call, (written, given) if self.strict else (written,), findings)
             else:
                 grants += 1
-                until = self._held_until(one, call) if timed else None
+                until = self._kp_held_until(one, call) if timed else None
                 endless += until is None
                 lease.complete_grant(one, call, given, until, findings)
         if findings:
@@ -175,7 +175,7 @@ class Lease(Workload):
         rising = "; tokens rise and old ones are refused" if tokens else ""
         return self._valid_verdict(f"{count_noun(grants, 'grant')}, no two known to overlap{some}{rising}")
 
-    def _parse_call(self, one: Operation, process: str) -> _LeaseCall:
+    def _kp_parse_call(self, one: Operation, process: str) -> _LeaseCall:
         argument, result = one.argument, one.result if one.outcome is OK else None
         told = as_mapping(result) or {}
         if one.function == "write" and "token" in told:  # a scenario cannot draw a token as an argument
@@ -185,7 +185,7 @@ class Lease(Workload):
         asked = as_mapping(argument) or {}
         if one.function == "write":
             token = _first_present_field(asked, TOKEN) if asked else argument[0] if isinstance(argument, tuple) and argument else argument
-            return _LeaseCall(None, _first_present_field(asked, LEASE) if asked else None, self._require_number(one, token), None, None)
+            return _LeaseCall(None, _first_present_field(asked, LEASE) if asked else None, self._kp_require_number(one, token), None, None)
         client = asked.get("client") if asked else argument
         duration: Value = None
         if told:
@@ -199,12 +199,12 @@ class Lease(Workload):
         return _LeaseCall(
             process if client is None else client,
             _first_present_field(asked, LEASE),
-            self._require_number(one, token),
-            self._require_number(one, expires),
-            self._require_number(one, _first_present_field(asked, DURATION) if duration is None else duration),
+            self._kp_require_number(one, token),
+            self._kp_require_number(one, expires),
+            self._kp_require_number(one, _first_present_field(asked, DURATION) if duration is None else duration),
         )
 
-    def _require_number(self, one: Operation, value: Value) -> float | None:
+    def _kp_require_number(self, one: Operation, value: Value) -> float | None:
         if value is None or type(value) is int:
             return value
         if isinstance(value, str) and value.isdecimal():  # JSON often encodes large integers as strings
@@ -215,7 +215,7 @@ class Lease(Workload):
             raise malformed_error(self.name, one, f"tokens and times must be numbers, not {render(value)}")
         return value
 
-    def _held_until(self, one: Operation, call: _LeaseCall) -> float | None:
+    def _kp_held_until(self, one: Operation, call: _LeaseCall) -> float | None:
         """Return the time until which the lease is certainly held unless released, or None if no expiry is known."""
         duration = self.duration if call.duration is None else call.duration
         ends = [one.invoked_at + duration] if duration is not None else []

@@ -49,7 +49,7 @@ class LongFork(Workload):
     functions: ClassVar[frozenset[str]] = frozenset({"txn"})
     lasting: ClassVar[frozenset[str]] = frozenset({"long-fork", "unexpected", "aborted-read"})
 
-    def _find_revealing(self) -> RevealingOperations:
+    def _kp_find_revealing(self) -> RevealingOperations:
         return replace(READING_TRANSACTIONS, functions=("txn",))
 
     def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
@@ -64,12 +64,12 @@ class LongFork(Workload):
         for one in operations:
             if one.outcome is OK and _is_read(one.result) and _is_read(one.argument):
                 reads += 1
-                self._add_read(one, groups, values, early)
+                self._kp_add_read(one, groups, values, early)
                 continue
-            written = self._parse_write(one)
+            written = self._kp_parse_write(one)
             if written is None:
                 if one.outcome is OK:
-                    raise self._malformed_read_error(one)
+                    raise self._kp_malformed_read_error(one)
             elif one.outcome is FAIL:
                 failed.setdefault(written, one)
             else:
@@ -82,7 +82,7 @@ class LongFork(Workload):
             write = writes.get(key)
             if key in again and values[key] != value:
                 write = again[key].get(value, write)
-            self._check_written(read, key, value, write, failed, findings)
+            self._kp_check_written(read, key, value, write, failed, findings)
         enough = _record_forks(groups, findings)
         if findings:
             return findings.verdict()
@@ -95,7 +95,7 @@ class LongFork(Workload):
             return self._unknown_verdict("nothing was ever read")
         return self._valid_verdict(f"{count_noun(reads, 'read')} that agree on an order of the writes")
 
-    def _add_read(
+    def _kp_add_read(
         self, read: Operation, groups: dict[Keys, States], values: dict[Value, Value], early: list[tuple[Operation, Value, Value]]
     ) -> None:
         """Add a read to its group.  Append to `early` each value that it shows before the matching write was seen."""
@@ -104,21 +104,21 @@ class LongFork(Workload):
         try:
             for function, key, value in told:
                 if function != "r":
-                    raise self._malformed_read_error(read)
+                    raise self._kp_malformed_read_error(read)
                 if value is not None:
                     shown |= bit
                     if values.get(key) != value:
                         early.append((read, key, value))
                 bit <<= 1
         except (TypeError, ValueError):
-            raise self._malformed_read_error(read) from None
+            raise self._kp_malformed_read_error(read) from None
         if 0 < shown < bit - 1:
             groups.setdefault(tuple([part[1] for part in told]), {}).setdefault(shown, read)
 
-    def _malformed_read_error(self, read: Operation) -> SpecificationError:
+    def _kp_malformed_read_error(self, read: Operation) -> SpecificationError:
         return malformed_error(self.name, read, "a read returns its micro-operations with what they read")
 
-    def _parse_write(self, operation: Operation) -> tuple[Value, Value] | None:
+    def _kp_parse_write(self, operation: Operation) -> tuple[Value, Value] | None:
         """Return the key and value of a write, or None for a read.
 
         Raises:
@@ -136,7 +136,7 @@ class LongFork(Workload):
         raise malformed_error(self.name, operation, "a transaction is either one write, (w, key, value), or reads only, (r, key, nil)")
 
     @staticmethod
-    def _check_written(
+    def _kp_check_written(
         read: Operation,
         key: Value,
         value: Value,

@@ -65,7 +65,7 @@ class Monotonic(Workload):
 
     functions: ClassVar[frozenset[str]] = frozenset({"add", "read"})
     revealing: ClassVar[tuple[str, ...]] = ("read",)
-    _needs_writes: ClassVar[bool] = False  # the system may advance the values by itself
+    _kp_needs_writes: ClassVar[bool] = False  # the system may advance the values by itself
     lasting: ClassVar[frozenset[str]] = frozenset({"nonmonotonic", "duplicate", "aborted-read"})
 
     def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
@@ -74,15 +74,15 @@ class Monotonic(Workload):
         if not reads:
             return self._unknown_verdict("nothing was ever read")
         adds = [one for one in operations if one.function == "add"]
-        bare = self._has_bare_values(adds, reads)
+        bare = self._kp_has_bare_values(adds, reads)
         failed = _index_failed_adds(adds, bare)
         final = max(reads, key=lambda one: one.completed or 0)
         there: set[int] = set()
         for read in reads:
-            stamps, values, groups = self._split_into_columns(read, result_elements(self.name, read))
+            stamps, values, groups = self._kp_split_into_columns(read, result_elements(self.name, read))
             if groups or not _is_increasing(stamps, values):
                 rows = zip(stamps, values, groups or repeat(None, len(stamps)), strict=True)
-                self._check_order(read, [_Row(*row) for row in rows], findings)
+                self._kp_check_order(read, [_Row(*row) for row in rows], findings)
             if read is final:
                 there.update(values)
             for shown in values if failed else ():
@@ -95,14 +95,14 @@ class Monotonic(Workload):
                 value = _added_value(one, bare)
                 added += value is not None
                 if value is not None and value not in there:
-                    note_lost(value, one, reads, final, self._read_values, findings)
+                    note_lost(value, one, reads, final, self._kp_read_values, findings)
         if findings:
             return findings.verdict()
         return self._valid_verdict(
             f"{count_noun(len(reads), 'read')} in the order of timestamps, the last with all {added} acknowledged rows"
         )
 
-    def _has_bare_values(self, adds: Sequence[Operation], reads: Sequence[Operation]) -> bool:
+    def _kp_has_bare_values(self, adds: Sequence[Operation], reads: Sequence[Operation]) -> bool:
         """Return True if a bare number passed to `add` is the row's value, and not something else such as a sequence number."""
         for one in adds:
             given = as_integer(one.argument)
@@ -110,10 +110,10 @@ class Monotonic(Workload):
                 return False
         return all(as_integer(row) is not None for read in reads for row in result_elements(self.name, read)[:1])
 
-    def _read_values(self, read: Operation) -> list[int]:
-        return self._split_into_columns(read, result_elements(self.name, read))[1]
+    def _kp_read_values(self, read: Operation) -> list[int]:
+        return self._kp_split_into_columns(read, result_elements(self.name, read))[1]
 
-    def _split_into_columns(self, read: Operation, rows: Sequence[Value]) -> tuple[list[int | Decimal], list[int], list[Value]]:
+    def _kp_split_into_columns(self, read: Operation, rows: Sequence[Value]) -> tuple[list[int | Decimal], list[int], list[Value]]:
         """Return the rows' timestamps, values and, if `by` is set, groups."""
         stamps: list[int | Decimal] = []
         values: list[int] = []
@@ -128,14 +128,14 @@ class Monotonic(Workload):
                         stamps.append(stamp)
                         values.append(value)
                         continue
-            found = self._parse_row(read, place, row)
+            found = self._kp_parse_row(read, place, row)
             stamps.append(found.timestamp)
             values.append(found.value)
             if self.by is not None:
                 groups.append(found.group)
         return stamps, values, groups
 
-    def _parse_row(self, read: Operation, place: int, row: Value) -> _Row:
+    def _kp_parse_row(self, read: Operation, place: int, row: Value) -> _Row:
         if (value := as_integer(row)) is not None:
             return _Row(place, value, None)
         timestamp = group = None
@@ -151,7 +151,7 @@ class Monotonic(Workload):
         return _Row(stamp, value, group)
 
     @staticmethod
-    def _check_order(read: Operation, rows: Iterable[_Row], findings: Findings) -> None:
+    def _kp_check_order(read: Operation, rows: Iterable[_Row], findings: Findings) -> None:
         groups: dict[Value, list[_Row]] = {}
         values: dict[int, _Row] = {}
         for row in rows:

@@ -48,8 +48,8 @@ class TotalQueue(Workload):
         findings = Findings(self.name, "unexpected", "aborted-read", "duplicate", "lost")
         takes = [one for one in operations if one.function != "enqueue" and one.ok]
         takes.sort(key=lambda one: one.completed or 0)
-        repeated = self._check_dequeues(operations, takes, findings)
-        missing = self._unmatched_enqueues(operations, takes)
+        repeated = self._kp_check_dequeues(operations, takes, findings)
+        missing = self._kp_unmatched_enqueues(operations, takes)
         pending = [one for one in operations if one.pending and one.function != "enqueue"]
         excuse = "" if not pending else _explain_missing(len(missing), pending)
         if not excuse and self._lacks_final_read(operations):
@@ -60,7 +60,7 @@ class TotalQueue(Workload):
             doubt = "" if drained else " (nothing here shows that the queue was ever empty; it is taken to have been drained)"
             for enqueue in missing:
                 findings.record_violation(
-                    "lost", partial(self._describe_loss, enqueue, operations, takes, doubt), enqueue, items=[enqueue.argument]
+                    "lost", partial(self._kp_describe_loss, enqueue, operations, takes, doubt), enqueue, items=[enqueue.argument]
                 )
         if findings:
             return findings.verdict()
@@ -80,7 +80,7 @@ class TotalQueue(Workload):
             return False
         return super()._lacks_final_read(takes) and not any(map(_found_empty, takes))
 
-    def _check_dequeues(self, operations: Sequence[Operation], takes: Sequence[Operation], findings: Findings) -> int:
+    def _kp_check_dequeues(self, operations: Sequence[Operation], takes: Sequence[Operation], findings: Findings) -> int:
         """Record invalid dequeues.  Return the number of duplicated elements if duplicates are allowed."""
         put: Counter[Value] = Counter()
         taken: Counter[Value] = Counter()
@@ -95,20 +95,20 @@ class TotalQueue(Workload):
                 else:
                     put[following.argument] += 1
                 following = next(enqueues, None)
-            for value in self._dequeued_elements(take):
+            for value in self._kp_dequeued_elements(take):
                 taken[value] += 1
                 if taken[value] <= put[value]:
                     continue
                 if put[value] == 0:
-                    self._record_unexpected(value, take, failed.get(value), findings)
+                    self._kp_record_unexpected(value, take, failed.get(value), findings)
                 elif self.exactly_once:
-                    before = self._operations_on_value(value, operations, takes, take) if findings.wants_example("duplicate") else ()
-                    self._record_duplicate(value, before, take, taken[value], findings)
+                    before = self._kp_operations_on_value(value, operations, takes, take) if findings.wants_example("duplicate") else ()
+                    self._kp_record_duplicate(value, before, take, taken[value], findings)
                 else:
                     repeated[value] = None
         return len(repeated)
 
-    def _unmatched_enqueues(self, operations: Sequence[Operation], takes: Sequence[Operation]) -> list[Operation]:
+    def _kp_unmatched_enqueues(self, operations: Sequence[Operation], takes: Sequence[Operation]) -> list[Operation]:
         """Return the acknowledged enqueues that cannot be matched with a dequeue that completed after they began."""
         missing: list[Operation] = []
         out: Counter[Value] = Counter()
@@ -118,20 +118,20 @@ class TotalQueue(Workload):
                 continue
             while at and (takes[at - 1].completed or 0) > enqueue.invoked:
                 at -= 1
-                out.update(self._dequeued_elements(takes[at]))
+                out.update(self._kp_dequeued_elements(takes[at]))
             if out[enqueue.argument]:
                 out[enqueue.argument] -= 1
             else:
                 missing.append(enqueue)
         return missing[::-1]
 
-    def _dequeued_elements(self, operation: Operation) -> tuple[Value, ...]:
+    def _kp_dequeued_elements(self, operation: Operation) -> tuple[Value, ...]:
         if operation.function == "drain":
             return result_elements(self.name, operation)
         return () if operation.result is None else (operation.result,)
 
     @staticmethod
-    def _record_unexpected(value: Value, dequeue: Operation, failed: Operation | None, findings: Findings) -> None:
+    def _kp_record_unexpected(value: Value, dequeue: Operation, failed: Operation | None, findings: Findings) -> None:
         if failed is not None:
             findings.record_violation(
                 "aborted-read",
@@ -151,16 +151,16 @@ class TotalQueue(Workload):
                 items=[value],
             )
 
-    def _operations_on_value(
+    def _kp_operations_on_value(
         self, value: Value, operations: Sequence[Operation], takes: Sequence[Operation], last: Operation
     ) -> list[Operation]:
         """Return the enqueues and earlier dequeues of `value`, up to the dequeue `last`."""
         enqueues = (one for one in operations if one.function == "enqueue" and one.invoked < (last.completed or 0))
         put = [one for one in enqueues if one.argument == value and one.outcome is not FAIL]
-        return [*put, *(take for take in takes[: takes.index(last)] if value in self._dequeued_elements(take))]
+        return [*put, *(take for take in takes[: takes.index(last)] if value in self._kp_dequeued_elements(take))]
 
     @staticmethod
-    def _record_duplicate(value: Value, before: Sequence[Operation], dequeue: Operation, taken: int, findings: Findings) -> None:
+    def _kp_record_duplicate(value: Value, before: Sequence[Operation], dequeue: Operation, taken: int, findings: Findings) -> None:
         put = [one for one in before if one.function == "enqueue"]
         most = "at most " if any(one.pending for one in put) else ""
         findings.record_violation(
@@ -174,11 +174,11 @@ class TotalQueue(Workload):
             items=[value],
         )
 
-    def _describe_loss(self, enqueue: Operation, operations: Sequence[Operation], takes: Sequence[Operation], doubt: str) -> str:
+    def _kp_describe_loss(self, enqueue: Operation, operations: Sequence[Operation], takes: Sequence[Operation], doubt: str) -> str:
         """Describe a lost element, counting only enqueues and dequeues since `enqueue` began."""
         value, since = enqueue.argument, enqueue.invoked
         put = sum(one.function == "enqueue" and one.ok and one.argument == value and one.invoked >= since for one in operations)
-        came = [take.completed or 0 for take in takes for element in self._dequeued_elements(take) if element == value]
+        came = [take.completed or 0 for take in takes for element in self._kp_dequeued_elements(take) if element == value]
         after = sum(end > since for end in came)
         if not after:
             never = "did not come out after that" if came else "never came out"

@@ -38,7 +38,7 @@ class SequentialInserts(Workload):
         findings = Findings(self.name, "insert-missed")
         reads = [one for one in operations if one.ok]
         for read in reads:
-            found = self._extract_values(read)
+            found = self._kp_extract_values(read)
             missed = next((place for place in range(1, len(found)) if found[place] is None and found[place - 1] is not None), None)
             if missed is not None:
                 findings.record_violation(
@@ -50,7 +50,7 @@ class SequentialInserts(Workload):
             return self._unknown_verdict("nothing was ever read")
         return self._valid_verdict(f"{count_noun(len(reads), 'read')}, none of which found a key but missed one that was inserted earlier")
 
-    def _extract_values(self, read: Operation) -> tuple[Value, ...]:
+    def _kp_extract_values(self, read: Operation) -> tuple[Value, ...]:
         result = read.result
         if isinstance(result, tuple) and len(result) == 2 and isinstance(result[1], tuple):
             return result[1]

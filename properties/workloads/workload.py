@@ -45,8 +45,8 @@ class Workload(ABC):
     lasting: ClassVar[frozenset[str]] = frozenset()
     judges_final_state: ClassVar[frozenset[str]] = frozenset()
     revealing: ClassVar[tuple[str, ...]] = ()
-    _needs_writes: ClassVar[bool] = True
-    _checker_kind = "workload"  # see `registry.Checker.kind`
+    _kp_needs_writes: ClassVar[bool] = True
+    _kp_checker_kind = "workload"  # see `registry.Checker.kind`
     _recovery_began = -1  # the index of that event, if the history has one
 
     @property
@@ -56,10 +56,10 @@ class Workload(ABC):
 
     def start(self) -> Monitor:
         """Return a new monitor that checks the history each time its length doubles."""
-        return WorkloadMonitor(self, growth=2, for_good=self._is_permanent, revealing=self._find_revealing())
+        return WorkloadMonitor(self, growth=2, for_good=self._kp_is_permanent, revealing=self._kp_find_revealing())
 
-    def _find_revealing(self) -> RevealingOperations:
-        return RevealingOperations(self.revealing, needs_writes=bool(self.revealing) and self._needs_writes)
+    def _kp_find_revealing(self) -> RevealingOperations:
+        return RevealingOperations(self.revealing, needs_writes=bool(self.revealing) and self._kp_needs_writes)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
         """Check a history against the workload.
@@ -97,7 +97,7 @@ class Workload(ABC):
     def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
         """Return the verdict on this workload's operations, which are non-empty and in invocation order."""
 
-    def _learn_recovery(self, history: Iterable[Event]) -> Self:
+    def _kp_learn_recovery(self, history: Iterable[Event]) -> Self:
         """Return a copy that knows when the recovery phase began.  `judge` cannot take that as an argument, because users override it."""
         for event in filter(_begins_recovery, history):
             informed = copy(self)
@@ -113,10 +113,10 @@ class Workload(ABC):
     def _list_recovery_reads(self, operations: Iterable[Operation]) -> list[Operation]:
         if self._recovery_began < 0:
             return []
-        functions = self._find_revealing().functions
+        functions = self._kp_find_revealing().functions
         return [one for one in operations if one.invoked > self._recovery_began and one.function in functions]
 
-    def _is_permanent(self, verdict: Verdict) -> bool:
+    def _kp_is_permanent(self, verdict: Verdict) -> bool:
         return verdict.evidence is not None and verdict.evidence.kind in self.lasting
 
     def _valid_verdict(self, reason: str) -> Verdict:
@@ -135,7 +135,7 @@ class WorkloadMonitor(BatchMonitor):
     def feed(self, event: Event) -> Verdict | None:
         """Collect the event, and return the verdict if a check finds a permanent violation."""
         if _begins_recovery(event):
-            self._property = self._property._learn_recovery([event])
+            self._property = self._property._kp_learn_recovery([event])
         return super().feed(event)
 
 

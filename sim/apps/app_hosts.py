@@ -59,7 +59,7 @@ def find_apps(scenario: type[Scenario], open_session: Callable[..., TrialSession
     Cost: one short run per scenario and process, and none if no program could wrap an app.
     """
     if scenario not in _found:
-        programs = [(name, _unwrap(program)) for name, program in scenario._list_programs()]
+        programs = [(name, _unwrap(program)) for name, program in scenario._kp_list_programs()]
         declared = {name: 0.0 for name, program in programs if isinstance(program, App)}
         undecided = {name for name, program in programs if _can_wrap(program, scenario.loop)}
         started = _collect_starts(scenario, undecided, open_session) if undecided else {}
@@ -96,7 +96,7 @@ def is_bundled(value: object) -> bool:
 
 def list_programs(scenario: type[Scenario]) -> Iterator[object]:
     """Yield the programs of all hosts and versions, without the `functools.partial` around them."""
-    for _, program in scenario._list_programs():
+    for _, program in scenario._kp_list_programs():
         yield _unwrap(program)
 
 

@@ -67,4 +67,4 @@ def find_stateful_packages(scenario: type[Scenario], calls: Sequence[Call], open
 
 def may_start_apps(scenario: type[Scenario]) -> bool:
     """Return False if a run that a test drives by hand needs no trial run.  See `apps/references.py`."""
-    return can_reach_app(program for _, program in scenario._list_programs())
+    return can_reach_app(program for _, program in scenario._kp_list_programs())

@@ -41,7 +41,7 @@ class Allowance:
         self.limits = stated
         self._checks: dict[str, Callable[[Any], bool]] = {}
         if samples:
-            longest = stated.longest or max(fault._measure_length() for fault in samples)
+            longest = stated.longest or max(fault._kp_measure_length() for fault in samples)
             self.limits = replace(stated, hosts=stated.hosts or _infer_hosts(samples, cast), longest=longest or None)
             self._checks = {name: _infer_check([getattr(fault, name) for fault in samples]) for name in _list_parameters(kind, stated)}
 
@@ -88,7 +88,7 @@ def _is_built_in(draw: Draw) -> bool:
 
 
 def _check_hosts(name: str, fault: Fault, hosts: Sequence[str], cast: Cast) -> None:
-    if hosts and not fault._list_targets():
+    if hosts and not fault._kp_list_targets():
         raise FaultError(f"faults of the kind {name!r} have no target, so `hosts` cannot limit them; limit only the other mixes")
     known = [*cast.hosts, *cast.spares]
     if hasattr(fault, "target"):
@@ -101,7 +101,7 @@ def _check_hosts(name: str, fault: Fault, hosts: Sequence[str], cast: Cast) -> N
 
 
 def _infer_hosts(samples: Sequence[Fault], cast: Cast) -> tuple[str, ...] | None:
-    targets = {target for fault in samples for target in fault._list_targets()}
+    targets = {target for fault in samples for target in fault._kp_list_targets()}
     if ANY in targets or any(map(cast._is_group, targets)) or targets.issuperset(cast.hosts):
         targets.update(cast.hosts, cast.spares)
     return tuple(sorted(targets)) or None

@@ -46,20 +46,20 @@ class _Clock(Fault, frozen=True):
         """Apply the fault to one machine's clock."""
         raise NotImplementedError
 
-    def _measure_offset(self) -> float:
+    def _kp_measure_offset(self) -> float:
         """Return the most seconds by which this fault puts the clock ahead.  They are negative if it falls behind."""
         raise NotImplementedError
 
-    def _reduce_offset(self, seconds: float) -> Self:
+    def _kp_reduce_offset(self, seconds: float) -> Self:
         """Return the fault that moves the clock by only `seconds`, in the same direction."""
         raise NotImplementedError
 
     def _apply_limits(self, limits: Limits, cast: Cast) -> Self:
         fault = super()._apply_limits(limits, cast)
         most = limits.max_offset or inf
-        if abs(fault._measure_offset()) <= most + _ROUNDING:
+        if abs(fault._kp_measure_offset()) <= most + _ROUNDING:
             return fault
-        return fault._reduce_offset(most)
+        return fault._kp_reduce_offset(most)
 
 
 class _Seconds(_Clock, frozen=True):
@@ -76,10 +76,10 @@ class _Seconds(_Clock, frozen=True):
         """Return a description such as `clock-skew n1, 5 s ahead`."""
         return f"{self.kind()} {self.target}, {abs(self.seconds):g} s {'ahead' if self.seconds > 0 else 'behind'}"
 
-    def _measure_offset(self) -> float:
+    def _kp_measure_offset(self) -> float:
         return self.seconds
 
-    def _reduce_offset(self, seconds: float) -> Self:
+    def _kp_reduce_offset(self, seconds: float) -> Self:
         return msgspec.structs.replace(self, seconds=copysign(seconds, self.seconds))
 
 
@@ -162,10 +162,10 @@ class ClockFreeze(_Clock, frozen=True):
         machine.clock.freeze()
         world.end_later(self.duration, watch_count(world, lambda: machine.clock.wall_readings, lambda: _thaw_wall_clock(machine)))
 
-    def _measure_offset(self) -> float:
-        return -self._measure_length()
+    def _kp_measure_offset(self) -> float:
+        return -self._kp_measure_length()
 
-    def _reduce_offset(self, seconds: float) -> Self:
+    def _kp_reduce_offset(self, seconds: float) -> Self:
         return msgspec.structs.replace(self, duration=seconds)
 
 
@@ -197,10 +197,10 @@ class ClockDrift(_Clock, frozen=True):
         set_clock_rate(world, machine, self.rate)
         world.end_later(self.duration, lambda: set_clock_rate(world, machine, 1.0))
 
-    def _measure_offset(self) -> float:
-        return (self.rate - 1.0) * self._measure_length()
+    def _kp_measure_offset(self) -> float:
+        return (self.rate - 1.0) * self._kp_measure_length()
 
-    def _reduce_offset(self, seconds: float) -> Self:
+    def _kp_reduce_offset(self, seconds: float) -> Self:
         return msgspec.structs.replace(self, duration=round(seconds / abs(self.rate - 1.0), 12))
 
     def _apply_limits(self, limits: Limits, cast: Cast) -> Self:

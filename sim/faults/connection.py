@@ -67,7 +67,7 @@ class _Connections(Fault, frozen=True):
         if not machines:
             return FaultOutcome("nothing")
         names = tuple(machine.name for machine in machines)
-        hit = partial(self._hit, world, world.strike_action, world.strike_index)
+        hit = partial(self._kp_hit, world, world.strike_action, world.strike_index)
         if self.segment:
             world.fault_ends.mark_ineffective(world.strike_action)
             trap = _Trap(names, self.segment, self.kind(), hit)
@@ -83,13 +83,13 @@ class _Connections(Fault, frozen=True):
             hit(end)
         return FaultOutcome("struck", names)
 
-    def _hit(self, world: World, action: int, cause: int | None, end: TcpConnection) -> None:
+    def _kp_hit(self, world: World, action: int, cause: int | None, end: TcpConnection) -> None:
         """Break the connection that has this end, and record that."""
         client, server = _order_ends(end)
         world.fault_ends.mark_effective(action)
-        self._break(world, cause, client, server)
+        self._kp_break(world, cause, client, server)
 
-    def _break(self, world: World, cause: int | None, client: TcpConnection, server: TcpConnection) -> None:
+    def _kp_break(self, world: World, cause: int | None, client: TcpConnection, server: TcpConnection) -> None:
         raise NotImplementedError
 
 
@@ -116,7 +116,7 @@ class ConnectionReset(_Connections, frozen=True):
         """Return the kind, the target, the choice of connections, and whether they stay half-open."""
         return super().describe() + (", half-open" if self.half_open else "")
 
-    def _break(self, world: World, cause: int | None, client: TcpConnection, server: TcpConnection) -> None:
+    def _kp_break(self, world: World, cause: int | None, client: TcpConnection, server: TcpConnection) -> None:
         _record(world, "connection-reset", cause, client, server, half_open=self.half_open)
         client.interrupt()
         if not self.half_open:
@@ -132,7 +132,7 @@ class ConnectionDrop(_Connections, frozen=True):
     `connection`, `segment` and `duration` select the connections as for `ConnectionReset`.
     """
 
-    def _break(self, world: World, cause: int | None, client: TcpConnection, server: TcpConnection) -> None:
+    def _kp_break(self, world: World, cause: int | None, client: TcpConnection, server: TcpConnection) -> None:
         _record(world, "connection-drop", cause, client, server)
         world.network.drop_connection(client, server)
 

@@ -159,7 +159,7 @@ class Contract:
         if _must_stay_apart(allowance) and any(self._adds_to(each, action) for each in earlier):
             return None
         if isinstance(action.fault, _Clock) and limits.max_offset is not None:
-            room = round(limits.max_offset - self._sum_offsets(action, action.fault._measure_offset(), earlier), 12)
+            room = round(limits.max_offset - self._sum_offsets(action, action.fault._kp_measure_offset(), earlier), 12)
             if room < _LEAST_OFFSET:
                 return None
             action = replace(action, fault=action.fault._apply_limits(Limits(max_offset=room), self._cast))
@@ -169,7 +169,7 @@ class Contract:
 
     def _list_targets(self, action: Inject) -> Sequence[str]:
         """Return the targets of an action, with the host or the role of its boundary for `any`."""
-        targets = list(action.fault._list_targets())
+        targets = list(action.fault._kp_list_targets())
         boundary = action.boundary
         if targets == [ANY] and boundary is not None and not isinstance(boundary, Trigger):
             targets = [boundary.host]
@@ -207,9 +207,9 @@ class Contract:
 
     def _move(self, action: Inject, hosts: Sequence[str]) -> Inject:
         """Aim the action at one of `hosts`.  A fault that waited for a boundary of its target waits for one of the new target."""
-        fault, boundary = action.fault._draw_target_from(hosts, _create_random(action, "host")), action.boundary
-        if boundary is not None and action.fault._list_targets()[0] in (ANY, boundary.host):
-            boundary = replace(boundary, host=fault._list_targets()[0])
+        fault, boundary = action.fault._kp_draw_target_from(hosts, _create_random(action, "host")), action.boundary
+        if boundary is not None and action.fault._kp_list_targets()[0] in (ANY, boundary.host):
+            boundary = replace(boundary, host=fault._kp_list_targets()[0])
         return Inject(action.at, fault, boundary)
 
     def _may_share_host(self, first: Inject, second: Inject) -> bool:
@@ -220,7 +220,7 @@ class Contract:
     def _adds_to(self, first: Inject, second: Inject) -> bool:
         """Return True if the second fault could prolong or strengthen the first."""
         # A host needs time to catch up, or two faults would act as one.  It gets as long as the first has lasted.
-        if second.at >= _find_latest_end(first) + first.fault._measure_length():
+        if second.at >= _find_latest_end(first) + first.fault._kp_measure_length():
             return False
         if _blocks_links(first.fault) and _blocks_links(second.fault):
             return True  # any two hosts share a link
@@ -239,8 +239,8 @@ class Contract:
         random = _create_random(action, "boundary")
         if random.random() < _STAYS_ARMED:
             return action
-        if ANY in action.fault._list_targets():
-            return Inject(action.at, action.fault._draw_target_from(self._cast.hosts, random))
+        if ANY in action.fault._kp_list_targets():
+            return Inject(action.at, action.fault._kp_draw_target_from(self._cast.hosts, random))
         return replace(action, boundary=None)
 
     def _sum_offsets(self, action: Inject, direction: float, earlier: Sequence[Inject]) -> float:
@@ -248,10 +248,10 @@ class Contract:
         total = 0.0
         for each in earlier:
             fault = each.fault
-            if not isinstance(fault, _Clock) or fault._measure_offset() * direction < 0 or not self._may_share_host(each, action):
+            if not isinstance(fault, _Clock) or fault._kp_measure_offset() * direction < 0 or not self._may_share_host(each, action):
                 continue
             if isinstance(fault, ClockJump | ClockDrift) or action.at <= _find_latest_end(each):
-                total += abs(fault._measure_offset())
+                total += abs(fault._kp_measure_offset())
         return total
 
 
@@ -271,9 +271,9 @@ def _blocks_links(fault: Fault) -> bool:
 
 
 def _find_latest_end(action: Inject) -> float:
-    return action.at + action.fault._measure_length() if action.boundary is None else inf
+    return action.at + action.fault._kp_measure_length() if action.boundary is None else inf
 
 
 def _create_random(action: Inject, decision: str) -> Random:
     """Return a generator that depends only on the action, so that fitting one fault does not shift the draws for others."""
-    return Random(keyed_integer(0, decision, action.at, action.fault.duration, *action.fault._list_targets()))
+    return Random(keyed_integer(0, decision, action.at, action.fault.duration, *action.fault._kp_list_targets()))

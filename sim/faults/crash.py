@@ -26,19 +26,19 @@ class _Stop(Fault, frozen=True):
     for_real: ClassVar[bool] = True
     target: str
 
-    def _keep(self) -> str | None:
+    def _kp_keep(self) -> str | None:
         raise NotImplementedError
 
     def strike(self, world: World) -> FaultOutcome:
         """Stop the targeted hosts and restart them after `duration`."""
 
         def stop(machine: Machine) -> str:
-            kept = world.kill(machine, keep=self._keep(), cause=world.strike_index)
+            kept = world.kill(machine, keep=self._kp_keep(), cause=world.strike_index)
             world.end_later(self.duration, partial(world.restart, machine))
             return kept
 
         outcome = strike_hosts(world, world.resolve_several(self.target, world.strike_action), stop)
-        if self._keep() is None:
+        if self._kp_keep() is None:
             return outcome
         losses = tuple(world.machines[name].last_loss for name in outcome.hosts)
         return FaultOutcome(outcome.effect, outcome.hosts, outcome.detail, losses)
@@ -56,7 +56,7 @@ class Kill(_Stop, frozen=True):
         """Draw a target and a downtime.  One restart in four is immediate."""
         return cls(target=target_of(random, cast), duration=downtime_of(random))
 
-    def _keep(self) -> str | None:
+    def _kp_keep(self) -> str | None:
         return None
 
 
@@ -78,7 +78,7 @@ class PowerLoss(_Stop, frozen=True):
 
     keep: str = "none"
 
-    def _keep(self) -> str | None:
+    def _kp_keep(self) -> str | None:
         return self.keep
 
     def __post_init__(self) -> None:

@@ -135,14 +135,14 @@ class RollingRestart(Fault, frozen=True):
         cause, action = world.strike_index, world.strike_action
         world.fault_ends.mark_ineffective(action)  # until it stops a host or runs a job
         if jobs:
-            run_steps(world, self._release(world, jobs, cause, action))
+            run_steps(world, self._kp_release(world, jobs, cause, action))
         else:
-            self._roll(world, self.version, world.now, cause, action)
+            self._kp_roll(world, self.version, world.now, cause, action)
             if self.duration:
-                self._roll(world, "", world.now + self.duration, cause, action)
+                self._kp_roll(world, "", world.now + self.duration, cause, action)
         return FaultOutcome("struck", hosts, self.version)
 
-    def _release(self, world: World, jobs: Collection[str], cause: int | None, action: int) -> Iterator[float]:
+    def _kp_release(self, world: World, jobs: Collection[str], cause: int | None, action: int) -> Iterator[float]:
         """Run the jobs and restart the other hosts, strictly in order.  Stop at a host that cannot have its turn."""
         roster, rollback = world.membership, world.now + self.duration
         for name in world.system:
@@ -160,22 +160,22 @@ class RollingRestart(Fault, frozen=True):
                         yield self.gap
                 if not affords(world, [name]):
                     break
-                self._restart(world, name, self.version, cause, action)
+                self._kp_restart(world, name, self.version, cause, action)
                 while machine.stopping is not None:
                     yield POLL_SECONDS
                 yield self.downtime + self.gap
                 while machine.coming_up:
                     yield POLL_SECONDS
         if self.duration:
-            self._roll(world, "", max(rollback, world.now), cause, action)
+            self._kp_roll(world, "", max(rollback, world.now), cause, action)
 
-    def _roll(self, world: World, version: str, start: float, cause: int | None, action: int) -> None:
+    def _kp_roll(self, world: World, version: str, start: float, cause: int | None, action: int) -> None:
         hosts = [name for name in world.membership.members if name not in world.membership.jobs]
         for place, name in enumerate(hosts):
-            restart = partial(self._restart, world, name, version, cause, action)
+            restart = partial(self._kp_restart, world, name, version, cause, action)
             world.schedule_end(start + place * self.gap, action, restart)
 
-    def _restart(self, world: World, name: str, version: str, cause: int | None, action: int, tries: int = TRIES) -> None:
+    def _kp_restart(self, world: World, name: str, version: str, cause: int | None, action: int, tries: int = TRIES) -> None:
         """Install `version` on one host, and restart the host when the budget allows.  A host that is down gets the version at its next
         start.
         """
@@ -198,7 +198,7 @@ class RollingRestart(Fault, frozen=True):
         if all(other.stopping is None for other in world.machines.values()):
             tries -= 1
         if tries:
-            world.schedule_end(world.now + self.gap, action, partial(self._restart, world, name, version, cause, action, tries))
+            world.schedule_end(world.now + self.gap, action, partial(self._kp_restart, world, name, version, cause, action, tries))
 
 
 # -- mixes ------------------------------------------------------------------------------------------

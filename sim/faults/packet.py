@@ -44,10 +44,10 @@ class _Packets(Fault, frozen=True):
 
     def describe(self) -> str:
         """Return a description such as `loss n1, 30% of its messages`."""
-        parameters = self._describe_parameters()
+        parameters = self._kp_describe_parameters()
         return f"{self.kind()} {self.target}{f', {parameters}' if parameters else ''}"
 
-    def _describe_parameters(self) -> str:
+    def _kp_describe_parameters(self) -> str:
         return ""
 
     def strike(self, world: World) -> FaultOutcome:
@@ -55,13 +55,13 @@ class _Packets(Fault, frozen=True):
         targets = [machine.name for machine in world.resolve_several(self.target, world.strike_action)]
         if not targets:
             return FaultOutcome("nothing")
-        links, trouble = self._links(world, targets), self.trouble()
+        links, trouble = self._kp_links(world, targets), self.trouble()
         world.network.trouble(links, trouble)
         undo = partial(world.network.calm, links, trouble)
         world.end_later(self.duration, watch_count(world, lambda: world.network.count_affected(self.affects, links), undo))
         return FaultOutcome("struck", tuple(targets))
 
-    def _links(self, world: World, targets: list[str]) -> list[Link]:
+    def _kp_links(self, world: World, targets: list[str]) -> list[Link]:
         links: list[Link] = []
         for target in targets:
             others = [name for name in world.machines if name != target]
@@ -87,7 +87,7 @@ class Delay(_Packets, frozen=True):
         jitter = 0.0 if random.random() < 1 / 3 else log_uniform(random, 0.005, 0.2, 4)
         return cls(target=target_of(random, cast), seconds=seconds, jitter=jitter, duration=duration_of(random))
 
-    def _describe_parameters(self) -> str:
+    def _kp_describe_parameters(self) -> str:
         return f"{self.seconds:g} s" + (f" and about {self.jitter:g} s more" if self.jitter else "")
 
     def _apply_limits(self, limits: Limits, cast: Cast) -> Self:
@@ -115,7 +115,7 @@ class _Share(_Packets, frozen=True):
         """Draw a rate from 5% to 100%."""
         return cls(target=target_of(random, cast), rate=_draw_rate(random), duration=duration_of(random))
 
-    def _describe_parameters(self) -> str:
+    def _kp_describe_parameters(self) -> str:
         return f"{self.rate:.0%} of its messages"
 
 
@@ -144,8 +144,8 @@ class _Late(_Share, frozen=True):
         seconds = 0.0 if random.random() < 0.5 else log_uniform(random, 0.01, 1.0, 3)
         return cls(target=target_of(random, cast), rate=_draw_rate(random), seconds=seconds, duration=duration_of(random))
 
-    def _describe_parameters(self) -> str:
-        return super()._describe_parameters() + (f", {self.seconds:g} s late" if self.seconds else "")
+    def _kp_describe_parameters(self) -> str:
+        return super()._kp_describe_parameters() + (f", {self.seconds:g} s late" if self.seconds else "")
 
 
 class Duplicate(_Late, frozen=True):
@@ -196,11 +196,11 @@ class PartialBroadcast(_Late, frozen=True):
         rate = 1.0 if random.random() < 0.8 else _draw_rate(random)
         return cls(target=target, rate=rate, seconds=log_uniform(random, 0.01, 0.2, 3), duration=duration_of(random))
 
-    def _describe_parameters(self) -> str:
+    def _kp_describe_parameters(self) -> str:
         late = f", up to {self.seconds:g} s late" if self.seconds else ""
         return f"{self.rate:.0%} of its broadcasts reach a bare majority{late}"
 
-    def _links(self, world: World, targets: list[str]) -> list[Link]:
+    def _kp_links(self, world: World, targets: list[str]) -> list[Link]:
         all_hosts = self.target == "all" and self.target not in world.machines
         return [(sender, to) for sender in (world.machines if all_hosts else targets) for to in world.machines]
 
@@ -238,7 +238,7 @@ class Throttle(_Packets, frozen=True):
         rate = log_uniform(random, 100.0, 100_000.0, 0)
         return cls(target=target_of(random, cast), bytes_per_second=rate, duration=duration_of(random))
 
-    def _describe_parameters(self) -> str:
+    def _kp_describe_parameters(self) -> str:
         return f"{self.bytes_per_second:,.0f} bytes per second"
 
     def trouble(self) -> LinkEffect:

@@ -66,21 +66,21 @@ class _Cut(Fault, frozen=True, kw_only=True):
         placed = (*getattr(self, "companions", ()), *getattr(self, "lost_clients", ()))
         return self.clients or any(name in clients for name in placed)
 
-    def _describe_groups(self) -> str:
+    def _kp_describe_groups(self) -> str:
         """Return a suffix such as ` from outsiders and clients`, or "" if only links within the system are cut."""
         if self.groups() == ("system",):
             return ""
         return f" from {' and '.join(self.groups())}"
 
-    def _plan(self, world: World, shape: str, name: str) -> _Links:
+    def _kp_plan(self, world: World, shape: str, name: str) -> _Links:
         """Return the links that `shape` cuts around the host `name`."""
         links, inside = _links(shape, world.system, name)
         if not self.system:
             links = []
-        others = self._list_others(world)
+        others = self._kp_list_others(world)
         return _Links((*links, *_between(shape, inside, others)), tuple(inside), external=bool(others))
 
-    def _list_others(self, world: World) -> list[str]:
+    def _kp_list_others(self, world: World) -> list[str]:
         """Return the selected hosts outside the system."""
         others: list[str] = []
         if self.outsiders:
@@ -134,10 +134,10 @@ class Partition(_Cut, frozen=True):
 
     def describe(self) -> str:
         """Return a description such as `partition n1 isolate` or `partition n1 isolate from clients`."""
-        text = f"{self.kind()} {' '.join([self.target, *self.companions])} {self.shape}{self._describe_groups()}"
+        text = f"{self.kind()} {' '.join([self.target, *self.companions])} {self.shape}{self._kp_describe_groups()}"
         return f"{text}, also from {' '.join(self.lost_clients)}" if self.lost_clients else text
 
-    def _draw_target_from(self, hosts: Sequence[str], random: Random) -> Self:
+    def _kp_draw_target_from(self, hosts: Sequence[str], random: Random) -> Self:
         return msgspec.structs.replace(self, target=random.choice(hosts), companions=())
 
     def _apply_limits(self, limits: Limits, cast: Cast) -> Self:
@@ -151,13 +151,13 @@ class Partition(_Cut, frozen=True):
             return fault
         return msgspec.structs.replace(fault, shape="isolate")
 
-    def _plan(self, world: World, shape: str, name: str) -> _Links:
+    def _kp_plan(self, world: World, shape: str, name: str) -> _Links:
         if not self.companions and not self.lost_clients:
-            return super()._plan(world, shape, name)
+            return super()._kp_plan(world, shape, name)
         side = [host for host in dict.fromkeys((name, *self.companions)) if host in world.machines]
         inside = [host for host in side if host in world.system]
         rest = [host for host in world.system if host not in side] if self.system else []
-        others = [host for host in dict.fromkeys((*self._list_others(world), *self.lost_clients)) if host in world.machines]
+        others = [host for host in dict.fromkeys((*self._kp_list_others(world), *self.lost_clients)) if host in world.machines]
         others = [host for host in others if host not in (*side, *rest)]
         return _Links((*_between(shape, side, rest), *_between(shape, inside, others)), tuple(inside), external=bool(others))
 
@@ -166,7 +166,7 @@ class Partition(_Cut, frozen=True):
         machine = world.resolve(self.target)
         if machine is None or machine.name not in world.system:
             return FaultOutcome("nothing")
-        return _cut_for(world, self._plan(world, self.shape, machine.name), self.duration)
+        return _cut_for(world, self._kp_plan(world, self.shape, machine.name), self.duration)
 
 
 def cut_off(world: World, inside: Sequence[str], duration: float) -> FaultOutcome:
@@ -256,14 +256,14 @@ class Flap(_Cut, frozen=True):
 
     def describe(self) -> str:
         """Return a description such as `flap n1 0.2`."""
-        return f"{self.kind()} {self.target} {self.period}{self._describe_groups()}"
+        return f"{self.kind()} {self.target} {self.period}{self._kp_describe_groups()}"
 
     def strike(self, world: World) -> FaultOutcome:
         """Alternate between cutting and healing for `duration` seconds."""
         machine = world.resolve(self.target)
         if machine is None or machine.name not in world.system:
             return FaultOutcome("nothing")
-        plan, action = self._plan(world, "isolate", machine.name), world.strike_action
+        plan, action = self._kp_plan(world, "isolate", machine.name), world.strike_action
         if not _affords_cut(world, plan):
             return FaultOutcome("over-budget")
         heals: list[Callable[[], None]] = []
@@ -314,19 +314,19 @@ class Swizzle(_Cut, frozen=True):
 
     def describe(self) -> str:
         """Return a description such as `swizzle n1 n3`."""
-        return f"{self.kind()} {' '.join(self.targets)}{self._describe_groups()}"
+        return f"{self.kind()} {' '.join(self.targets)}{self._kp_describe_groups()}"
 
-    def _list_targets(self) -> tuple[str, ...]:
+    def _kp_list_targets(self) -> tuple[str, ...]:
         return self.targets
 
-    def _draw_target_from(self, hosts: Sequence[str], random: Random) -> Self:
+    def _kp_draw_target_from(self, hosts: Sequence[str], random: Random) -> Self:
         return msgspec.structs.replace(self, targets=tuple(random.sample(hosts, min(len(hosts), len(self.targets)))))
 
-    def _measure_length(self) -> float:
-        return super()._measure_length() + (len(self.targets) - 1) * self.gap
+    def _kp_measure_length(self) -> float:
+        return super()._kp_measure_length() + (len(self.targets) - 1) * self.gap
 
     def _apply_limits(self, limits: Limits, cast: Cast) -> Self:  # noqa: ARG002  # the interface of every kind
-        if limits.longest is None or self._measure_length() <= limits.longest:
+        if limits.longest is None or self._kp_measure_length() <= limits.longest:
             return self
         # Half of the time is for cutting the hosts off, and the other half for reconnecting them.
         half = limits.longest / 2
@@ -338,14 +338,14 @@ class Swizzle(_Cut, frozen=True):
         hosts = [name for name in self.targets if name in world.system]
         if not hosts:
             return FaultOutcome("nothing")
-        first, action = self._plan(world, "isolate", hosts[0]), world.strike_action
+        first, action = self._kp_plan(world, "isolate", hosts[0]), world.strike_action
         if not _affords_cut(world, first):
             return FaultOutcome("over-budget")
         heals = {hosts[0]: _cut(world, first, action)}
         over = [False]
 
         def clog(name: str) -> None:
-            plan = self._plan(world, "isolate", name)
+            plan = self._kp_plan(world, "isolate", name)
             if not over[0] and name not in heals and _affords_cut(world, plan):
                 heals[name] = _cut(world, plan, action)
 

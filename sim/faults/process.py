@@ -199,20 +199,20 @@ class OutOfMemory(Fault, frozen=True):
         machines = world.resolve_several(self.target, world.strike_action)
         over: list[bool] = []
         world.end_later(0.0, lambda: over.append(True))
-        return strike_hosts(world, machines, lambda machine: self._kill(world, machine, self.times, over))
+        return strike_hosts(world, machines, lambda machine: self._kp_kill(world, machine, self.times, over))
 
-    def _kill(self, world: World, machine: Machine, left: int, over: list[bool]) -> None:
+    def _kp_kill(self, world: World, machine: Machine, left: int, over: list[bool]) -> None:
         if over:  # the recovery phase has started
             return
         if machine.coming_up:  # the host of a real run is still loading its program
-            world.schedule_timer(world.now + self.uptime, machine, lambda: self._kill(world, machine, left, over))
+            world.schedule_timer(world.now + self.uptime, machine, lambda: self._kp_kill(world, machine, left, over))
         elif machine.alive and affords(world, [machine.name]):
             world.kill(machine, cause=world.strike_index)
             action = world.strike_action
             world.schedule_end(world.now + self.delay, action, lambda: world.restart(machine))
             if left > 1:
                 again = world.now + self.delay + self.uptime
-                world.schedule_timer(again, machine, lambda: self._kill(world, machine, left - 1, over))
+                world.schedule_timer(again, machine, lambda: self._kp_kill(world, machine, left - 1, over))
 
 
 # -- mixes ------------------------------------------------------------------------------------------

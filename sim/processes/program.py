@@ -105,7 +105,7 @@ def describe_status(status: int) -> str:
 
 def find_process_hosts(scenario: Scenario | type[Scenario]) -> list[tuple[str, ProcessProgram]]:
     """Return the name and the program of each process host, in any version of the scenario."""
-    groups = (scenario.hosts, scenario.outsiders, scenario.spares, scenario._list_set_ups(), *scenario.versions.values())
+    groups = (scenario.hosts, scenario.outsiders, scenario.spares, scenario._kp_list_set_ups(), *scenario.versions.values())
     return [(name, program) for group in groups for name, program in group.items() if isinstance(program, ProcessProgram)]
 
 

@@ -70,7 +70,7 @@ class LastingFaults:
         roster = world.membership
         if roster.deploying:
             return "a release was under way"
-        if len(self.find_quorum()) < max(len(roster.services) - self._scenario._count_tolerated(roster.jobs), 1):
+        if len(self.find_quorum()) < max(len(roster.services) - self._scenario._kp_count_tolerated(roster.jobs), 1):
             return "too few hosts were healthy and connected"
         return None
 
@@ -99,6 +99,6 @@ class LastingFaults:
         lines = []
         for strike in self.strikes:
             fault = self._get_fault(strike)
-            hosts = "" if fault._list_targets() == strike.hosts else f" ({', '.join(strike.hosts)})"
+            hosts = "" if fault._kp_list_targets() == strike.hosts else f" ({', '.join(strike.hosts)})"
             lines.append(f"lasting fault: {fault.describe()}{hosts}, from {strike.time:.3f} s on")
         return lines

@@ -40,7 +40,7 @@ class Recovery(Enum):
 def classify_recovery(world: World, scenario: type[Scenario], strikes: Sequence[Strike]) -> Recovery:
     """Decide whether the system must recover, once all faults have ended."""
     damaged = impaired(world)
-    tolerated = scenario._count_tolerated(world.membership.jobs)
+    tolerated = scenario._kp_count_tolerated(world.membership.jobs)
     if len(damaged) > tolerated or (damaged and len(damaged) == len(world.membership.services)):
         return Recovery.IMPOSSIBLE
     rejoining = 0.0 if _is_one_release(strikes) else _REJOINING * scenario.calm
@@ -88,7 +88,7 @@ def _find_undisturbed_end(strikes: Sequence[Strike], start: float, seconds: floa
 
 def find_deadline(scenario: Scenario | type[Scenario], longest_outage: float) -> float:
     """Return the virtual seconds within which the system must recover."""
-    return scenario._declared_deadline() or _DEADLINE + _BACK_OFF * round(longest_outage)
+    return scenario._kp_declared_deadline() or _DEADLINE + _BACK_OFF * round(longest_outage)
 
 
 def measure_longest_outage(strikes: Iterable[Strike], now: float) -> float:

@@ -133,15 +133,15 @@ class Scenario:
     tolerated_errors: ClassVar[tuple[type[BaseException] | str, ...]] = NETWORK_ERRORS
     tolerated_refusals: ClassVar[Sequence[str]] = ()
     repeatable_ids: ClassVar[Sequence[str]] = ()
-    _reported_roles: ClassVar[Sequence[str]] = REPLICATION_ROLES  # a subclass with other hosts replaces them
+    _kp_reported_roles: ClassVar[Sequence[str]] = REPLICATION_ROLES  # a subclass with other hosts replaces them
     recovery_time: ClassVar[float | None] = None
     check_hangs: ClassVar[bool] = True
     waive: ClassVar[Collection[str]] = ()
     mutants: ClassVar[Mapping[str, str]] = {}
     drills: ClassVar[Sequence[object] | str] = ()
     minimal: ClassVar[int] = 0
-    _clients_share_host: ClassVar[bool] = False
-    _set_ups: ClassVar[Mapping[str, SetUp]] = {}
+    _kp_clients_share_host: ClassVar[bool] = False
+    _kp_set_ups: ClassVar[Mapping[str, SetUp]] = {}
 
     def __init_subclass__(cls, *, shared_memory: bool | None = None, **misplaced: object) -> None:
         """Reject a subclass that uses a name of `Scenario` for something else."""
@@ -153,17 +153,17 @@ class Scenario:
         if shared_memory is not None:
             if type(shared_memory) is not bool:
                 raise ScenarioError(f"{cls.__name__}: `shared_memory` is True or False, and not {shared_memory!r}")
-            cls._clients_share_host = shared_memory
+            cls._kp_clients_share_host = shared_memory
         if isinstance(cls.mutant, Mapping):
             raise ScenarioError(f"{cls.__name__}: `mutant` is a method of Scenario: did you mean `mutants`?")
         for base in cls.__mro__:
             for name, member in vars(base).items():
                 _check_name(cls, name, member)
-        cls._set_ups = collect_set_ups(cls)
-        if isinstance(cls.hosts, Mapping) and (not cls.roles or cls.roles is cls._reported_roles):
+        cls._kp_set_ups = collect_set_ups(cls)
+        if isinstance(cls.hosts, Mapping) and (not cls.roles or cls.roles is cls._kp_reported_roles):
             reported = _list_reported_roles(cls.hosts.values())
             if reported or cls.roles:
-                cls.roles = cls._reported_roles = reported
+                cls.roles = cls._kp_reported_roles = reported
 
     @classmethod
     def operations(cls) -> dict[str, OperationSpec]:
@@ -186,7 +186,7 @@ class Scenario:
         return cls.tolerates if cls.tolerates is not None else (len(cls.hosts) - 1) // 2
 
     @classmethod
-    def _count_tolerated(cls, jobs: Collection[str] | None) -> int:
+    def _kp_count_tolerated(cls, jobs: Collection[str] | None) -> int:
         """Return `survives()`, with a default that does not take the jobs for replicas."""
         if not jobs or cls.tolerates is not None:
             return cls.survives()
@@ -230,12 +230,12 @@ class Scenario:
         for name, number in ((HOSTS, hosts), (CLIENTS, clients)):
             if number is not None and (type(number) is not int or not 1 <= number <= MOST):
                 raise ScenarioError(f"{cls.label()}: {name} is a whole number from 1 to {MOST:,}, and not {number!r}")
-        made: dict[tuple[int | None, int | None], type[Scenario]] | None = vars(cls).get("_sizes")
+        made: dict[tuple[int | None, int | None], type[Scenario]] | None = vars(cls).get("_kp_sizes")
         if made is None:
             made = {}
-            cls._sizes = made  # type: ignore[attr-defined]  # cached on the class, so that it is freed with the class
+            cls._kp_sizes = made  # type: ignore[attr-defined]  # cached on the class, so that it is freed with the class
         if (hosts, clients) not in made:
-            made[hosts, clients] = cls._resized(hosts, clients)
+            made[hosts, clients] = cls._kp_resized(hosts, clients)
         return made[hosts, clients]
 
     @classmethod
@@ -248,7 +248,7 @@ class Scenario:
         return cls.sized(settings.get(HOSTS), settings.get(CLIENTS))  # type: ignore[arg-type]  # `sized` validates them
 
     @classmethod
-    def _resized(cls, hosts: int | None, clients: int | None) -> type[Scenario]:
+    def _kp_resized(cls, hosts: int | None, clients: int | None) -> type[Scenario]:
         """Create the class that `sized` caches.  A bundled scenario extends this method."""
         return resize(cls, hosts, clients)
 
@@ -264,7 +264,7 @@ class Scenario:
             path = Path(source)
             in_package = bool(getattr(module, "__package__", ""))
             files.update(path.parent.glob("**/*.py") if in_package else [path])
-        for _, program in cls._list_programs():
+        for _, program in cls._kp_list_programs():
             files.update(getattr(program, "source_files", tuple)())
         digest = hashlib.sha256()
         for path in sorted(files):
@@ -272,31 +272,31 @@ class Scenario:
         return digest.hexdigest()[:16]
 
     @classmethod
-    def _list_programs(cls) -> list[tuple[str, Callable[..., object]]]:
+    def _kp_list_programs(cls) -> list[tuple[str, Callable[..., object]]]:
         """Return each host's name with its program, for all versions and set-ups.  A malformed group is left to validation."""
         versions = cls.versions.values() if isinstance(cls.versions, Mapping) else ()
-        groups = (cls.hosts, cls.spares, cls.outsiders, cls._list_set_ups(), *versions)
+        groups = (cls.hosts, cls.spares, cls.outsiders, cls._kp_list_set_ups(), *versions)
         return [entry for group in groups if isinstance(group, Mapping) for entry in group.items()]
 
     @classmethod
-    def _list_set_ups(cls) -> dict[str, Callable[..., object]]:
+    def _kp_list_set_ups(cls) -> dict[str, Callable[..., object]]:
         """Return the app or the unbound method of each set-up, by the name of its host."""
-        return {name: each.program for name, each in cls._set_ups.items()}
+        return {name: each.program for name, each in cls._kp_set_ups.items()}
 
     @classmethod
-    def _duration(cls) -> float | None:
+    def _kp_duration(cls) -> float | None:
         """Return `run_for`, or None if a subclass has a method of its own with that name."""
         value: object = cls.run_for
         return None if callable(value) or isinstance(value, property) else cls.run_for
 
     @classmethod
-    def _declared_deadline(cls) -> float | None:
+    def _kp_declared_deadline(cls) -> float | None:
         """Return `recovery_time`, or None if a subclass has a method of its own with that name."""
         value: object = cls.recovery_time
         return None if callable(value) or isinstance(value, property) else cls.recovery_time
 
     @classmethod
-    def _draws_calls(cls) -> bool:
+    def _kp_draws_calls(cls) -> bool:
         """Return True if schedules have client calls.  Otherwise the hosts' programs do all the work."""
         return any(spec.weight > 0 for spec in cls.operations().values())
 

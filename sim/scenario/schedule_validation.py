@@ -41,7 +41,7 @@ def find_unknown_names(schedule: Schedule, scenario: type[Scenario]) -> Iterator
         if isinstance(override, CollectionNoise) and not (scenario._private_hooks().brief_preemptions and scenario.preemption):
             yield "overrides", place, f"override {place}: only a marked test with `preemption` collects garbage at a place"
         for host in _hosts_of(override):
-            if host not in hosts and host not in scenario._set_ups:
+            if host not in hosts and host not in scenario._kp_set_ups:
                 yield "overrides", place, f"override {place}: there is no host {host!r}{_list_choices(hosts)}"
 
 

@@ -86,7 +86,7 @@ def list_misplaced(owner: type, scenario: type[Scenario]) -> Iterator[Misplaced]
             continue
         if not _would_change(scenario, name, inspect.getattr_static(owner, name, None)):
             continue
-        use = find_use(owner, name, [program for _, program in scenario._list_programs()])
+        use = find_use(owner, name, [program for _, program in scenario._kp_list_programs()])
         if use is not Use.CERTAIN:
             place = _OPTIONS[name].place if name in _OPTIONS else f"move it to {scenario.__name__}"
             yield Misplaced(name, place, is_certain=use is Use.NONE)
@@ -94,7 +94,7 @@ def list_misplaced(owner: type, scenario: type[Scenario]) -> Iterator[Misplaced]
 
 def _would_change(scenario: type[Scenario], name: str, value: object) -> bool:
     """Return True if the value could be meant as this setting, and is not in force already."""
-    if name == "shared_memory" and value is scenario._clients_share_host:
+    if name == "shared_memory" and value is scenario._kp_clients_share_host:
         return False
     if name in _OPTIONS:
         return type(value) in _OPTIONS[name].types

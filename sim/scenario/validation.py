@@ -95,7 +95,7 @@ def scenario_problems(scenario: type[Scenario]) -> Iterator[str]:
     if not isinstance(scenario.clients, int) or scenario.clients < 1:
         yield f"`clients` is how many client hosts there are, at least 1, and not {scenario.clients!r}"
     else:
-        every = [*scenario.hosts, *scenario.client_names(), *scenario.outsiders, *scenario.spares, *scenario._set_ups]
+        every = [*scenario.hosts, *scenario.client_names(), *scenario.outsiders, *scenario.spares, *scenario._kp_set_ups]
         for name in dict.fromkeys(name for place, name in enumerate(every) if name in every[:place]):
             yield f"it has two hosts called {name!r}: names are addresses and must differ"
     tolerates: object = scenario.tolerates
@@ -199,7 +199,7 @@ def _check_error_options(scenario: type[Scenario]) -> Iterator[str]:
 
 
 def _check_duration(scenario: type[Scenario]) -> Iterator[str]:
-    durations: dict[str, object] = {"run_for": scenario._duration(), "recovery_time": scenario._declared_deadline()}
+    durations: dict[str, object] = {"run_for": scenario._kp_duration(), "recovery_time": scenario._kp_declared_deadline()}
     for name, seconds in durations.items():
         if seconds is None:
             continue

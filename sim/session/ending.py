@@ -64,7 +64,7 @@ def take_steps(steps: Steps[_Result_co], scenario: Scenario, header: Schedule, f
             return
     yield steps.mark_start()
     yield steps.recover(is_last=True)
-    if header.until_return and scenario._duration() is None:
+    if header.until_return and scenario._kp_duration() is None:
         yield steps.await_programs()
     yield steps.read_keys(is_last=True)
     yield steps.read_final_state()
@@ -91,7 +91,7 @@ def revive_hosts(world: World, finished: Container[str]) -> None:
 
 def has_survived(world: World, scenario: Scenario, booting: Iterable[str] = ()) -> bool:
     """Return True if the system tolerates the damage that remains after all faults have ended.  `booting` hosts count as healthy."""
-    return len(impaired(world).difference(booting)) <= scenario._count_tolerated(world.membership.jobs)
+    return len(impaired(world).difference(booting)) <= scenario._kp_count_tolerated(world.membership.jobs)
 
 
 def choose_properties(scenario: Scenario | type[Scenario], budget: str) -> list[Property]:

@@ -175,7 +175,7 @@ class RecoveryPhase:
         strikes = self._world.fault_ends.annotate(self._injector.strikes)
         deadline = find_deadline(self._scenario, measure_longest_outage(strikes, self.began))
         ends = self._world.network.list_dropped_ends()
-        if not ends or self._scenario._declared_deadline():
+        if not ends or self._scenario._kp_declared_deadline():
             return deadline
         # A program may try the dead connections of its pool one after another.
         in_a_row = max(sum(end.is_caller for end in ends), 1)

@@ -41,6 +41,7 @@ from ..engines.debugging import ignoring_breakpoints
 from ..fault import Fault
 from ..faults import PowerLoss
 from ..machine import Machine
+from ..recording.certificates import CertificateDates, RealValidity
 from ..record import Record, Strike
 from ..recording.monitoring import start_monitor
 from ..recording.trace import TraceEvent
@@ -92,6 +93,7 @@ class Session:
         repeatable: See `Schedule`.
         until_return: See `Schedule`.
         jobs: See `Schedule`.
+        certificates: See `Schedule`.
         servers: See `Schedule`.
         reload: See `Schedule`.  By default, a run without client calls finds the packages.
 
@@ -124,6 +126,7 @@ class Session:
         servers: tuple[str, ...] = (),
         reload: tuple[str, ...] | None = None,
         jobs: tuple[str, ...] | None = None,
+        certificates: Iterable[RealValidity] = (),
     ) -> None:
         header = Schedule(
             scenario=reference or "",
@@ -164,6 +167,7 @@ class Session:
         self._isolation = Isolation(kind, holder=clients)  # the world keeps its clients alive, but not its session
         config = startup.build_config(self.scenario, header, self._isolation.shared, trace=trace, may_lose_power=self._may_lose_power)
         self.world = world = startup.build_world(self.scenario, header, clients, config, keep_noise=keep_noise)
+        self._certificates = world.event_log.certificates = CertificateDates(certificates)
         self._injector = Injector(world, clients, header.scenario)
         status = SessionStatus(self, clients)
         self._dispatcher = Dispatcher(world, clients, self._injector, status)
@@ -198,6 +202,8 @@ class Session:
         keywords = asdict(schedule)
         del keywords["scenario"], keywords["actions"], keywords["catch_up"], keywords["keeps_fault"]
         # A subclass may have a constructor with exactly these keywords, so newer fields of a schedule are set by methods.
+        if not schedule.certificates:  # no method can set these, because the set-ups in the constructor need them
+            keywords.pop("certificates")
         session = cls(scenario, **keywords, reference=reference, trace=trace, keep_noise=keep_noise, judge=judge)
         if schedule.catch_up:
             session.allow_catch_up()
@@ -220,7 +226,7 @@ class Session:
     @property
     def schedule(self) -> Schedule:
         """The schedule of the actions that have been applied."""
-        return self._header.replace(actions=tuple(self._dispatcher.actions))
+        return self._header.replace(actions=tuple(self._dispatcher.actions), certificates=self._certificates.list_answers())
 
     @property
     def applied(self) -> int:
@@ -417,7 +423,7 @@ class Session:
         """Advance from the last action to the start of the recovery phase."""
         start = self.world.now if self._lingers_from is None else self._lingers_from
         start = self._dispatcher.drain(start)
-        earliest = max(self._header.calm_at, self.scenario._duration() or 0.0)
+        earliest = max(self._header.calm_at, self.scenario._kp_duration() or 0.0)
         with self.world.drive:
             has_activity = self._dispatcher.actions or self.world.clients
             has_own_length = earliest or self._header.until_return

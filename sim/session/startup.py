@@ -74,11 +74,11 @@ def build_config(scenario: Scenario, header: Schedule, shared: SharedState | Non
         tolerated_errors=scenario.tolerated_errors,
         tolerated_refusals=kind.tolerated_refusals,
         exact_timers=hooks.exact_timers,
-        tolerates=kind._count_tolerated(header.jobs) if header.budget == QUORUM_SAFE else None,
+        tolerates=kind._kp_count_tolerated(header.jobs) if header.budget == QUORUM_SAFE else None,
         trace=trace,
         start=find_start_time(kind),
         preemption=scope if kind.preemption else None,
-        clients_share_host=kind._clients_share_host,
+        clients_share_host=kind._kp_clients_share_host,
         may_lose_power=may_lose_power,
         import_hook=None if shared is None else shared.execute,
     )

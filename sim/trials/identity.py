@@ -33,7 +33,7 @@ from ..state.packages import is_user_module
 __all__ = ["digest_value"]
 
 _SCALARS = (type(None), bool, int, float, complex, str, bytes, type(...))
-_BOOKKEEPING = ("__slotnames__", "__annotations__", "__annotations_cache__", "__orig_bases__", "_abc_impl", "_sizes")
+_BOOKKEEPING = ("__slotnames__", "__annotations__", "__annotations_cache__", "__orig_bases__", "_abc_impl", "_kp_sizes")
 """The entries of a class that no run reads, and that may appear or change when it is used."""
 _IMMUTABLE_TYPE = 1 << 8
 """The flag of the types that are written in C."""

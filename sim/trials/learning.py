@@ -128,7 +128,7 @@ def _load_or_learn(scenario: Scenario, open_session: Callable[..., TrialSession]
 def _build_key(scenario: Scenario) -> object:
     """Return JSON values for the inputs of the learning run, besides the content of files."""
     kind = type(scenario)
-    programs = {**scenario.hosts, **scenario.outsiders, **scenario._list_set_ups()}
+    programs = {**scenario.hosts, **scenario.outsiders, **scenario._kp_list_set_ups()}
     hosts = [(name, _describe_program(name, program)) for name, program in programs.items()]
     operations = []
     for spec in kind.operations().values():

@@ -229,7 +229,7 @@ class Clients:
 
     def create_program(self) -> Callable[[Client], object]:
         """Return the clients' program.  Blocking operations without asyncio need a plain function, which gets the thread engine."""
-        serve = self._serve_all if self._scenario._clients_share_host else self._serve
+        serve = self._serve_all if self._scenario._kp_clients_share_host else self._serve
         if self._blocking and self._scenario.loop == "trio":
             return lambda host: host.engine.call(serve(host))
         return serve

@@ -28,14 +28,14 @@ RETRY_DELAY = 0.1
 
 def find_start_time(scenario: type[Scenario]) -> float:
     """Return the virtual time at which the hosts start."""
-    if not scenario._set_ups:
+    if not scenario._kp_set_ups:
         return 0.0
-    return -STARTUP - sum(each.timeout for each in scenario._set_ups.values())
+    return -STARTUP - sum(each.timeout for each in scenario._kp_set_ups.values())
 
 
 def bind_set_ups(scenario: Scenario) -> dict[str, Callable[[Any], object]]:
     """Return the program of each set-up's host."""
-    return {name: _repeat_while_refused(getattr(scenario, name), spec.timeout) for name, spec in scenario._set_ups.items()}
+    return {name: _repeat_while_refused(getattr(scenario, name), spec.timeout) for name, spec in scenario._kp_set_ups.items()}
 
 
 def _repeat_while_refused(program: Callable[[Any], Any], timeout: float) -> Callable[[Any], object]:
@@ -86,11 +86,11 @@ def _pause(client: Client, deadline: float) -> Any:
 
 def run_set_ups(world: World, scenario: Scenario) -> None:
     """Run the set-ups in turn and without noise, and advance to time 0.  A set-up that does not return is a crash of its host."""
-    if not scenario._set_ups:
+    if not scenario._kp_set_ups:
         return
     with world.drive, world.noise.suspend():
         world.advance(STARTUP)
-        for name, spec in scenario._set_ups.items():
+        for name, spec in scenario._kp_set_ups.items():
             if not world.stopped:
                 _run_one(world, world.machines[name], spec.timeout)
         world.advance_before(0.0)

@@ -151,7 +151,7 @@ def test_a_cluster_machine_stays_within_the_declaration():
 
         @invariant()
         def is_within_limits(self):
-            strikes = self.cluster._session.strikes
+            strikes = self.cluster._kp_session.strikes
             check_run(self.cluster.schedule, strikes, declared)
             struck.update(strike.fault for strike in strikes if strike.struck)
 

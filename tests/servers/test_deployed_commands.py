@@ -62,7 +62,7 @@ def check(hosts, request, fault):
         assert cluster.inject(fault).struck
         cluster.advance(8)
         assert call(request) == b"2"
-        digests.add(cluster._finish().digest)
+        digests.add(cluster._kp_finish().digest)
     assert len(digests) == 1
 
 

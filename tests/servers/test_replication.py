@@ -22,7 +22,7 @@ def query(host, sql, user="shop", **options):
 
 def list_warnings(cluster):
     tally = Tally()
-    tally.add(cluster._finish())
+    tally.add(cluster._kp_finish())
     return " ".join(tally.warnings)
 
 
@@ -76,7 +76,7 @@ def fail_over():
     cluster.inject(faults.Kill(target="r1", duration=0.1))
     cluster.advance(1)
     roles = cluster.find(role="primary"), cluster.find(role="replica")
-    return roles, call(lambda: redis.Redis("r1", password="a b").get("key")), cluster._finish().digest
+    return roles, call(lambda: redis.Redis("r1", password="a b").get("key")), cluster._kp_finish().digest
 
 
 def test_sentinel_promotes_the_replica_and_demotes_the_old_primary_for_good():

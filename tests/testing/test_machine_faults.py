@@ -161,7 +161,7 @@ def test_the_correct_store_passes_with_hand_overs_and_both_kinds_of_keys_and_its
     for record in records:
         values = [each.argument[1] for each in record.history.operations if each.function == "put"]
         assert len(set(values)) == len(values)
-        assert Cluster.from_schedule(Store, record.schedule)._finish().digest == record.digest
+        assert Cluster.from_schedule(Store, record.schedule)._kp_finish().digest == record.digest
 
 
 @pytest.mark.medium
@@ -290,7 +290,7 @@ def test_a_noise_variant_gives_the_noise_of_generated_schedules_and_the_run_repl
         state.cluster.start("put", key="x")
         state.teardown()
         schedule = state.cluster.schedule
-        assert Cluster.from_schedule(Store, schedule)._finish().digest == state.cluster._record.digest
+        assert Cluster.from_schedule(Store, schedule)._kp_finish().digest == state.cluster._kp_record.digest
         noises.append(schedule.noise)
     assert all(any(getattr(noise, kind) for noise in noises) for kind in ("latency", "loss", "tcp", "threads", "timers", "jobs"))
 

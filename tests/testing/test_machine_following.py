@@ -56,7 +56,7 @@ def test_rules_come_between_the_actions_and_unique_values_keep_rising(records):
     class Writing(Plain):
         @rule()
         def write(self):
-            interleaved.append(self._has_actions_left())
+            interleaved.append(self._kp_has_actions_left())
             with suppress(Unknown):
                 self.cluster.call("write")
 

@@ -30,7 +30,7 @@ def play(kind, variant, budget="unlimited"):
     state.advance(0.01)
     state.hand_over(phases=3, variant=variant + 1)
     state.teardown()
-    return state.cluster._record
+    return state.cluster._kp_record
 
 
 @pytest.mark.medium
@@ -40,7 +40,7 @@ def test_a_run_with_hand_overs_replays_with_the_same_digest(variant, budget):
     record = play(type("Deep", (ClusterMachine,), {"scenario": Paxos}), variant, budget)
     assert any(strike.struck for strike in record.strikes)
     assert run(record.schedule, Paxos).digest == record.digest
-    assert Cluster.from_schedule(Paxos, record.schedule)._finish().digest == record.digest
+    assert Cluster.from_schedule(Paxos, record.schedule)._kp_finish().digest == record.digest
     values = [each.argument[1] for each in record.history.operations if each.function == "put"]
     assert values == sorted(set(values))
 

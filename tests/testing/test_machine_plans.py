@@ -58,16 +58,16 @@ def test_runs_count_up_and_share_their_steps_between_the_user_and_the_nemeses():
     runs = watch(Correct, 33)
     assert [state.header.seed % NUMBERS for state in runs] == list(range(33))
     assert sum(state.counts["own"] for state in runs[1:]) > sum(state.counts["steps"] for state in runs[1:]) / 5
-    assert sum(bool(state._phases) for state in runs[1::2]) >= 14
-    assert not any(state._phases for state in runs[::2])
-    assert max(state._phases for state in runs) < 32
+    assert sum(bool(state._kp_phases) for state in runs[1::2]) >= 14
+    assert not any(state._kp_phases for state in runs[::2])
+    assert max(state._kp_phases for state in runs) < 32
     assert [state.counts["steps"] for state in runs[1:3]] == [15, 50]
 
 
 @pytest.mark.smoke
 @pytest.mark.slow
 def test_the_first_long_run_has_the_same_number_as_in_a_search():
-    assert [number for number, state in enumerate(watch(Correct, 33)) if "long-runs" in state._nemeses] == [32]
+    assert [number for number, state in enumerate(watch(Correct, 33)) if "long-runs" in state._kp_nemeses] == [32]
 
 
 @pytest.mark.medium
@@ -82,7 +82,7 @@ def test_the_run_with_lagging_hosts_has_the_budget_and_the_settings_that_it_need
         liveness = (Available(within=30),)
 
     runs = watch(Promising, 11, ClusterMachine, stateful_step_count=2)
-    assert [number for number, state in enumerate(runs) if "lasting-fault" in state._nemeses] == [6, 10]
+    assert [number for number, state in enumerate(runs) if "lasting-fault" in state._kp_nemeses] == [6, 10]
     assert (runs[10].header.budget, runs[10].header.settings) == ("quorum-safe", {"snapshot_every": 1})
 
 
@@ -95,7 +95,7 @@ def test_a_machine_with_its_own_start_runs_all_examples_and_hands_over():
 
     runs = watch(Correct, 14, Fixed, stateful_step_count=20)
     assert len(runs) == 14
-    assert any(state._phases for state in runs)
+    assert any(state._kp_phases for state in runs)
 
 
 @pytest.mark.medium

@@ -140,7 +140,7 @@ def test_a_seed_gives_the_schedules_that_explore_gives(monkeypatch):
     digests = []
     monkeypatch.setattr("killpoint.testing.progress.Progress.add", spy(digests))
     run_test(machine(Correct), examples=12, seed=7)
-    assert digests == [Cluster.from_schedule(Correct, generate(Correct, 7, number))._finish().digest for number in range(12)]
+    assert digests == [Cluster.from_schedule(Correct, generate(Correct, 7, number))._kp_finish().digest for number in range(12)]
 
 
 @pytest.mark.medium
@@ -428,7 +428,7 @@ def test_a_failure_beyond_the_minimum_names_the_number_of_schedules_that_repeats
 
 
 def passes_first(number):
-    return Cluster.from_schedule(StaleReads, generate(StaleReads, number, 0), check=False)._finish().failure is None
+    return Cluster.from_schedule(StaleReads, generate(StaleReads, number, 0), check=False)._kp_finish().failure is None
 
 
 @pytest.mark.slow

@@ -180,7 +180,7 @@ def test_any_script_replays_as_the_identical_run(seed):
     for _ in range(random.randrange(30)):
         with suppress(ClusterError, Unknown):
             random.choice(steps)()
-    live = cluster._finish()
+    live = cluster._kp_finish()
     assert killpoint.load(cluster.save("script.json")).digest == live.digest
 
 

@@ -83,7 +83,7 @@ def _run_schedule(ctx: Context, player: _Player) -> Sequence[Action] | None:
     ctx.calls.collect_examples()
 
     def play(session: Session) -> None:
-        run = LiveRun(session, ctx.contract, MAX_ACTIONS, scenario._duration() or inf, background, most_work=most_work)
+        run = LiveRun(session, ctx.contract, MAX_ACTIONS, scenario._kp_duration() or inf, background, most_work=most_work)
         rehearsal = Rehearsal(ctx, run, session.operations)
         with rehearsal.observe():
             player.play(rehearsal, rounds)

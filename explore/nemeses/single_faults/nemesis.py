@@ -88,7 +88,7 @@ def _revise_case(ctx: Context, case: Case, record: Record) -> Case:
     if any(strike.effect == "over-budget" for strike in record.strikes):
         return case
     if not any(strike.struck for strike in record.strikes):
-        has_deadline = ctx.scenario.mutant(ctx.header.mutant)._duration() is not None
+        has_deadline = ctx.scenario.mutant(ctx.header.mutant)._kp_duration() is not None
         return case._replace(is_early=has_deadline and case.hit is None)
     is_effective = any(strike.effective for strike in record.strikes)
     if isinstance(case.fault, Partition) and not is_effective:  # the hosts may talk only to their clients
@@ -112,7 +112,7 @@ def _guess_impaired(ctx: Context, case: Case) -> int:
         return 1
     if case.fault is None or case.is_quorum_safe or case.fault.tagged().isdisjoint(("crash", "halt")):
         return 0
-    targets = case.fault._list_targets()
+    targets = case.fault._kp_list_targets()
     if "all" in targets:
         return len(ctx.hosts)
     return sum(target not in ctx.cast.outsiders for target in targets)
@@ -128,7 +128,7 @@ def _make_context(outer: Context, seed: int, *, impaired: int) -> Context:
     scenario = outer.scenario.mutant(outer.header.mutant)
     budget = outer.header.budget
     if outer.budget_is_free:
-        budget = QUORUM_SAFE if impaired <= scenario._count_tolerated(outer.header.jobs) else UNLIMITED
+        budget = QUORUM_SAFE if impaired <= scenario._kp_count_tolerated(outer.header.jobs) else UNLIMITED
     arguments = argument_drawer(outer.turn - outer.earlier, 0)
     mutant, selects = outer.header.mutant, outer.selects
     ctx = Context(
@@ -136,7 +136,7 @@ def _make_context(outer: Context, seed: int, *, impaired: int) -> Context:
     )
     ctx.budget_is_free = outer.budget_is_free
     ctx.header = ctx.header.replace(noise=Noise(), overrides=())
-    if not ctx.has_calls and scenario._duration() is None:
+    if not ctx.has_calls and scenario._kp_duration() is None:
         ctx.header = await_return(ctx.header, ctx.calibration.programs)
     ctx.calls.collect_examples()
     return ctx

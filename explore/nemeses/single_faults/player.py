@@ -38,7 +38,7 @@ _FIRST_PAUSE, _PAUSE_GROWTH = 0.003, 1.35
 
 def measure_unit(ctx: Context) -> float:
     """Return the virtual seconds by which waits are scaled.  This may run the scenario, so call it before a run begins."""
-    duration = ctx.scenario.mutant(ctx.header.mutant)._duration()
+    duration = ctx.scenario.mutant(ctx.header.mutant)._kp_duration()
     if not ctx.has_calls:
         return max(duration or ctx.calibration.programs.seconds, LATENCY)
     failover = ctx.election_seconds if is_replicated(ctx.scenario) else None
@@ -54,7 +54,7 @@ class Player:
     """
 
     def __init__(self, ctx: Context, session: Session, unit: float) -> None:
-        self.run = LiveRun(session, ctx.contract, MAX_ACTIONS, session.scenario._duration() or inf)
+        self.run = LiveRun(session, ctx.contract, MAX_ACTIONS, session.scenario._kp_duration() or inf)
         self.rehearsal = Rehearsal(ctx, self.run, session.operations)
         self.has_served = False
         self.shortfall = ""
@@ -112,7 +112,7 @@ class Player:
             run.wait(0.1 * self._unit)
         run.inject(deployment)
         if fault is not deployment:
-            self.rehearsal.arm(fault, 1, lambda site: site.host in fault._list_targets())
+            self.rehearsal.arm(fault, 1, lambda site: site.host in fault._kp_list_targets())
         deadline = world.now + OUTAGE_SECONDS + fault.duration
         pause = _FIRST_PAUSE
         while (world.troubled or world.membership.deploying) and world.now < deadline and not run.is_over:

@@ -192,9 +192,9 @@ def _locate(point: Point) -> str:
 
 
 def _retarget(fault: Fault, sample: Fault) -> Fault:
-    return vary_fault(fault, target=sample._list_targets()[0])
+    return vary_fault(fault, target=sample._kp_list_targets()[0])
 
 
 def _name(fault: Fault) -> str:
-    name = " ".join([fault.kind(), *fault._list_targets()])
+    name = " ".join([fault.kind(), *fault._kp_list_targets()])
     return f"{name} keeping {fault.keep}" if isinstance(fault, PowerLoss) else name

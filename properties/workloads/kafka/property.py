@@ -82,7 +82,7 @@ class KafkaLog(Workload):
     functions: ClassVar[frozenset[str]] = frozenset({"send", "poll", "txn", "assign", "subscribe"})
     lasting: ClassVar[frozenset[str]] = frozenset(KINDS) - {"lost-write", "unseen"}
 
-    def _find_revealing(self) -> RevealingOperations:
+    def _kp_find_revealing(self) -> RevealingOperations:
         return RevealingOperations(("poll", "txn"), has_poll, "poll, alone or in a txn")
 
     def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
@@ -93,7 +93,7 @@ class KafkaLog(Workload):
         note_cycles(logs, findings, self.isolated_sends)
         passed, unseen = logs.unpolled_sends()
         is_unread = bool(self.final_polls) and self._lacks_final_read(operations)
-        excused = self._record_missing_messages(logs, passed, [] if is_unread else unseen, findings)
+        excused = self._kp_record_missing_messages(logs, passed, [] if is_unread else unseen, findings)
         if findings:
             return findings.verdict()
         if unseen and is_unread:
@@ -116,7 +116,7 @@ class KafkaLog(Workload):
         besides = f"; {count_noun(len(unseen), 'acknowledged message')} not polled" if unseen else ""
         return self._valid_verdict(f"{count_noun(logs.polled, 'poll')} in the order of {count_noun(len(logs.by_key), 'log')}{besides}")
 
-    def _record_missing_messages(self, logs: Logs, passed: list[int], unseen: list[int], findings: Findings) -> list[Sent]:
+    def _kp_record_missing_messages(self, logs: Logs, passed: list[int], unseen: list[int], findings: Findings) -> list[Sent]:
         """Record lost and unseen messages.  Return the missing messages that a poll of unknown outcome may have consumed."""
         excused: list[Sent] = []
         for send, key, message in map(logs.message_at, passed):

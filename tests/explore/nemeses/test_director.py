@@ -185,7 +185,7 @@ def test_the_default_search_finds_a_deep_bug_whose_schedule_passes_without_it(sc
 def test_a_partition_places_single_clients_on_either_side():
     with Cluster(Leaderless) as cluster:
         cluster.inject(faults.Partition(target="n1", companions=("n2", "c1"), lost_clients=("c2",)))
-        is_cut = cluster._session.world.network.is_cut
+        is_cut = cluster._kp_session.world.network.is_cut
         reached = {name: [host for host in ("n1", "n3") if not is_cut(name, host)] for name in ("n2", "c1", "c2", "c3")}
         assert reached == {"n2": ["n1"], "c1": ["n1"], "c2": ["n3"], "c3": ["n1", "n3"]}
         with pytest.raises(ScenarioError, match="c9"):

@@ -442,7 +442,7 @@ def test_a_machine_ends_an_outage_whose_host_has_waiting_messages():
         state.start()
         state.run_long(variant)
         state.teardown()
-        assert run(state.cluster.schedule, Log).digest == state.cluster._record.digest
+        assert run(state.cluster.schedule, Log).digest == state.cluster._kp_record.digest
 
 
 @pytest.mark.slow
@@ -453,7 +453,7 @@ def test_a_machine_runs_long():
         state.run_long(variant)
         state.call_increment()
         state.teardown()
-        return state.cluster._record
+        return state.cluster._kp_record
 
     record = play(Mirror, 1)
     assert run(record.schedule, Mirror).digest == record.digest

@@ -285,7 +285,7 @@ def drop_in_a_machine(follower):
     state.advance(0.3)
     state.inject(ConnectionDrop(target="follower"))
     state.teardown()
-    return state.cluster._record
+    return state.cluster._kp_record
 
 
 @pytest.mark.medium
