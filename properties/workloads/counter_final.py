@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from functools import partial
+from functools import cached_property, partial
 from typing import ClassVar
 
 from ..history import FAIL, OK, Operation, render
@@ -18,6 +18,7 @@ from ..models.counter import CHANGES, SIGNS
 from ..verdict import Verdict
 from .counter_bounds import parse_amount, parse_read
 from .findings import Findings, count_noun, describe_completion
+from .shapes import as_integer
 from .workload import NO_FINAL_READ, Workload
 
 __all__ = ["CounterFinal"]
@@ -34,10 +35,12 @@ class CounterFinal(Workload):
     """Every final read returns the sum of all changes: `add(n)`, `inc()`, `dec()`, `read() -> n`.
 
     A final read is a process's last operation, if it began after all changes returned.  It must equal `initial` plus the acknowledged
-    changes plus any subset of those with unknown outcome.  In a run, it must also begin after the faults have ended.
+    changes plus any subset of those with unknown outcome.  A read that began before a run's faults ended may be stale.  It may
+    lack any of the changes, and then does not count as final.
     The verdict is `unknown` without a final read, or if there are too many possible sums to decide.
 
     Evidence kind: `wrong-sum`.  Cost: O(n), plus one pass over a bit set of the possible sums for each change of unknown outcome.
+    With a stale read, each change needs such a pass.
 
     Args:
         initial: The counter's initial value.
@@ -53,30 +56,55 @@ class CounterFinal(Workload):
     def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
         happened = [one for one in operations if one.outcome is not FAIL]
         changes = [one for one in happened if one.function != "read"]
-        reads = [read for read in _final_reads(happened, changes) if read.invoked > self._recovery_began]
-        if not reads and self._recovery_began >= 0:
-            return self._unknown_verdict(f"{NO_FINAL_READ}; a read with `final=True` must follow the last change")
-        if not reads:
-            return self._unknown_verdict("no process ended with a read that began after the last change")
-        total = self.initial + sum(parse_amount(self.name, one) for one in changes if one.outcome is OK)
+        acknowledged = [parse_amount(self.name, one) for one in changes if one.outcome is OK]
         uncertain = [parse_amount(self.name, one) for one in changes if one.pending]
-        low = total + sum(min(amount, 0) for amount in uncertain)
-        high = total + sum(max(amount, 0) for amount in uncertain)
-        is_sum = _build_sum_test([abs(amount) for amount in uncertain])
-        undecided = None
+        sums = _Sums(self.initial + sum(acknowledged), uncertain)
+        stale_sums = _Sums(self.initial, acknowledged + uncertain)
+        reads = _final_reads(happened, changes)
+        early = [read for read in reads if read.invoked < self._recovery_began]
+        final = [read for read in reads if read.invoked > self._recovery_began]
         findings = Findings(self.name, "wrong-sum")
-        for read in reads:
-            value = parse_read(self.name, read)
-            is_possible = low <= value <= high and is_sum(value - low)
+        undecided = None
+        for read in final:
+            is_possible = sums.includes(parse_read(self.name, read))
             if is_possible is None:
                 undecided = read
             elif not is_possible:
-                findings.record_violation("wrong-sum", partial(_describe_wrong_sum, read, low, high), read)
+                findings.record_violation("wrong-sum", partial(_describe_wrong_sum, read, sums.low, sums.high), read)
+        stale = [read for read in early if not sums.includes(as_integer(read.result))]
+        for read in stale:
+            if stale_sums.includes(as_integer(read.result)) is False:
+                findings.record_violation("wrong-sum", partial(_describe_wrong_sum, read, sums.low, sums.high), read)
         if findings:
             return findings.verdict()
         if undecided is not None:
             return self._unknown_verdict(f"the changes of unknown outcome have too many sums to check {describe_completion(undecided)}")
-        return self._valid_verdict(f"{count_noun(len(reads), 'read')} of the correct sum")
+        if not stale and not self._lacks_final_read(operations):
+            final = final or early
+        if final:
+            return self._valid_verdict(f"{count_noun(len(final), 'read')} of the correct sum")
+        if self._recovery_began >= 0:
+            return self._unknown_verdict(f"{NO_FINAL_READ}; a read with `final=True` must follow the last change")
+        return self._unknown_verdict("no process ended with a read that began after the last change")
+
+
+class _Sums:
+    """The values of `base` plus any subset of `amounts`."""
+
+    def __init__(self, base: int, amounts: Sequence[int]) -> None:
+        self.low = base + sum(min(amount, 0) for amount in amounts)
+        self.high = base + sum(max(amount, 0) for amount in amounts)
+        self._amounts = amounts
+
+    @cached_property
+    def _is_sum(self) -> Callable[[int], bool | None]:
+        return _build_sum_test([abs(amount) for amount in self._amounts])
+
+    def includes(self, value: int | None) -> bool | None:
+        """Return whether the value is one of the sums.  Return None without a value, or if there are too many sums to decide."""
+        if value is None:
+            return None
+        return self.low <= value <= self.high and self._is_sum(value - self.low)
 
 
 def _build_sum_test(amounts: Sequence[int]) -> Callable[[int], bool | None]:

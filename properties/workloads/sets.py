@@ -91,6 +91,15 @@ def _record_repeated_elements(read: Operation, elements: Sequence[Value], findin
             )
 
 
+def _record_impossible_elements(read: Operation, elements: Sequence[Value], adds: _AddIndex, findings: Findings) -> None:
+    """Record each element of a read that is repeated, or that no add explains."""
+    distinct = dict.fromkeys(elements)
+    if len(distinct) < len(elements):
+        _record_repeated_elements(read, elements, findings)
+    for element in distinct:
+        adds.check_element_was_added(read, element, findings)
+
+
 @dataclass(frozen=True)
 class SetFinal(Workload):
     """The final read contains every acknowledged element: `add(x)`, `read() -> (x, ...)`.  This is Jepsen's `set`.
@@ -125,10 +134,10 @@ class SetFinal(Workload):
                 late += 1
                 continue
             note_lost(element, add, reads, final, partial(result_elements, self.name), findings)
-        if len(there) < len(shown):
-            _record_repeated_elements(final, shown, findings)
-        for element in dict.fromkeys(shown):
-            adds.check_element_was_added(final, element, findings)
+        _record_impossible_elements(final, shown, adds, findings)
+        last = max(reads, key=lambda one: one.completed or 0)
+        if last is not final:  # it began under faults, which excuses only missing elements
+            _record_impossible_elements(last, result_elements(self.name, last), adds, findings)
         if findings:
             return findings.verdict()
         if is_unread:
