@@ -22,7 +22,7 @@ from .devices.clock import MachineClock
 from .disk import BLOCK, DiskImage, Inode
 from .disk.errors import ActiveDiskEffects
 from .engines.engine import InProcessEngine
-from .fs.paths import decode, list_parents, normalize
+from .fs.paths import decode, normalize
 from .noise import keyed_integer
 
 if TYPE_CHECKING:
@@ -90,14 +90,12 @@ class SimDisk:
     Each operation passes a checkpoint, then a boundary, and then takes effect.  A cancelled operation therefore has no effect.
     """
 
-    __slots__ = ("_held_files", "_host", "_image", "_machine")
+    __slots__ = ("_host", "_image", "_machine")
 
     def __init__(self, host: _Handle, machine: _Machine) -> None:
         self._host = host
         self._machine = machine
         self._image = machine.disk
-        self._held_files: set[str] = set()
-        """The directories from which this incarnation has taken a file.  They need a sync even if they have vanished with it."""
 
     async def _begin(self, operation: str, path: str, data: bytes = b"", offset: int = 0) -> int:
         """Wait for the operation's latency and pass its boundary.  Return how many bytes of `data` fit.  Never return if the host is
@@ -211,7 +209,14 @@ class SimDisk:
         """Return the whole content of a file."""
         path = decode(path)
         await self._begin("read", path)
-        return self._image.read(path)
+        data = self._image.read(path)
+        self._note_read(self._image.file(path))
+        return data
+
+    def _note_read(self, inode: Inode) -> None:
+        """Count a read if it meets a fault's damage."""
+        if inode.damaged:
+            self._machine.affected["damaged-read"] += 1
 
     @_run_by_engine
     async def write(self, path: str, data: bytes, offset: int | None = None) -> None:
@@ -270,9 +275,7 @@ class SimDisk:
         await self._begin("fsync_directory", path)
         if not self.lies:
             self._image.fsync_directory(path)
-        # The error comes last, because a directory that an earlier incarnation has emptied still needs its sync.
-        if not self._image.can_sync(path) and normalize(path) not in self._held_files:
-            self._image.refuse(path)
+        self._image.refuse_file(path)
 
     @_run_by_engine
     async def rename(self, source: str, target: str) -> None:
@@ -280,7 +283,6 @@ class SimDisk:
         source, target = decode(source), decode(target)
         await self._begin("rename", f"{normalize(source)} -> {normalize(target)}")
         self._image.rename(source, target)
-        self._held_files.update(list_parents(source))
 
     @_run_by_engine
     async def remove(self, path: str) -> None:
@@ -288,7 +290,6 @@ class SimDisk:
         path = decode(path)
         await self._begin("remove", path)
         self._image.remove(path)
-        self._held_files.update(list_parents(path))
 
     @_run_by_engine
     async def exists(self, path: str) -> bool:

@@ -112,6 +112,8 @@ class Statistics(msgspec.Struct, frozen=True):
     """The attempts to reach another host that failed because of a loopback address."""
     reached: tuple[Contact, ...] = ()
     """The ports that hosts could reach.  A search discounts the failed attempts at these."""
+    damaged_reads: int = 0
+    """The reads of files that a fault had damaged, by in-process hosts."""
 
 
 class SingleFault(msgspec.Struct, frozen=True):

@@ -9,7 +9,7 @@ from ...report.doubts import format_doubt
 from ...sim.activation.patching import find_hook_doubts
 from ...sim.base.doubts import Doubt, Severity, list_waived
 from ...sim.fault import Fault
-from ...sim.faults.disk import Scar
+from ...sim.faults.disk import BitRot, Scar, TruncatedFile
 from ...sim.processes import find_process_hosts, list_missing_guards, list_refused_kinds
 from ...sim.scenario import Scenario
 from ...sim.scenario.keys import list_read_back
@@ -78,12 +78,21 @@ def _check_settings(scenario: type[Scenario]) -> Iterator[Doubt]:
 
 
 def _check_damage(scenario: type[Scenario]) -> Iterator[Doubt]:
-    """Note damage to files without a restart, because most servers read their files only when they start."""
+    """Note damage to files without a restart, because most servers read their files only when they start.
+
+    A search drops the doubt once a host has read a damaged file.
+    """
     kinds = [Fault.registry.get(name, Fault) for name in scenario.faults.names()]
-    damages = any(issubclass(kind, Scar) for kind in kinds)
+    damages = {kind for kind in kinds if issubclass(kind, Scar)}
     restarts = any(kind.tagged() & {"crash", "restart"} for kind in kinds)
-    if damages and not restarts:
-        message = "Files are damaged, but no fault restarts a host, so no start reads a damaged file."
+    if not damages or restarts:
+        return
+    has_processes = any(name in scenario.hosts for name, _ in find_process_hosts(scenario))
+    if has_processes or not damages <= {BitRot, TruncatedFile}:
+        message = "Files are damaged, but no fault restarts a host, and Killpoint cannot see whether a host reads this damage."
+        yield Doubt("fault-ineffective", Severity.ADVICE, message, "Add `faults.kills()` if only a start reads the files.")
+    else:
+        message = "No host read a damaged file, and no fault restarts a host."
         yield Doubt("fault-ineffective", Severity.NOTE, message, "Add `faults.kills()`.")
 
 

@@ -45,7 +45,7 @@ class ExploreOptions:
         statistics: Leave Hypothesis's statistics in the notes.
         absolute: Name files by their absolute paths in commands.
         clusters: If a list, each new `Cluster` adds itself, so that the plugin can finish it.
-        strict: Fail on every doubt that is not waived.
+        strict: Fail on every doubt that is not waived, except advice.
         verbose: Report a failure in full.
     """
 

@@ -91,6 +91,7 @@ def _choose_exit_code(report: Report, *, strict: bool) -> int:
     if report.interrupted:
         return INTERRUPTED
     has_gaps = any(entry.is_gap() for entry in report.safeguards)
-    if strict and (has_gaps or report.doubts or not report.safeguards):
+    has_doubts = any(doubt.prevents_pass(strict=True) for doubt in report.doubts)
+    if strict and (has_gaps or has_doubts or not report.safeguards):
         return UNKNOWN
     return VALID

@@ -129,6 +129,8 @@ class Counts(msgspec.Struct):
     longest_history: int = 0
     """The most calls in one run."""
     single_faults: SingleFaultCounts = msgspec.field(default_factory=SingleFaultCounts)
+    damaged_reads: int = 0
+    """The reads of files that a fault had damaged."""
 
     def expect(
         self, *, faults: Iterable[str] = (), functions: Iterable[str] = (), hosts: Iterable[str] = (), aims: Iterable[str] = ()
@@ -163,6 +165,7 @@ class Counts(msgspec.Struct):
         self.messages += record.statistics.messages_sent
         self.dropped += record.statistics.messages_dropped
         self.busy += record.statistics.busy
+        self.damaged_reads += record.statistics.damaged_reads
         self.longest_outage = max(self.longest_outage, round(measure_longest_outage(record.strikes, record.ended), 3))
         self.longest_history = max(self.longest_history, sum(isinstance(event, Invoke) for event in record.history))
         if record.single_fault is not None:
@@ -283,7 +286,7 @@ class Counts(msgspec.Struct):
     def merge(self, other: Counts) -> None:
         """Add the counts of another tally.  `wall_seconds` is added too, so the caller must correct it for parallel workers."""
         self.scenario = self.scenario or other.scenario
-        for name in ("schedules", "virtual_seconds", "wall_seconds", "events", "messages", "dropped", "busy"):
+        for name in ("schedules", "virtual_seconds", "wall_seconds", "events", "messages", "dropped", "busy", "damaged_reads"):
             setattr(self, name, getattr(self, name) + getattr(other, name))
         for name in ("struck", "idle", "operations", "properties", "errors", "threaded_code", "call_errors"):
             mine: dict[str, dict[str, int]] = getattr(self, name)

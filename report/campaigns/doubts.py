@@ -35,6 +35,19 @@ FEW = 10
 _MANY_CALLS, _SEVERAL_RUNS = 30, 3
 """This many unsuccessful calls void a check even in fewer than `FEW` schedules, unless one or two long outages can explain them."""
 
+_MANY_ATTEMPTS, _MANY_INJECTIONS, _MANY_SCHEDULES = 5, 15, 100
+"""With this much evidence, chance does not explain an idle kind of fault.  A brief `loss` often misses two times out of three."""
+
+_DAMAGES = ("bit-rot", "truncated-file")
+
+_SUBJECTS = {
+    **dict.fromkeys(("slow-disk", "disk-full", "write-error", "misdirected-write", *_DAMAGES), ("disk",)),
+    **dict.fromkeys(("fsync-error", "lost-fsync"), ("disk:fsync", "disk:fsync_directory")),
+    **dict.fromkeys(("partition", "delay", "loss", "duplicate", "reorder", "throttle", "hold"), ("send",)),
+    "read-error": ("disk:read",),
+}
+"""The injection points without which a kind of fault can do nothing."""
+
 OF_ONE_RUN = frozenset({"refused-call", "server-unused", "host-unreached", "unwatched-python", "hidden-files"})
 """The codes that do not depend on how much was tried.  A script and a crash sweep report them too."""
 
@@ -99,30 +112,56 @@ def _list_run_doubts(counts: Counts) -> Iterator[Doubt]:
             yield msgspec.structs.replace(doubt, message=f"{doubt.message.removesuffix('.')} (in {share}).")
 
 
-def _list_given(counts: Counts) -> list[Doubt]:
+def _list_given(counts: Counts) -> Iterator[Doubt]:
+    """Yield the given doubts that the runs have not refuted."""
     has_own_faults = counts.has_chosen_nemeses and any(counts.struck.values())  # the user's nemesis needs no mix
-    if counts.mix or has_own_faults:
-        return [doubt for doubt in counts.given_doubts if doubt.code != "no-faults"]
-    return counts.given_doubts
+    for doubt in counts.given_doubts:
+        if doubt.code == "no-faults" and (counts.mix or has_own_faults):
+            continue
+        if doubt.code != "fault-ineffective":
+            yield doubt
+        elif not counts.damaged_reads:
+            damages = sum(sum(counts.struck.get(kind, {}).values()) for kind in _DAMAGES)
+            yield _allow_for_chance(doubt, counts, is_proven=damages >= _MANY_INJECTIONS or not counts.boundaries.get("disk:read"))
 
 
 def _check_faults(counts: Counts) -> Iterator[Doubt]:
     unasked = [] if counts.has_chosen_nemeses else counts.background_kinds
-    remedy = "Run more schedules, or remove it from `faults`."
     for kind in sorted(counts.struck.keys() - unasked):
         injected = sum(counts.struck[kind].values())
         idle = counts.idle.get(kind, {})
         tried = sum(idle.values()) - idle.get("run-ended", 0)
         if not injected and tried:
-            yield Doubt("fault-never-injected", Severity.WARNING, f"{kind} was never injected in {format_count(tried, 'attempt')}.", remedy)
+            problem = f"was never injected in {format_count(tried, 'attempt')}"
+            is_proven = tried - idle.get("never-reached", 0) >= _MANY_ATTEMPTS
+            yield _doubt_fault(counts, "fault-never-injected", kind, problem, is_proven=is_proven)
         elif _is_cut_short(counts):
             continue
         elif not injected:
-            yield Doubt("fault-never-injected", Severity.WARNING, f"{kind} was never injected: it was never tried.", remedy)
+            yield _doubt_fault(counts, "fault-never-injected", kind, "was never injected: it was never tried", is_proven=False)
         elif injected == counts.ineffective.get(kind):
-            message = f"{kind} was injected {format_count(injected, 'time')}, but never changed anything."
-            yield Doubt("fault-ineffective", Severity.WARNING, message, remedy)
+            problem = f"was injected {format_count(injected, 'time')}, but never changed anything"
+            yield _doubt_fault(counts, "fault-ineffective", kind, problem, is_proven=injected >= _MANY_INJECTIONS)
         yield from _check_budget(counts, kind, injected)
+
+
+def _doubt_fault(counts: Counts, code: str, kind: str, problem: str, *, is_proven: bool) -> Doubt:
+    doubt = Doubt(code, Severity.WARNING, f"{kind} {problem}.", "Run more schedules, or remove it from `faults`.")
+    return _allow_for_chance(doubt, counts, is_proven=is_proven or _lacks_subject(counts, kind))
+
+
+def _lacks_subject(counts: Counts, kind: str) -> bool:
+    """Return True if no run had an event that a kind of fault could affect."""
+    if kind not in _SUBJECTS or counts.servers:  # the disk operations of a real server are not counted
+        return False
+    return not any(counts.boundaries.get(event) for event in _SUBJECTS[kind])
+
+
+def _allow_for_chance(doubt: Doubt, counts: Counts, *, is_proven: bool) -> Doubt:
+    """Reduce a doubt to advice in a short search that begins with single faults, which try each kind only about once."""
+    if is_proven or not counts.single_faults or counts.schedules >= _MANY_SCHEDULES:
+        return doubt
+    return msgspec.structs.replace(doubt, severity=Severity.ADVICE)
 
 
 def _check_budget(counts: Counts, kind: str, injected: int) -> Iterator[Doubt]:
@@ -176,7 +215,8 @@ def _check_hosts(counts: Counts) -> Iterator[Doubt]:
             message = f"{host} was not running at the end of {_describe_share(runs, counts)}: its program had returned."
             if host in counts.last_output:
                 message += f"  Its last output: {clean(counts.last_output[host], 200)}"
-            yield Doubt("host-exited", Severity.WARNING, message, "Let it keep serving, or name it in `versions` if it is a job.")
+            remedy = "Let it keep serving.  If it is a job, name it in `versions`, with a program that returns too."
+            yield Doubt("host-exited", Severity.WARNING, message, remedy)
     for place, runs in sorted(counts.escapes.items()):
         message = f"Hosts reached the real world in {_describe_share(runs, counts)}: {place}."
         yield Doubt("escape", Severity.WARNING, message, "Replace the call, or runs may not replay.")

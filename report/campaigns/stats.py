@@ -17,7 +17,7 @@ class Tally(Counts):
     """The counts of a search, with its doubts and its verdict.
 
     Attributes:
-        is_strict: Whether every doubt makes the search unknown.
+        is_strict: Whether every doubt except advice makes the search unknown.
     """
 
     is_strict: bool = False
@@ -39,7 +39,7 @@ class Tally(Counts):
 
     @property
     def warnings(self) -> list[str]:
-        """The text of each doubt that is more than a note."""
+        """The text of each doubt that is not a note."""
         return [doubt.text for doubt in self.doubts if doubt.severity is not Severity.NOTE]
 
     @property

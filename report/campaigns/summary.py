@@ -34,7 +34,7 @@ _MEANINGS = {
 """Explanations of columns.  Each is printed below its table if the column has a nonzero count."""
 FEWER = "fewer verdicts than runs: liveness is checked only if the faults left a quorum and no other property failed"
 _STYLES = {Status.VALID: "bold green", Status.INVALID: "bold red", Status.UNKNOWN: "bold yellow"}
-_DOUBT_STYLES = {Severity.UNKNOWN: "bold yellow", Severity.WARNING: "yellow", Severity.NOTE: "dim"}
+_DOUBT_STYLES = {Severity.UNKNOWN: "bold yellow", Severity.WARNING: "yellow", Severity.NOTE: "dim", Severity.ADVICE: "dim"}
 
 
 def short_summary(tally: Tally, *, resume: str = "", fixed: int = 0) -> RenderableType:

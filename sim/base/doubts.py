@@ -50,6 +50,8 @@ class Severity(StrEnum):
     """The doubt weakens a check.  Only a strict search fails."""
     NOTE = "note"
     """The doubt names a limit that the user has chosen or cannot change.  Only a strict search fails."""
+    ADVICE = "advice"
+    """The evidence is too weak to blame the test.  Even a strict search passes."""
 
     @property
     def rank(self) -> int:
@@ -80,6 +82,8 @@ class Doubt(msgspec.Struct, frozen=True):
 
     def prevents_pass(self, *, strict: bool) -> bool:
         """Return True if a search with this doubt must not pass."""
+        if self.severity is Severity.ADVICE:
+            return False
         return strict or self.severity is Severity.UNKNOWN
 
     def __str__(self) -> str:

@@ -10,6 +10,7 @@ from __future__ import annotations
 import errno
 import os
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import NoReturn, cast
 
 from ..fs.filesystem import FileSystem
@@ -42,6 +43,8 @@ class DiskImage(FileSystem):
             return None
 
     def _directory(self, path: str, *, make: bool = False) -> Directory | None:
+        if ".." in path:
+            path = self._skip_missing(path)
         if not path:
             return self.root
         folder, name = _split(path)
@@ -58,6 +61,22 @@ class DiskImage(FileSystem):
         node.permanent = node.permanent or make
         return node
 
+    def _skip_missing(self, path: str) -> str:
+        """Remove each missing directory that a path leaves again with `..`.  A program cannot make an empty directory."""
+        kept: list[str] = []
+        for name in path.split("/"):
+            if name == ".." and kept and self._is_missing("/".join(kept)):
+                kept.pop()
+            elif name not in ("", "."):
+                kept.append(name)
+        return "/".join(kept)
+
+    def _is_missing(self, path: str) -> bool:
+        try:
+            return locate(self.root, self.root, path, follow=True).node is None
+        except OSError as error:
+            return error.errno == errno.ENOENT
+
     def _find_parent(self, path: str) -> Directory | None:
         """Resolve a path that ends in `..`.  The directories before that must exist."""
         try:
@@ -68,7 +87,7 @@ class DiskImage(FileSystem):
     def refuse(self, path: str) -> NoReturn:
         """Raise the error of Linux for a path that is missing, or has a file in place of a directory or the reverse."""
         try:
-            node = locate(self.root, self.root, path or ".", follow=True).node
+            node = locate(self.root, self.root, self._skip_missing(path) or ".", follow=True).node
         except OSError as error:
             fail(error.errno or errno.ENOENT, path)
         if isinstance(node, Inode):
@@ -114,10 +133,11 @@ class DiskImage(FileSystem):
         directory = self._directory(path)
         return directory is not None and directory.in_use
 
-    def can_sync(self, path: str) -> bool:
-        """Return True for a directory that a program has made, or that every machine has."""
-        directory = self._directory(path)
-        return directory is not None and (directory.system or directory.in_use)
+    def refuse_file(self, path: str) -> None:
+        """Raise `NotADirectoryError` if the path of a directory has a file in it.  A missing directory counts as an empty one."""
+        if self._directory(path) is None:
+            with suppress(FileNotFoundError):
+                self.refuse(path)
 
     def files(self) -> dict[str, int]:
         """Return the size in bytes of every file, sorted by path."""
@@ -280,6 +300,7 @@ class DiskImage(FileSystem):
         return path, size - size // 2
 
     def _damaged(self, inode: Inode) -> None:
+        inode.damaged = True
         self.version += 1
         self._refresh(inode, 0, CAPACITY)
 

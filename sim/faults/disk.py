@@ -105,6 +105,8 @@ class Scar(Fault, frozen=True):
         if damaged is None:
             return FaultOutcome("nothing")
         machine.lost_durable_data = True
+        if isinstance(machine.disk, DiskImage) and any(mapping.inode.damaged for mapping in machine.disk.mappings):
+            machine.affected["damaged-read"] += 1  # a read through a map makes no call
         return FaultOutcome("struck", (machine.name,), damaged)
 
     def _damage(self, disk: DiskImage, spared: Collection[str]) -> str | None:

@@ -74,6 +74,8 @@ class Inode(Node):
 
     emptied = False
     """Whether the file was truncated to nothing since it was last closed."""
+    damaged = False
+    """Whether a fault has damaged the file."""
 
     def __init__(self, number: int, mode: int = 0o644, now: float = EPOCH) -> None:
         super().__init__(number, mode, now)

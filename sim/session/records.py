@@ -97,6 +97,7 @@ class RecordBuilder:
             unreadable=self._recovery.unread.problem,
             unreached=tuple(network.localhost.list_unreached()),
             reached=network.localhost.list_reached(),
+            damaged_reads=sum(machine.affected["damaged-read"] for machine in world.machines.values()),
         )
 
 

@@ -64,6 +64,7 @@ def map_file(
     if not file.readable or (shared and writable and not file.writable):
         fail(errno.EACCES)
     file.files.at_once("read", file.path, offset=offset)
+    file.files.disk._note_read(file.node)
     return HostMap(file, file.node, length or file.size - offset, offset, shared=shared, writable=writable)
 
 

@@ -67,6 +67,7 @@ class OpenFile:
             fail(errno.EBADF)
         if isinstance(node, Inode):
             self.files.disk.at_once("read", self.path, b"", offset)
+            self.files.disk._note_read(node)
             return bytes(node.data[offset : offset + size])
         if isinstance(node, GeneratedFile):
             return node.content[offset : offset + size]
