@@ -18,7 +18,7 @@ from weakref import WeakKeyDictionary
 from ...sim.base.frames import is_installed, is_program
 from ...sim.scenario import Scenario
 
-__all__ = ["declared_conditions"]
+__all__ = ["declared_conditions", "is_mentioned"]
 
 _found: WeakKeyDictionary[type[Scenario], tuple[str, ...]] = WeakKeyDictionary()
 
@@ -28,18 +28,32 @@ def declared_conditions(scenario: type[Scenario]) -> tuple[str, ...]:
     if scenario not in _found:
         pending: list[object] = [program for _, program in scenario._kp_list_programs()]
         pending += [member for _, member in _list_members(scenario) if inspect.isfunction(member)]
-        package = scenario.__module__.partition(".")[0]
-        seen: dict[int, object] = {}
-        names: set[str] = set()
-        while pending:
-            thing = pending.pop()
-            if id(thing) not in seen:
-                seen[id(thing)] = thing
-                if isinstance(thing, FunctionType) and _is_users(thing, package):
-                    names.update(_find_literals(thing.__code__))
-                pending += _find_references(thing, package)
+        names = {name for code in _reach_code(scenario, pending) for name in _find_literals(code)}
         _found[scenario] = tuple(sorted(names))
     return _found[scenario]
+
+
+def is_mentioned(scenario: type[Scenario], name: str) -> bool:
+    """Return True if the code of a scenario's programs has `name` as a string or as the keyword of an argument."""
+    for function in _reach_code(scenario, [program for _, program in scenario._list_programs()]):
+        constants = [constant for code in _with_nested(function) for constant in code.co_consts]
+        keywords = [keyword for constant in constants if isinstance(constant, tuple) for keyword in constant]
+        if name in constants or name in keywords:
+            return True
+    return False
+
+
+def _reach_code(scenario: type[Scenario], pending: list[object]) -> Iterator[CodeType]:
+    """Yield the code of the user's functions that the `pending` objects may call."""
+    package = scenario.__module__.partition(".")[0]
+    seen: dict[int, object] = {}
+    while pending:
+        thing = pending.pop()
+        if id(thing) not in seen:
+            seen[id(thing)] = thing
+            if isinstance(thing, FunctionType) and _is_users(thing, package):
+                yield thing.__code__
+            pending += _find_references(thing, package)
 
 
 def _is_users(thing: object, package: str) -> bool:

@@ -96,7 +96,7 @@ def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) 
         AuthorError: a property, fault or nemesis raised an exception.  The message names the schedule.
     """
     config.options.notes["seed"] = str(config.seed)
-    progress = Progress(config, kind.expected())
+    progress = Progress(config, kind.expected(), kind.scenario)
     tally = progress.tally
     tally.is_strict = config.options.strict
     tally.given_doubts += regressions.doubts

@@ -18,6 +18,7 @@ from ..report.formatting import format_count
 from ..report.handled import describe_errors
 from ..sim.base.doubts import Doubt, Severity
 from ..sim.record import Record
+from ..sim.scenario import Scenario
 from .config import Config
 from .doubts import note_doubts
 from .hypothesis_adapter import Statistics
@@ -36,7 +37,8 @@ def events_of(record: Record) -> Iterator[str]:
 class Progress:
     """The runs of one test so far.  `tally` starts with the faults, operations and conditions that the scenario declares."""
 
-    def __init__(self, config: Config, tally: Tally) -> None:
+    def __init__(self, config: Config, tally: Tally, scenario: type[Scenario]) -> None:
+        self._scenario = scenario
         self.config = config
         self.tally = tally
         self.statistics = Statistics()
@@ -117,7 +119,7 @@ class Progress:
             if not runs:
                 remedy = "Check its precondition and its bundles."
                 tally.given_doubts.append(Doubt("rule-never-ran", Severity.WARNING, f"{name}() never ran.", remedy))
-        tally.given_doubts += check_sought_names(self.sought, tally.observed)
+        tally.given_doubts += check_sought_names(self.sought, tally.observed, self._scenario)
         if self._is_out_of_time():
             message = f"Only {tally.schedules:,} of the usual {config.least:,} schedules ran within the time limit of {config.limit:g} s."
             remedy = "Set examples= or --killpoint-examples to run more."

@@ -44,7 +44,7 @@ def report_script_doubts(record: Record, scenario: type[Scenario], options: Expl
     tally = _count(record, scenario)
     doubts = _select(tally)
     if "name-never-reported" not in tally.waive:
-        doubts += check_sought_names(sought, tally.observed)
+        doubts += check_sought_names(sought, tally.observed, scenario)
     if failing := list_failing(doubts, options):
         raise make_doubt_error(failing)
     if options.clusters is None:
