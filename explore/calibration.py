@@ -28,14 +28,14 @@ from msgspec import UNSET
 
 from ..properties.history import Observe
 from ..sim.base.thread_observer import ThreadObserver, observe_threads
-from ..sim.faults import Kill
+from ..sim.faults import Kill, RollingRestart
 from ..sim.noise import LATENCY
 from ..sim.processes import find_process_hosts
 from ..sim.record import FailoverTime, Record
 from ..sim.recording.trace import TraceEvent
 from ..sim.scenario import Scenario
 from ..sim.schedule import UNLIMITED, Call, Inject, Place, Schedule
-from ..sim.session import Session, run
+from ..sim.session import Session, await_release, run
 from ..sim.trials.measurements import MeasurementCache
 from ..sim.workload.duration import await_programs, find_returned, is_server
 from .inspection.cost import is_expensive, is_protocol
@@ -65,6 +65,9 @@ __all__ = [
 
 _JOB_SECONDS, _JOB_WORK = 60.0, 15_000
 """The virtual seconds and the work within which the first run of a job must return."""
+
+_RELEASE_SECONDS = 600.0
+"""The least virtual seconds that a job gets in a trial, so that a short `recovery_time` does not turn a slow job into a service."""
 
 RUNS = 6
 """The number of calibration runs, and of the opening schedules of each seed."""
@@ -217,7 +220,7 @@ class Calibration:
 
     @cached_property
     def jobs(self) -> tuple[str, ...] | None:
-        """The value of `Schedule.jobs`.  Cost: one run, if the scenario has versions."""
+        """The value of `Schedule.jobs`.  Cost: one run for each version."""
         scenario = self.scenario
         if not scenario.versions:
             return None
@@ -378,12 +381,25 @@ def measure_programs(scenario: type[Scenario]) -> ProgramMeasurement:
 
 
 def _measure_jobs(scenario: type[Scenario]) -> tuple[str, ...]:
-    """Return the hosts that a version names, and whose programs return without calls or faults."""
-    with closing(Session(scenario, judge=False, reload=find_reloaded(scenario))) as session:
-        world = session.world
-        last_work = world.event_log.work + _JOB_WORK
-        world.run_until(lambda: world.event_log.work >= last_work, within=_JOB_SECONDS)
-        return tuple(sorted({job for version in scenario.versions for job in world.membership.find_jobs(version)}))
+    """Return the hosts that a version names, and whose programs return without calls or faults.  Leave out new services."""
+    jobs: set[str] = set()
+    services: set[str] = set()
+    for version in scenario.versions:
+        with closing(Session(scenario, budget=UNLIMITED, judge=False, reload=find_reloaded(scenario))) as session:
+            _try_release(session, version)
+            jobs |= session.world.membership.jobs
+            services |= session.world.membership.new_services
+    return tuple(sorted(jobs - services))
+
+
+def _try_release(session: Session, version: str) -> None:
+    """Let the first programs return, and deploy a version if it replaces one that did."""
+    world = session.world
+    last_work = world.event_log.work + _JOB_WORK
+    world.run_until(lambda: world.event_log.work >= last_work, within=_JOB_SECONDS)
+    if world.membership.find_jobs(version):
+        session.apply(Inject(world.now, RollingRestart(version=version)))
+        await_release(world, max(session.scenario._declared_deadline() or 0.0, _RELEASE_SECONDS))
 
 
 def log_uniform(random: Random, least: float, most: float) -> float:

@@ -336,6 +336,9 @@ class Cluster:
         Raises:
             ClusterError: the named host is not down.
         """
+        world = self._kp_session.world
+        if host is not None and world.membership.is_started_by_release(host):
+            return
         for name in self.down if host is None else (host,):
             self._kp_require(Restart(target=name))
 

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from .opcodes import ENDS, JUMPS, can_switch_after, line_of, name_of
 
-__all__ = ["Instruction", "describe_code", "find_start", "is_return", "is_unwinding", "is_yield", "list_code_parts"]
+__all__ = ["Instruction", "can_return", "describe_code", "find_start", "is_return", "is_unwinding", "is_yield", "list_code_parts"]
 
 _SILENT = frozenset(
     {"RESUME", "SEND", "END_SEND", "YIELD_VALUE", "JUMP_BACKWARD_NO_INTERRUPT", "CLEANUP_THROW", "RETURN_GENERATOR", "POP_TOP", "NOP"}
@@ -73,6 +73,11 @@ def describe_code(code: CodeType) -> dict[int, Instruction]:
 def find_start(code: CodeType) -> int:
     """Return the offset at which a call starts.  A generator or coroutine resumes at a later one."""
     return 2 * code.co_code[::2].find(dis.opmap["RESUME"])
+
+
+def can_return(code: CodeType) -> bool:
+    """Return False if only an exception can end the code, as in an endless loop."""
+    return any(is_return(code, instruction.offset) for instruction in dis.get_instructions(code))
 
 
 def is_return(code: CodeType, offset: int) -> bool:

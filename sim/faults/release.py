@@ -42,12 +42,18 @@ def run_job(world: World, machine: Machine, version: str, cause: int | None) -> 
 
 
 def _await_success(world: World, machine: Machine) -> Iterator[float]:
-    """Wait until a job returns.  After any other end, its fault, its restart policy or the recovery phase starts it again."""
+    """Wait until a job returns, or turns out to be a new service.
+
+    After any other end, its fault, its restart policy or the recovery phase starts it again.
+    """
+    roster = world.membership
     examined = 0
-    while machine.role != REMOVED:
+    while machine.role != REMOVED and machine.name in roster.jobs:
+        if roster.is_endless_server(machine) and roster.accept_service(machine):
+            return
         has_ended = not machine.alive and not machine.coming_up
         if has_ended and machine.incarnation != examined:  # the test below reads the whole history
             examined = machine.incarnation
-            if machine.name in world.membership.list_returned():
+            if machine.name in roster.list_returned():
                 return
         yield POLL_SECONDS

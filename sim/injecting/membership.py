@@ -6,7 +6,8 @@ budget.  A removed host never restarts and counts as impaired for the rest of th
 A program learns its peers when it starts, as if from a configuration file.  Running programs keep their old list.  A scenario that must
 announce a change through its own protocol does so in `Scenario.added` and `Scenario.removed`.
 
-A **job** is a host that a version names and whose program returns, such as a migration.  It is not part of any quorum.
+A **job** is a host that a version names and whose program returns, such as a migration.  It is not part of any quorum.  A **new service**
+looks like a job at first, because its program in `hosts` is a placeholder that returns.  But the version's program keeps serving.
 """
 
 from __future__ import annotations
@@ -64,6 +65,10 @@ class Roster(Generic[_Machine]):
         self.jobs: frozenset[str] = frozenset()
         self.deploying = ""
         """The host whose turn it is in a release with jobs, or "" if no such release is under way."""
+        self.new_services: set[str] = set()
+        """The hosts that counted as jobs until their new programs kept serving."""
+        self.is_endless_server: Callable[[_Machine], bool] = lambda _machine: False
+        """Whether a machine serves with a program that cannot return.  A real run cannot tell."""
         self._learns_jobs = False
         self._list_returned: Callable[[Any], Collection[str]] = lambda _world: ()
 
@@ -83,8 +88,21 @@ class Roster(Generic[_Machine]):
             return frozenset()
         named = frozenset(self.owner.scenario.versions[version])
         if self._learns_jobs:
-            self.jobs |= named.intersection(self.list_returned())
+            self.jobs |= named.intersection(self.list_returned()) - self.new_services
         return self.jobs & named
+
+    def is_started_by_release(self, name: str) -> bool:
+        """Return True if a release has started a host whose program had returned, so that a script's restart has nothing left to do."""
+        is_awaited = name == self.deploying and name in self.jobs
+        return (is_awaited or name in self.new_services) and self.owner.machines[name].alive
+
+    def accept_service(self, machine: _Machine) -> bool:
+        """Count a job as a new service from now on, and return True.  A job that the schedule lists stays a job."""
+        if not self._learns_jobs or machine.name not in self.jobs:
+            return False
+        self.jobs -= {machine.name}
+        self.new_services.add(machine.name)
+        return True
 
     @property
     def services(self) -> tuple[str, ...]:

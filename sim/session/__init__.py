@@ -1,6 +1,7 @@
 """Execute a schedule.  `session.py` has the `Session`, and explains how the other modules serve it."""
 
 from .ending import LINGER, choose_properties
+from .releases import await_release
 from .session import Session, run, run_with
 
-__all__ = ["LINGER", "Session", "choose_properties", "run", "run_with"]
+__all__ = ["LINGER", "Session", "await_release", "choose_properties", "run", "run_with"]

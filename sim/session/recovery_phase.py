@@ -32,6 +32,7 @@ from ..workload.duration import check_returns, describe_stalled_release, find_fi
 from .ending import has_survived, list_failovers, revive_hosts, take_steps
 from .injection import has_active_faults
 from .injector import Injector
+from .releases import await_release
 
 __all__ = ["RecoveryPhase"]
 
@@ -140,7 +141,8 @@ class RecoveryPhase:
         """Let a release with jobs finish.  Hurrying it would start new code before its migration."""
         world = self._world
         seconds = self._find_deadline()
-        if not world.run_until(lambda: not world.membership.deploying, within=seconds):
+        is_disturbed = sum(strike.struck for strike in self._injector.strikes) > 1
+        if not await_release(world, seconds, is_disturbed=is_disturbed):
             self.unfinished = describe_stalled_release(world.membership.deploying, seconds)
         world.end_faults()  # its rollback
 

@@ -23,6 +23,7 @@ from ..workload.clients import Clients
 from ..workload.duration import list_clients, list_returned
 from ..workload.set_ups import bind_set_ups, find_start_time
 from ..world import World
+from .releases import is_endless_server
 
 __all__ = ["build_config", "build_world", "complete_header", "find_changed_settings", "resolve_scenario"]
 
@@ -98,5 +99,6 @@ def build_world(scenario: Scenario, header: Schedule, clients: Clients, config: 
         config=config,
     )
     world.membership.expect_jobs(header.jobs, list_returned)
+    world.membership.is_endless_server = is_endless_server
     clients.attach(world)
     return world

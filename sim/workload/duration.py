@@ -17,6 +17,7 @@ from .stuck import CycleWatch, report_stuck
 
 __all__ = [
     "await_programs",
+    "awaits_requests",
     "check_returns",
     "describe_stalled_release",
     "describe_unfinished",
@@ -147,9 +148,11 @@ def _is_isolated(world: World, machine: Machine) -> bool:
 
 
 def _accepts_input(machine: Machine) -> bool:
-    """Return True if a program waits for a message, has an open port, or handles a signal."""
+    return awaits_requests(machine) or has_signal_handlers(machine)
+
+
+def awaits_requests(machine: Machine) -> bool:
+    """Return True if a program waits for a message, or has an open port."""
     if machine.handle is not None and machine.handle._receivers:
         return True
-    if machine.stack is not None and (machine.stack.listeners or machine.stack.datagrams):
-        return True
-    return has_signal_handlers(machine)
+    return machine.stack is not None and bool(machine.stack.listeners or machine.stack.datagrams)

@@ -1,0 +1,55 @@
+"""Wait for a release, and distinguish its jobs from its new services.
+
+Both have a program in `hosts` that returns.  A search classifies them once, in a deployment without other faults, and lists the jobs in each
+schedule.  So a job that hangs because of a fault stays a job.  A script classifies them as it runs, because a trial would repeat the side
+effects of its programs.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from inspect import isfunction, ismethod
+
+from ..base.doubts import Doubt, Severity
+from ..cpython.bytecode import can_return
+from ..machine import Machine
+from ..workload.duration import awaits_requests
+from ..world import World
+
+__all__ = ["await_release", "is_endless_server"]
+
+
+def is_endless_server(machine: Machine) -> bool:
+    """Return True if a host waits for requests in a function that cannot return."""
+    if not machine.alive or not awaits_requests(machine):
+        return False
+    program = machine.program
+    while isinstance(program, partial):
+        program = program.func
+    return (isfunction(program) or ismethod(program)) and not can_return(program.__code__)
+
+
+def await_release(world: World, seconds: float, *, is_disturbed: bool = False) -> bool:
+    """Wait for the end of a release, and return False if it stalls.  Each new service may take another `seconds`.
+
+    `is_disturbed` means that other faults were injected, which may have kept a job from returning.
+    """
+    roster = world.membership
+    while not world.run_until(lambda: not roster.deploying, within=seconds):
+        machine = world.machines[roster.deploying]
+        if world.stopped or not _keeps_serving(world, machine, seconds / 2):
+            return False
+        if not roster.accept_service(machine):
+            return False
+        severity = Severity.ADVICE if awaits_requests(machine) and not is_disturbed else Severity.WARNING
+        message = f"The first program of {machine.name} returned, but its new one kept working, so it was taken for a new service."
+        remedy = "If it is a job, let it return.  If it is a service, keep its placeholder running."
+        world.event_log.add_doubt(Doubt("host-exited", severity, message, remedy))
+    return True
+
+
+def _keeps_serving(world: World, machine: Machine, seconds: float) -> bool:
+    """Return True if a program has run for `seconds`, and waits for requests or has sent one in that time, as a worker does."""
+    if not machine.alive or machine.clock.timestamp() - machine.began < seconds:
+        return False
+    return awaits_requests(machine) or world.now - machine.asked_at < seconds
