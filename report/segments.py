@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
+from ..properties._secrets.masking import mask_fragment
 from ..properties.history import Value
 from ..sim.recording.trace import TRACED_BYTES, ServerSegment, TlsControl, TracedSegment, TraceEvent
 from .payloads import Payload, read_payload
@@ -43,7 +44,7 @@ def label_segment(segment: TracedSegment) -> SegmentLabel:
     route = f"ports {segment.source} > {segment.target}"
     if segment.size:
         route += f", {segment.size} byte{'' if segment.size == 1 else 's'}"
-    return SegmentLabel(_read(segment, segment.data).text, route)
+    return SegmentLabel(mask_fragment(_read(segment, segment.data).text), route)
 
 
 def _read(segment: TracedSegment, data: bytes) -> Payload:

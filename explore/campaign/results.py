@@ -24,7 +24,7 @@ import msgspec
 from ...report.campaigns.campaign import CampaignReport, FailureGroup
 from ...report.campaigns.stats import Tally
 from ...report.json_text import encode_json
-from ..support.sources import LocalSources, ModuleSource, edited_since
+from ..support.sources import LocalSources, ModuleSource, edited_since, export_sources, import_sources
 from .batch import Batch, Campaign, CampaignFailure
 
 __all__ = ["Results", "ResultsError"]
@@ -155,8 +155,10 @@ class Results:
             what = changed[0] if changed else self.scenario
             raise ResultsError(f"{self.path} has results of other code, since {what} changed during the campaign: name another file")
         self._db.execute(SOURCES)
-        rows = [(name, source.path, source.digest) for name, source in batch.sources.items() if name not in known]
-        self._db.executemany("INSERT INTO sources VALUES (?, ?, ?)", rows)
+        if batch.sources.keys() <= known.keys():
+            return
+        rows = [(name, source.path, source.digest) for name, source in export_sources(batch.sources | known).items()]
+        self._db.executemany("INSERT OR REPLACE INTO sources VALUES (?, ?, ?)", rows)
 
     # -- reading ----------------------------------------------------------------------------------
 
@@ -164,7 +166,8 @@ class Results:
         """Return the code that produced the results, by module name.  It is empty if the file does not record it."""
         if not self._db.execute("SELECT 1 FROM sqlite_master WHERE name = 'sources'").fetchone():
             return {}
-        return {name: ModuleSource(path, digest) for name, path, digest in self._db.execute("SELECT module, path, digest FROM sources")}
+        rows = self._db.execute("SELECT module, path, digest FROM sources")
+        return import_sources({name: ModuleSource(path, digest) for name, path, digest in rows})
 
     def missing(self, seed: int, first: int, examples: int, size: int) -> Iterator[tuple[int, int]]:
         """Yield the schedules from `first` to `examples - 1` that have not run yet, as half-open ranges of at most `size` schedules."""

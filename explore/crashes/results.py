@@ -16,7 +16,7 @@ from ...report.campaigns.crashes import Row
 from ...sim.base.doubts import Doubt
 from ..crash_points.points import KILL, KINDS, Crash, CrashOutcome
 from ..support.reasons import reason_pattern
-from ..support.sources import LocalSources, ModuleSource
+from ..support.sources import LocalSources, ModuleSource, export_sources, import_sources
 from .sweep import BoundaryCount
 
 __all__ = ["DETAILED", "FORMAT", "SweepState", "SweepStateError", "SweepTally", "SweepViolation", "load_sweep_state", "save_sweep_state"]
@@ -148,6 +148,7 @@ def save_sweep_state(path: Path, asked: dict[str, str | int | bool | None], tall
         OSError: The file cannot be written.
     """
     path.parent.mkdir(parents=True, exist_ok=True)
+    tally = msgspec.structs.replace(tally, sources=export_sources(tally.sources))
     write_atomically(path, [msgspec.json.encode(SweepState(FORMAT, asked, tally)) + b"\n"])
 
 
@@ -178,6 +179,7 @@ def load_sweep_state(path: Path, asked: dict[str, str | int | bool | None]) -> S
                 "the scenario's code has changed since" if name == "code" else f"{name} was {found.asked.get(name)!r} then, not {value!r}"
             )
             raise SweepStateError(f"{path} belongs to another sweep: {what}.  Leave out --resume to start over")
+    found.tally.sources = import_sources(found.tally.sources)
     changed = LocalSources().first_difference(found.tally.sources)
     if changed is not None:
         raise SweepStateError(f"{path} belongs to another sweep: {changed} has changed since.  Leave out --resume to start over")

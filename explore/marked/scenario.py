@@ -6,6 +6,7 @@ import logging
 import os
 import time
 from collections.abc import Iterator, Mapping
+from collections.abc import Set as AbstractSet
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import partial
 from hashlib import sha256
@@ -63,12 +64,6 @@ class MarkedTest(Scenario):
         return ()
 
     @classmethod
-    def code_digest(cls) -> str:
-        """Return a digest of the test's file, and of the schemas and apps of its servers."""
-        sources = {path for program in cls.outsiders.values() for path in getattr(program, "source_files", tuple)()}
-        return sha256(b"".join(path.read_bytes() for path in (cls.file, *sorted(sources)))).hexdigest()[:16]
-
-    @classmethod
     def _private_hooks(cls) -> _MarkedHooks:
         return _MarkedHooks(cls)
 
@@ -87,6 +82,11 @@ class _MarkedHooks(ScenarioHooks[MarkedTest]):
 
     def definition(self) -> tuple[str, str]:
         return str(self.scenario.file), self.scenario.reference.partition("::")[2]
+
+    def digest_code(self, omitted: AbstractSet[Path]) -> str:
+        """Return a digest of the test's file, and of the schemas and apps of its servers."""
+        sources = {path for program in self.scenario.outsiders.values() for path in getattr(program, "source_files", tuple)()}
+        return sha256(b"".join(path.read_bytes() for path in (self.scenario.file, *sorted(sources - omitted)))).hexdigest()[:16]
 
     def own_reference(self) -> str:
         return self.scenario.reference

@@ -14,7 +14,7 @@ from ...report.json_text import encode_json
 from ...report.safeguards import Report, Result
 from ..campaign.batch import Batch
 from ..campaign.results import ResultsError
-from ..support.sources import LocalSources, ModuleSource
+from ..support.sources import LocalSources, ModuleSource, export_sources, import_sources
 from .jobs import Run
 
 __all__ = ["Progress"]
@@ -79,6 +79,7 @@ class Progress(msgspec.Struct):
             return self
         if stored.code != self.code:
             raise ResultsError(f"{path} has results of other code, since the program or Killpoint has changed: name another file")
+        stored.sources = import_sources(stored.sources)
         if (changed := LocalSources().first_difference(stored.sources)) is not None:
             raise ResultsError(f"{path} has results of other code, since {clean(changed, 300)} has changed: name another file")
         if stored.options != self.options:
@@ -96,7 +97,7 @@ class Progress(msgspec.Struct):
             ResultsError: The file cannot be written.
         """
         try:
-            write_atomically(path, [encode_json(self)])
+            write_atomically(path, [encode_json(msgspec.structs.replace(self, sources=export_sources(self.sources)))])
         except OSError as error:
             raise ResultsError(f"{path} cannot be written: {error.strerror}; fix that and repeat the command") from None
 

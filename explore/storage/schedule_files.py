@@ -10,14 +10,14 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import Self
 
-from ...properties._secrets.masking import mask
 from ...properties._support.atomic_write import write_atomically
-from ...report.json_text import escape_surrogates
+from ...report.run_secrets import note_run_secrets
 from ...sim import codec
 from ...sim.processes import find_process_hosts
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ..support.import_path import note_import_path
+from .shared_text import shorten_reason, shorten_reference
 from .stale import strike_notes
 from .unchanged import note_inputs
 
@@ -113,18 +113,21 @@ def next_step(filed: codec.Filed, record: Record) -> int:
     return int(noted) if same and noted.isascii() and noted.isdigit() and len(noted) < 10 else 0
 
 
-def encode_run(record: Record, scenario: type[Scenario], notes: Mapping[str, str] = MappingProxyType({})) -> str:
-    """Return the content of a run's schedule file: the schedule, any failure, the injected faults, and the digest of the code."""
-    verdict = record.failure
-    failure = None if verdict is None else codec.Failure(*verdict.signature, escape_surrogates(mask(verdict.reason)), record.digest)
+def encode_run(record: Record, scenario: type[Scenario], notes: Mapping[str, str] = MappingProxyType({}), path: Path | None = None) -> str:
+    """Return the content of a run's schedule file at `path`: the schedule, any failure, the injected faults, and the digest of the code."""
+    failure = None
+    if record.failure is not None:
+        note_run_secrets(record)
+        failure = codec.Failure(*record.failure.signature, shorten_reason(record.failure.reason), record.digest)
+    schedule = record.schedule.replace(scenario=shorten_reference(record.schedule.scenario, path))
     code = scenario.mutant(record.schedule.mutant).code_digest()
-    return codec.encode(record.schedule, failure=failure, code=code, notes={**strike_notes(record), **note_import_path(), **notes})
+    return codec.encode(schedule, failure=failure, code=code, notes={**strike_notes(record), **note_import_path(), **notes})
 
 
 def write_failure(path: Path, record: Record, scenario: type[Scenario], notes: Mapping[str, str] = MappingProxyType({})) -> None:
     """Write a schedule file, and sync its folder so that the file survives a power loss."""
     assert record.failure is not None, "only a failing run is worth keeping"
-    write_atomically(path, [encode_run(record, scenario, {**notes, **note_inputs(record, scenario)}).encode()])
+    write_atomically(path, [encode_run(record, scenario, {**notes, **note_inputs(record, scenario)}, path).encode()])
     with suppress(OSError):  # some file systems cannot sync folders
         folder = os.open(path.parent, os.O_RDONLY)
         try:

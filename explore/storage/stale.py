@@ -17,7 +17,7 @@ from ...sim.scenario import Scenario
 from ...sim.schedule import Inject, MessageNoise, TcpNoise
 from ...sim.session import run
 
-__all__ = ["describe_moves", "list_server_changes", "stale_warning", "strike_notes", "variant_warning"]
+__all__ = ["describe_moves", "has_code_changed", "list_server_changes", "stale_warning", "strike_notes", "variant_warning"]
 
 STRUCK = "actions that struck"
 """The note in `made_by` that lists the positions of the injected faults, separated by spaces."""
@@ -56,6 +56,13 @@ def describe_moves(filed: Filed, record: Record) -> str:
 
 def _describe_place(record: Record, position: int) -> str:
     return " and ".join(f"{host} at injection point {hits}" for host, hits in record.hits_before[position].items())
+
+
+def has_code_changed(filed: Filed, scenario: type[Scenario]) -> bool:
+    """Return True if the file has the digest of other code.  Up to release 0.7.0, that digest also covered the env files."""
+    if filed.code in ("", scenario.code_digest()):
+        return False
+    return filed.code != scenario._private_hooks().digest_code(frozenset())
 
 
 def list_server_changes(filed: Filed, record: Record) -> list[str]:
@@ -164,8 +171,7 @@ def _overrides_apply(record: Record, scenario: type[Scenario]) -> bool:
 def _describe_cause(filed: Filed, scenario: type[Scenario]) -> str:
     """Say whether the scenario or Killpoint changed since the file was saved."""
     now, then = codec.versions(), {name: clean(text, 40) for name, text in filed.made_by.items()}
-    code = scenario.mutant(filed.schedule.mutant).code_digest()
-    scenario_changed = filed.code not in ("", code)
+    scenario_changed = has_code_changed(filed, scenario.mutant(filed.schedule.mutant))
     if not filed.code:
         of_scenario = "The file does not record the scenario's code"
     else:

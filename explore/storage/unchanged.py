@@ -2,6 +2,9 @@
 
 The code is the record of `sim/trials/inputs.py`: the program's modules, its data files and its installed packages.  A change to any of them
 may be a fix.  A change of the circumstances, such as Python or an environment variable, only hides the failure.
+
+Users publish schedule files, so the whole record stays in the local cache.  A program without data files can also be compared on another
+machine, by one digest of its modules.
 """
 
 from __future__ import annotations
@@ -31,13 +34,14 @@ from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.state.packages import is_library
 from ...sim.trials.inputs import is_program_file, list_inputs, list_roots
-from ..support.sources import digest_file, locate_file, name_file
-from .stale import list_server_changes
+from ..support.local_records import load_record, store_record
+from ..support.sources import digest_file, is_project_module, locate_file, name_file
+from .stale import has_code_changed, list_server_changes
 
 __all__ = ["list_changed_inputs", "list_replay_doubts", "note_inputs"]
 
-_NOTE = "inputs"
-"""The key of the note in a schedule file.  It is stored, and cannot change."""
+_LOCAL_NOTE, _SHARED_NOTE, _OLD_NOTE = "local inputs", "modules", "inputs"
+"""The keys of the notes with the name of the local record, with `_Modules`, and with the whole record in release 0.7.0.  They are stored."""
 _CODE = "passes-unchanged"
 _TOOLS = frozenset({"rich", "pygments", "markdown_it", "mdurl", "networkx", "idna", "iniconfig", "packaging", "_distutils_hack", "py"})
 _TOOLS |= {"cryptography", "_cffi_backend", "greenlet", "jinja2", "markupsafe", "zstandard", "rfc8785"}
@@ -50,7 +54,7 @@ _LISTED = 12
 
 
 class _Inputs(msgspec.Struct):
-    """The note.  `files` and `packages` have the digests of the code, and the later fields have the circumstances."""
+    """The record.  `files` and `packages` have the digests of the code, and the later fields have the circumstances."""
 
     scenario: str
     mutant: str | None
@@ -59,13 +63,25 @@ class _Inputs(msgspec.Struct):
     tools: dict[str, str]
     platform: str
     schedule: str
-    variables: dict[str, str]
+    variables: dict[str, str] | None
+    """None if the circumstances are unknown."""
     neighbours: str = ""
     """The result of `_digest_neighbours`, which is part of the code."""
 
 
+class _Modules(msgspec.Struct):
+    """The part of the record that may be published.  `digest` is the result of `_digest_code`."""
+
+    files: list[str]
+    packages: list[str]
+    digest: str
+    scenario: str
+    mutant: str | None
+    schedule: str
+
+
 def note_inputs(record: Record, scenario: type[Scenario]) -> dict[str, str]:
-    """Return the note for the file of a failure.  Return no note if the files on disk may not be the code that ran."""
+    """Store the record of a failure, and return the notes for its file.  Return none if the files may not be the code that ran."""
     if record.failure is None or not hasattr(sys.modules.get(scenario.__module__), "__file__"):
         return {}
     try:
@@ -93,7 +109,11 @@ def note_inputs(record: Record, scenario: type[Scenario]) -> dict[str, str]:
         variables=_digest_variables(),
     )
     inputs.neighbours = _digest_neighbours(inputs.files)
-    return {_NOTE: json.dumps(msgspec.to_builtins(inputs), separators=(",", ":"))}
+    notes = {_LOCAL_NOTE: store_record(inputs)}
+    if all(map(is_project_module, inputs.files)):
+        shared = _Modules(list(inputs.files), list(inputs.packages), _digest_code(inputs), inputs.scenario, inputs.mutant, inputs.schedule)
+        notes[_SHARED_NOTE] = json.dumps(msgspec.to_builtins(shared), separators=(",", ":"))
+    return notes
 
 
 def list_changed_inputs(filed: codec.Filed) -> list[str]:
@@ -121,7 +141,7 @@ def list_replay_doubts(filed: codec.Filed, record: Record, scenario: type[Scenar
         return []
     if then.scenario != scenario.label() or then.mutant != record.schedule.mutant:
         return []
-    if filed.code != scenario.mutant(filed.schedule.mutant).code_digest() or list_changed_inputs(filed):
+    if has_code_changed(filed, scenario.mutant(filed.schedule.mutant)) or list_changed_inputs(filed):
         return []
     if then.neighbours not in ("", _digest_neighbours(then.files)):
         return []
@@ -130,6 +150,9 @@ def list_replay_doubts(filed: codec.Filed, record: Record, scenario: type[Scenar
     if differences:
         message += f" Differences: {differences}."
         remedy = "The bug may still be there. Replay without these differences, or explore again. If one is the fix, delete the file."
+    elif then.variables is None:
+        message += " This machine has no record of its platform and environment variables."
+        remedy = "The bug may still be there. Replay it where it was saved, or explore again. If a setting is the fix, delete the file."
     else:
         message += " No recorded circumstance differs."
         remedy = "The bug may still be there. Run `killpoint determinism` to look for a dependence on the real machine."
@@ -138,9 +161,28 @@ def list_replay_doubts(filed: codec.Filed, record: Record, scenario: type[Scenar
 
 
 def _read_note(filed: codec.Filed) -> _Inputs | None:
+    notes = filed.made_by
+    if local := load_record(notes.get(_LOCAL_NOTE, ""), _Inputs):
+        return local
     with suppress(KeyError, ValueError, RecursionError, msgspec.ValidationError):
-        return msgspec.convert(json.loads(filed.made_by[_NOTE]), _Inputs)
+        if _OLD_NOTE in notes:
+            return msgspec.convert(json.loads(notes[_OLD_NOTE]), _Inputs)
+        return _rebuild_inputs(msgspec.convert(json.loads(notes[_SHARED_NOTE]), _Modules))
     return None
+
+
+def _rebuild_inputs(shared: _Modules) -> _Inputs | None:
+    """Return the record of the code, without circumstances, if this machine has the same code."""
+    roots = list_roots()
+    files = {name: digest_file(Path(locate_file(name, roots) or name)) for name in shared.files}
+    packages = {name: _digest_package(name) for name in shared.packages}
+    inputs = _Inputs(shared.scenario, shared.mutant, files, packages, tools={}, platform="", schedule=shared.schedule, variables=None)
+    inputs.neighbours = _digest_neighbours(files)
+    return inputs if _digest_code(inputs) == shared.digest else None
+
+
+def _digest_code(inputs: _Inputs) -> str:
+    return _hash(json.dumps([inputs.files, inputs.packages, inputs.neighbours]))
 
 
 def _list_differences(then: _Inputs, filed: codec.Filed, record: Record) -> Iterator[str]:
@@ -148,6 +190,8 @@ def _list_differences(then: _Inputs, filed: codec.Filed, record: Record) -> Iter
         yield "the schedule in the file"
     yield from _compare(filed.made_by, codec.versions())
     yield from list_server_changes(filed, record)
+    if then.variables is None:
+        return
     yield from _compare({"platform": then.platform}, {"platform": _describe_platform()})
     variables = _digest_variables()
     names = {name for name, _ in then.variables.items() ^ variables.items()}
@@ -192,7 +236,7 @@ def _digest_neighbours(files: Iterable[str]) -> str:
 
 
 def _digest_variables() -> dict[str, str]:
-    """Return one byte of each variable's hash, which shows nearly every change.  A secret gets no hash, because users commit the file."""
+    """Return one byte of each variable's hash, which shows nearly every change.  A secret gets no hash, because CI may share its cache."""
     digests = {}
     for name, value in sorted(os.environ.items()):
         if _BOOKKEEPING.fullmatch(name):

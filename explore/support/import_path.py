@@ -14,12 +14,15 @@ import sysconfig
 from collections.abc import Iterable
 from pathlib import Path
 
+from .local_records import load_record, store_record
 from .options import current
 
 __all__ = ["add_folders", "list_added_folders", "note_import_path", "restore_import_path"]
 
 _NOTE = "import path"
 """The key of the note in a schedule file.  It is stored, and cannot change."""
+_LOCAL_NOTE = "local import path"
+"""The key of the note that names the local record of the whole path, if that has folders outside the project."""
 
 _PROJECT_FILES = (".git", "pyproject.toml", "pytest.ini", "setup.cfg", "tox.ini")
 
@@ -53,9 +56,13 @@ def _spell_folder(folder: Path) -> str:
 
 
 def note_import_path() -> dict[str, str]:
-    """Return the note for a schedule file, or no note if no test has added a folder."""
+    """Return the notes for a schedule file, or no note if no test has added a folder."""
     folders = list_added_folders()
-    return {_NOTE: os.pathsep.join(folders)} if folders else {}
+    relative = [folder for folder in folders if not Path(folder).is_absolute()]
+    notes = {_NOTE: os.pathsep.join(relative)} if relative else {}
+    if relative != folders:
+        notes[_LOCAL_NOTE] = store_record(folders)
+    return notes
 
 
 def add_folders(folders: Iterable[Path]) -> None:
@@ -71,7 +78,8 @@ def restore_import_path(path: Path) -> None:
         if not path.is_file():  # opening a pipe would block
             return
         document = json.loads(path.read_bytes())
-        folders = document["made_by"][_NOTE].split(os.pathsep)
+        notes = document["made_by"]
+        folders = load_record(notes.get(_LOCAL_NOTE, ""), list[str]) or notes[_NOTE].split(os.pathsep)
         root = _find_root(document["scenario"].partition(":")[0], folders, path)
         add_folders(root / folder for folder in folders)
     except (OSError, ValueError, LookupError, TypeError, AttributeError, RecursionError):

@@ -17,11 +17,13 @@ from pathlib import Path
 
 import msgspec
 
-from ...sim.base.frames import is_installed
+from ...sim.base.frames import is_installed, strip_site_packages
+from ...sim.base.opened_files import OPENED
 from ...sim.trials.inputs import is_program_file, list_module_files, list_opened_files, list_roots
+from .local_records import load_record, store_record
 
 __all__ = ["KILLPOINT", "LoadedSources", "LocalSources", "ModuleSource", "edited_since", "is_user_module", "killpoint_digest"]
-__all__ += ["digest_file", "locate_file", "name_file"]
+__all__ += ["digest_file", "export_sources", "import_sources", "is_project_module", "locate_file", "name_file"]
 
 KILLPOINT = "Killpoint"
 """The entry that covers all of Killpoint except the bundled systems, which count as a scenario's modules."""
@@ -29,6 +31,10 @@ KILLPOINT = "Killpoint"
 _PACKAGE = __name__.partition(".")[0]
 _FILE = "the file "
 """The start of the name of an entry that is not a module of this process."""
+_LOCAL = "the local record"
+"""The entry of a stored file that has the name of the complete entries as its digest."""
+_UNKNOWN_DATA = "the cache with the digests of its data files"
+"""The entry that stands for the data files where the local record is missing.  It differs from every file."""
 _SYSTEMS = "model"
 _STANDARD = tuple(f"{sysconfig.get_path(name)}{os.sep}" for name in ("stdlib", "platstdlib"))
 
@@ -90,7 +96,8 @@ class LoadedSources:
                         self._sources[name] = ModuleSource(path, digest)
         roots = list_roots()
         known = {source.path for source in self._sources.values()}
-        for path in sorted(filter(is_program_file, list_opened_files() - known)):
+        files = {*filter(is_program_file, list_opened_files() - known), *map(str, OPENED.env_files)}
+        for path in sorted(files - known):
             self._sources[_FILE + name_file(path, roots)] = ModuleSource(path, digest_file(Path(path)))
         return dict(self._sources)
 
@@ -117,6 +124,35 @@ class LocalSources:
                 is_module = name != KILLPOINT and not name.startswith(_FILE)
                 return f"the module {name} ({ours.path})" if is_module else name
         return None
+
+
+def export_sources(sources: Mapping[str, ModuleSource]) -> dict[str, ModuleSource]:
+    """Return the entries for a file that users may share.  The absolute paths and the digests of data files go to a local record."""
+    if not sources:
+        return {}
+    roots = list_roots()
+    shared = {_LOCAL: ModuleSource("", store_record(sources))}
+    for name, source in sources.items():
+        if name.startswith(_FILE) and not is_project_module(name.removeprefix(_FILE)):
+            shared[_UNKNOWN_DATA] = ModuleSource("", "unknown")
+        elif is_installed(source.path):
+            shared[name] = ModuleSource(f"./site-packages/{strip_site_packages(source.path)}", source.digest)
+        else:
+            path = name_file(source.path, roots)
+            shared[name] = ModuleSource(Path(path).name if path.startswith("/") else path, source.digest)
+    return shared
+
+
+def import_sources(stored: Mapping[str, ModuleSource]) -> dict[str, ModuleSource]:
+    """Undo `export_sources`, as far as this machine can."""
+    shared = dict(stored)
+    local = shared.pop(_LOCAL, ModuleSource("", ""))
+    return load_record(local.digest, dict[str, ModuleSource]) or shared
+
+
+def is_project_module(name: str) -> bool:
+    """Return True if a result of `name_file` is a Python file of the project.  Any other file may be a secret."""
+    return name.endswith(".py") and not name.startswith("/")
 
 
 def name_file(path: str, roots: Sequence[str]) -> str:

@@ -26,6 +26,7 @@ from ..sim.base.frames import is_program
 from ..sim.disk import DiskImage
 from ..sim.engines.stacks import StackEntry, TaskStack, task_stacks
 from ..sim.machine import Machine
+from ..sim.processes.guest.killpoint_hiding import find_hiding
 from ..sim.world import World
 
 __all__ = ["FileState", "FrameState", "HostState", "Moment", "TaskState", "UnknownHostError", "capture", "capture_task", "short_path"]
@@ -285,6 +286,19 @@ def _is_own(value: object) -> bool:
 
 
 def _attributes(value: object) -> Iterator[tuple[str, object]]:
+    """Yield the stored attributes of an object, and mask the strings that its `repr` hides."""
+    fields = dict(_read_attributes(value))
+    hiding = find_hiding(type(value))
+    for name in hiding.select(fields) if hiding else ():
+        content = fields[name]
+        if type(content) is str:
+            fields[name] = mask(content, "secret")
+        elif type(content) is bytes:
+            fields[name] = mask_bytes(content, "secret")
+    yield from fields.items()
+
+
+def _read_attributes(value: object) -> Iterator[tuple[str, object]]:
     """Yield the stored attributes of an object.  No property or `__getattr__` of the program is called."""
     for base in type(value).__mro__:
         for name, member in vars(base).items():

@@ -23,7 +23,7 @@ from ..explore.explain.graph_confirm import confirm_on_graph
 from ..explore.explain.races import explain_races
 from ..explore.explain.story import build_story
 from ..explore.storage.schedule_files import encode_run
-from ..explore.storage.stale import list_server_changes, stale_warning, variant_warning
+from ..explore.storage.stale import has_code_changed, list_server_changes, stale_warning, variant_warning
 from ..explore.storage.unchanged import list_changed_inputs, note_inputs
 from ..properties._support.atomic_write import write_atomically
 from ..properties.graph import causal_past, history_graph
@@ -171,8 +171,7 @@ class Run:
         then = self._filed.made_by
         words = [f"{name} {then[name]} then, {now[name]} now" for name in sorted(now) if name in then and then[name] != now[name]]
         words += list_server_changes(self._filed, self.record)
-        code = self.scenario.mutant(self.schedule.mutant).code_digest()
-        if self._filed.code not in ("", code):
+        if has_code_changed(self._filed, self.scenario.mutant(self.schedule.mutant)):
             return ("the scenario's code has changed", *words)
         return (*(f"{name} has changed" for name in list_changed_inputs(self._filed)[:3]), *words)
 
@@ -301,7 +300,7 @@ class Run:
         Raises:
             OSError: The file cannot be written.
         """
-        write_atomically(path, [encode_run(self.record, self.scenario, note_inputs(self.record, self.scenario)).encode()])
+        write_atomically(path, [encode_run(self.record, self.scenario, note_inputs(self.record, self.scenario), Path(path)).encode()])
 
     # -- inspection -------------------------------------------------------------------------------
 

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from ..explore.storage.schedule_files import encode_run, sanitize_name
+from ..explore.storage.shared_text import shorten_reference
 from ..explore.storage.unchanged import note_inputs
 from ..explore.support.import_path import note_import_path
 from ..explore.support.options import ExploreOptions
@@ -33,8 +34,9 @@ def script_path(options: ExploreOptions, scenario: type[Scenario]) -> Path:
 def save_script(path: Path, run: Record | Schedule, scenario: type[Scenario], notes: Mapping[str, str] | None = None) -> None:
     """Write a finished run, or the schedule of an unfinished one, atomically."""
     if isinstance(run, Record):
-        write_atomically(path, [encode_run(run, scenario, {**(notes or {}), **note_inputs(run, scenario)}).encode()])
+        write_atomically(path, [encode_run(run, scenario, {**(notes or {}), **note_inputs(run, scenario)}, path).encode()])
     else:
+        run = run.replace(scenario=shorten_reference(run.scenario, path))
         codec.write(path, run, code=scenario.mutant(run.mutant).code_digest(), notes={**note_import_path(), **(notes or {})})
 
 

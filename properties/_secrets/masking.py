@@ -15,9 +15,10 @@ from binascii import b2a_base64
 from collections.abc import Iterator, Mapping, Sequence
 from hashlib import sha256
 from itertools import pairwise
-from json.encoder import encode_basestring_ascii
+from json.encoder import encode_basestring, encode_basestring_ascii
 from typing import Any, NamedTuple
 
+from .encodings import list_decoded, unquote
 from .secret_patterns import (
     MASK,
     find_in_text,
@@ -32,11 +33,16 @@ from .secret_patterns import (
 
 __all__ = [
     "LONGEST_SECRET",
+    "are_secrets_shown",
     "mask",
     "mask_bytes",
     "mask_document",
     "mask_ends",
+    "mask_for_storage",
+    "mask_fragment",
     "note_arguments",
+    "note_file",
+    "note_hidden",
     "note_settings",
     "note_text",
     "note_variable",
@@ -62,7 +68,10 @@ _PLACEHOLDERS = ("password", "postgres", "secret", "default", "example", "testin
 _ELLIPSES = ("...", "\u2026", " ...", " \u2026", "... ", "\u2026 ")
 _ELLIPSIS = re.compile(r" ?(?:\.\.\.|\u2026)")
 _RESERVED = re.compile(rb"[^\w.~-]")
-_PERCENT = re.compile(rb"%([0-9A-Fa-f]{2})")
+_LABEL = re.compile(rf"{re.escape(MASK)}[0-9a-f]{{{_LABEL_DIGITS}}}")
+_LAYERS = 2
+"""The most encodings inside one another, as for base64 in a URL."""
+_READABLE = re.compile(rf"[^\0-\x08\x0e-\x1f\udc80-\udcff]{{{_SHORTEST}}}")
 
 
 class _Secrets:
@@ -96,6 +105,11 @@ def show_secrets(show: bool = True) -> None:
         os.environ.pop(VARIABLE, None)
 
 
+def are_secrets_shown() -> bool:
+    """Return True if the user has turned masking off."""
+    return _secrets.are_shown
+
+
 def note_settings(settings: Mapping[str, object], *, from_file: bool = False) -> None:
     """Remember the secrets among environment variables or a server's settings.  In a file, every random word counts as one."""
     for name, value in settings.items():
@@ -123,6 +137,23 @@ def note_arguments(arguments: Sequence[str]) -> None:
             note_settings({previous if previous.startswith("--") else "": argument})
 
 
+def note_file(path: str, content: bytes) -> None:
+    """Remember the content of a small file with the name of a secret, or in a folder of secrets."""
+    if len(content) <= LONGEST_SECRET:
+        name = "secret" if "/secrets/" in f"/{path}" else path.rpartition("/")[2].removesuffix(".txt")
+        note_settings({name: _decode(content).strip()})
+
+
+def note_hidden(value: object, is_wrapped: bool) -> None:
+    """Remember a string that its owner's `repr` hides.  Inside a wrapper for secrets, even a plain word counts."""
+    if not is_wrapped and len(_secrets.seen) > _MOST_SEEN // 2:  # `repr=False` also marks bulk data, which must not displace tokens
+        return
+    if type(value) is bytes and len(value) <= LONGEST_SECRET:
+        value = _decode(value)
+    if type(value) is str and len(value) <= LONGEST_SECRET and value not in _PLACEHOLDERS:
+        _note_seen(value, is_certain=is_wrapped)
+
+
 def note_variable(name: object, value: object) -> None:
     """Remember the value of a variable, attribute or dictionary entry if its name marks it as secret."""
     if type(value) is bytes:
@@ -142,6 +173,20 @@ def mask(text: str, name: str = "") -> str:
     """Replace each secret in `text` with its label.  `name` is the variable or field that holds the text.  Labels stay as they are."""
     if _secrets.are_shown:
         return text
+    return _replace(text, _find_secrets(text, name))
+
+
+def mask_for_storage(text: str) -> str:
+    """Mask a text even if secrets are shown.  Omit the digits of labels, with which a reader could test guesses."""
+    return _LABEL.sub(MASK, _replace(text, _find_secrets(text)))
+
+
+def mask_fragment(text: str) -> str:
+    """Mask a part of a stream, which may begin or end inside a secret."""
+    return mask(f"\u2026{mask(text)}\u2026").removeprefix("\u2026").removesuffix("\u2026")
+
+
+def _find_secrets(text: str, name: str = "", layers: int = _LAYERS) -> list[_Match]:
     spans = list(find_in_text(text))
     if name:
         spans += find_in_value(name, text)
@@ -150,6 +195,32 @@ def mask(text: str, name: str = "") -> str:
         _note_seen(text[start:end])
         matches.append(_Match(start, end, _choose_label(text[start:end])))
     matches += _skip_locations(text, list(_find_known(text)))
+    if layers:
+        matches += _find_encoded(text, layers - 1)
+    return matches
+
+
+def _find_encoded(text: str, layers: int) -> Iterator[_Match]:
+    """Yield the characters that encode a secret."""
+    for decoded in list_decoded(text):
+        content = _decode(decoded.data)
+        if not _READABLE.search(content) and len(decoded.data) < _LONG_PART:  # a longer part may hold a binary key
+            continue
+        start, end = decoded.part.span()
+        before = "\u2026" if text.endswith(_ELLIPSES, 0, start) else ""
+        after = "\u2026" if _is_cut_at(text, end) else ""
+        spans, labels = [], []
+        for match in _find_secrets(before + content + after, layers=layers):
+            first, last = (len(_encode(content[: max(place - len(before), 0)])) for place in (match.start, match.end))
+            if first < last:
+                spans.append((first, last))
+                labels.append(match.label)
+        if spans:
+            for span, label in zip(decoded.locate(spans), labels, strict=True):
+                yield _Match(*span, label)
+
+
+def _replace(text: str, matches: list[_Match]) -> str:
     if not matches:
         return text
     parts = []
@@ -196,8 +267,10 @@ def _mask_value(value: object, name: str = "") -> object:
     return value
 
 
-def _note_seen(secret: str) -> None:
-    if not is_distinctive(secret) or _ELLIPSIS.search(secret):
+def _note_seen(secret: str, *, is_certain: bool = False) -> None:
+    if secret in _secrets.seen or _ELLIPSIS.search(secret):
+        return
+    if not is_certain and not is_distinctive(secret):
         return
     _remember(secret, _secrets.seen)
     for oldest in list(_secrets.seen)[:-_MOST_SEEN]:
@@ -214,15 +287,24 @@ def _remember(secret: str, labels: dict[str, str]) -> None:
 
 
 def _list_spellings(secret: str) -> list[str]:
-    """Return a secret as it appears in text, in Python and JSON literals, in URLs, in base64 and in hexadecimal."""
+    """Return a secret as it appears in text, in Python, JSON and SQL literals, in URLs, in base64 and in hexadecimal."""
     data = _encode(secret)
+    in_json = encode_basestring_ascii(secret)[1:-1]
     return [
         secret,
         repr(secret)[1:-1],
         repr(data)[2:-1],
-        encode_basestring_ascii(secret)[1:-1],
+        repr(secret + '"')[1:-2],  # beside a double quote, single ones are escaped
+        repr(data + b'"')[2:-2],
+        in_json,
+        in_json.replace("/", "\\/"),
+        repr(in_json + '"')[1:-2],
+        encode_basestring_ascii(in_json)[1:-1],
+        encode_basestring(secret)[1:-1],
+        secret.replace("'", "''"),
+        secret.replace(" ", "+"),
         _decode(_RESERVED.sub(lambda found: b"%%%02X" % found[0][0], data)),
-        _decode(_unquote(data)),
+        _decode(unquote(data)),
         b2a_base64(data).decode().rstrip("=\n"),
         data.hex(),
     ]
@@ -235,7 +317,7 @@ def _choose_label(secret: str) -> str:
     if _ELLIPSIS.search(secret):
         longest = max(_find_known(secret), key=lambda match: match.end - match.start, default=None)
         return longest.label if longest else MASK
-    return MASK + sha256(b"killpoint label " + _unquote(_encode(secret))).hexdigest()[:_LABEL_DIGITS]
+    return MASK + sha256(b"killpoint label " + unquote(_encode(secret))).hexdigest()[:_LABEL_DIGITS]
 
 
 def _find_known(text: str) -> Iterator[_Match]:
@@ -270,15 +352,14 @@ def _find_starts(secret: str, text: str) -> Iterator[tuple[int, int]]:
         end = start
         while end - start < len(secret) and text.startswith(secret[end - start], end):
             end += 1
-        is_cut = text.startswith(_ELLIPSES, end) or _LONG_LINE <= len(text) == end
-        is_secret = is_cut or end - start >= min(len(secret), _LONG_PART)
+        is_secret = _is_cut_at(text, end) or end - start >= min(len(secret), _LONG_PART)
         if is_secret:
             yield start, end
         start = text.find(secret[:_SHORTEST], end if is_secret else start + 1)
 
 
-def _unquote(data: bytes) -> bytes:
-    return _PERCENT.sub(lambda found: bytes([int(found[1], 16)]), data)
+def _is_cut_at(text: str, end: int) -> bool:
+    return text.startswith(_ELLIPSES, end) or _LONG_LINE <= len(text) == end
 
 
 def _decode(data: bytes) -> str:

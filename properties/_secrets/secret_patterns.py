@@ -30,7 +30,7 @@ _LINE = 200
 """The longest source line that is expected."""
 
 _SECRET_NAME = re.compile(
-    r"""(?: pass(?:word|wd|phrase)(?:_hash)? | requirepass | masterauth | (?:db|smtp|mail|user|admin)_pass | secret | credentials?
+    r"""(?: pass(?:word|wd|phrase)(?:_hash)? | requirepass | masterauth | (?:db|smtp|mail|user|admin)_pass | secret(?:_value)? | credentials?
           | authorization | (?:api|access|secret|private|signing|encryption|master|license|hmac|auth)_?key
           | (?:api|access|auth|refresh|bearer|session|csrf)_?token
         )\d?$""",
@@ -72,11 +72,12 @@ _HEADER_VALUE = re.compile(r"""(?:(?:Bearer|Basic|Token|ApiKey) )?[^\s'"\\]+(?:(
 _EXPRESSION = re.compile(r"[A-Za-z_.]+")
 _CHANGE = " -> "
 
-_FORM_HINT = re.compile(r"://|earer |Basic |eyJ|-----|k[_-]|gh[opsu]_|_pat_|glpat|whsec|xox|AKIA|kty")
+_FORM_HINT = re.compile(r"://|earer |Basic | PLAIN | XOAUTH2 |eyJ|-----|k[_-]|gh[opsu]_|_pat_|glpat|whsec|xox|AKIA|kty")
 _FORMS = re.compile(
     r"""  ://[^\s:/@'"]{0,64}:(?!\d+/)([^\s@'"]{1,256}(?:@[^\s@'"/,]{1,64})*)@
         | [Bb]earer[ ](?![a-z]{1,14}\b(?![-.]\w))([\w.~+/-]{4,}=*)
         | Basic[ ](?![A-Z]?[a-z]+\b)([A-Za-z0-9+/]{8,}=*)
+        | AUTH(?:ENTICATE)?[ ](?:PLAIN|XOAUTH2)[ ](?![A-Z\d]+\b)([A-Za-z0-9+/]{8,}=*)    # a mail login, but not a list of mechanisms
         | (?<![\w-])(eyJ[\w-]{8,}+\.[\w-]{2,}+\.[\w-]*)
         | ['"](?:[dkpq]|d[pq]|qi)\\?['"]:[ ]?\\?['"]([\w-]{43,}+)    # a private member of a JSON web key
         | -----BEGIN[ A-Z]{1,20}PRIVATE[ ]KEY(?:[ ]BLOCK)?-----(?:\s|\\n)*+((?:[^-'"]|-(?!-))++)

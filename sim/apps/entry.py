@@ -16,7 +16,8 @@ from pathlib import Path, PurePosixPath
 from typing import Any, Literal, NamedTuple, Protocol
 from weakref import WeakKeyDictionary
 
-from ...properties._secrets.masking import note_arguments, note_settings
+from ...properties._secrets.masking import note_arguments, note_file, note_settings
+from ..base.opened_files import OPENED
 from ..base.restart_policy import parse_restart_policy
 from ..interpose import current as running
 from ..interpose.filesystem.host_files import files_of
@@ -130,6 +131,9 @@ def app(
         for name, value in variables.items():
             note_settings({name: value}, from_file=name not in (env or {}))
         note_arguments(args)
+        for name, content in checked.items():
+            note_file(name, content or b"")
+        OPENED.env_files.update(env_files)
     command = Command(resolved, tuple(args), variables, checked, frozenset(reload), folder, tuple(hide), preload, policy, env_files)
     if not process:
         return App(command)

@@ -26,12 +26,14 @@ class OpenedFiles:
 
     Attributes:
         created: The files that this process has emptied or made.  They are its output, even if it reads them again.
+        env_files: The env files of all apps.  They hold secrets, so no digest in a shared file covers them.
         unwatched: The modules that were loaded before the record began, or None until it begins.
         loaded_at: The real Unix time at which this process loaded the simulator.
     """
 
     read: set[str] = field(default_factory=set)
     created: set[str] = field(default_factory=set)
+    env_files: set[Path] = field(default_factory=set)
     unwatched: frozenset[str] | None = None
     loaded_at: float = field(default_factory=time.time)
 

@@ -5,14 +5,12 @@ The annotated attributes are the one table of settings.  `scenario/settings.py` 
 
 from __future__ import annotations
 
-import hashlib
-import sys
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from ...properties.history import Value
 from ...properties.verdict import Property
+from ..base.opened_files import OPENED
 from ..engines.host_errors import NETWORK_ERRORS
 from ..fault import Cast, FaultMix
 from ..fs.models import POSIX
@@ -255,21 +253,7 @@ class Scenario:
     @classmethod
     def code_digest(cls) -> str:
         """Return a digest of the scenario's source: the modules of the class and its bases, or their whole packages, and its apps."""
-        files: set[Path] = set()
-        for base in cls.__mro__:
-            module = sys.modules.get(base.__module__)
-            source = getattr(module, "__file__", None)
-            if base in (Scenario, object) or source is None:
-                continue
-            path = Path(source)
-            in_package = bool(getattr(module, "__package__", ""))
-            files.update(path.parent.glob("**/*.py") if in_package else [path])
-        for _, program in cls._kp_list_programs():
-            files.update(getattr(program, "source_files", tuple)())
-        digest = hashlib.sha256()
-        for path in sorted(files):
-            digest.update(path.name.encode() + b"\0" + path.read_bytes())
-        return digest.hexdigest()[:16]
+        return cls._private_hooks().digest_code(OPENED.env_files)
 
     @classmethod
     def _kp_list_programs(cls) -> list[tuple[str, Callable[..., object]]]:

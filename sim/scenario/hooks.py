@@ -5,7 +5,10 @@ They are not methods of `Scenario`, where every new name could collide with an o
 
 from __future__ import annotations
 
+import hashlib
 import sys
+from collections.abc import Set as AbstractSet
+from pathlib import Path
 from typing import TYPE_CHECKING, Generic, TypeVar
 
 if TYPE_CHECKING:
@@ -46,6 +49,24 @@ class ScenarioHooks(Generic[_Scenario]):
     def definition(self) -> tuple[str | None, str]:
         """Return the file that defines the scenario, and its name there."""
         return getattr(sys.modules.get(self.scenario.__module__), "__file__", None), self.scenario.__qualname__
+
+    def digest_code(self, omitted: AbstractSet[Path]) -> str:
+        """Return a digest of the scenario's source and env files, without those in `omitted`."""
+        files: set[Path] = set()
+        for base in self.scenario.__mro__:
+            module = sys.modules.get(base.__module__)
+            source = getattr(module, "__file__", None)
+            if base.__module__ == f"{__package__}.declaration" or source is None:
+                continue
+            path = Path(source)
+            in_package = bool(getattr(module, "__package__", ""))
+            files.update(path.parent.glob("**/*.py") if in_package else [path])
+        for _, program in self.scenario._kp_list_programs():
+            files.update(getattr(program, "source_files", tuple)())
+        digest = hashlib.sha256()
+        for path in sorted(files - omitted):
+            digest.update(path.name.encode() + b"\0" + path.read_bytes())
+        return digest.hexdigest()[:16]
 
     def own_reference(self) -> str | None:
         """Return the reference by which commands find the scenario, or None if it follows from the class."""

@@ -278,6 +278,7 @@ ALLOWED = {
     ("sim/processes/guest/killpoint_errors.py", "threading"): "reports the exceptions of an app's threads, and starts none",
     ("sim/processes/guest/killpoint_tracer.py", "threading"): "traces an app's threads, and starts none",
     ("sim/processes/guest/killpoint_preloader.py", "random"): "counts the draws of imports",
+    ("explore/support/local_records.py", "secrets"): "the key for the names of local records, which no run reads",
     ("sim/processes/guest/zygote.py", "random"): "seeds it from the host's entropy at each start",
     ("sim/engines/driving.py", "threading"): "asks which thread is calling",
     **{

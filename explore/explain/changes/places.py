@@ -8,8 +8,11 @@ from contextlib import suppress
 from types import CellType, CodeType, FrameType, GetSetDescriptorType, MemberDescriptorType
 from typing import Any, NamedTuple
 
+from ....properties._secrets.masking import note_hidden
 from ....sim.cpython.operands import EMPTY, read_slot, write_back_locals
+from ....sim.processes.guest.killpoint_hiding import Hiding, find_hiding
 from ..recording import get_bases, get_module, get_namespace, get_type_name
+from .standard_types import read_content
 from .statements import Path
 
 __all__ = ["Layouts", "Place", "Scope"]
@@ -24,6 +27,7 @@ class _Layout(NamedTuple):
     fields: tuple[str, ...]
     ancestry: tuple[tuple[str, str], ...]
     """The module and the name of the class and of each base."""
+    hiding: Hiding | None
 
 
 def _name_class(kind: type) -> tuple[str, str]:
@@ -50,7 +54,9 @@ class Layouts:
             slots = {name: member for name, member in members.items() if type(member) is MemberDescriptorType}
             fields = members["_fields"] if type(members.get("_fields")) is tuple else ()
             ancestry = tuple(map(_name_class, get_bases(kind)))
-            self._known[id(kind)] = _Layout(kind, get_type_name(kind), members.get("__module__"), dictionary, slots, fields, ancestry)
+            self._known[id(kind)] = _Layout(
+                kind, get_type_name(kind), members.get("__module__"), dictionary, slots, fields, ancestry, find_hiding(kind)
+            )
         return self._known[id(kind)]
 
     def read(self, owner: object, name: str) -> object:
@@ -70,6 +76,19 @@ class Layouts:
         if layout.dictionary is not None:
             found.update(layout.dictionary.__get__(owner))
         return found
+
+    def note_hidden(self, owner: object) -> list[str]:
+        """Remember the strings that an object's `repr` hides as secrets.  Return the names of all attributes that it hides."""
+        hiding = self.find(type(owner)).hiding
+        if hiding is None:
+            return []
+        if issubclass(type(owner), str | bytes):
+            note_hidden(read_content(owner), hiding.is_wrapper)
+        fields = self.read_all(owner)
+        hidden = hiding.select(fields)
+        for name in hidden:
+            note_hidden(read_content(fields[name]), hiding.is_wrapper)
+        return hidden
 
 
 class Place(NamedTuple):
@@ -131,6 +150,7 @@ class Scope:
             with suppress(ValueError):
                 value = cell.cell_contents
         for attribute in path[1:]:
+            self._layouts.note_hidden(value)
             name = self._mangled.get(attribute, attribute)
             kind, owner, value = "attribute", value, self._layouts.read(value, name)
         return Place(kind, owner, name, value)

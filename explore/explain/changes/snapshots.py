@@ -10,7 +10,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from enum import Enum
 from typing import Any, NamedTuple
 
-from ....properties._secrets.masking import LONGEST_SECRET, mask, mask_bytes, note_variable
+from ....properties._secrets.masking import LONGEST_SECRET, are_secrets_shown, mask, mask_bytes, note_variable
+from ....properties._secrets.secret_patterns import MASK
 from ....report.formatting import short
 from ....sim.cpython.operands import EMPTY
 from ....sim.state import FROZEN_DICTS
@@ -45,7 +46,8 @@ class Node(NamedTuple):
     """The copy of anything but a scalar.
 
     `kind` is the name of a built-in container, `object`, `constant`, `opaque`, or `omitted` for a container of which only the length
-    is known.  The items of a dict or an object are pairs, and `module` defines the class of an object.
+    is known.  The items of a dict or an object are pairs, and `module` defines the class of an object.  A `hidden` node has one item,
+    which the program keeps out of a `repr`.
     """
 
     kind: str
@@ -120,6 +122,9 @@ class Copier:
             if not self._admit(len(content) // _BYTES_PER_VALUE):
                 return Node("omitted", f"<{layout.name} of {len(content)}>")
             self.work += len(content) // _BYTES_PER_VALUE
+            if layout.hiding is not None:
+                self._layouts.note_hidden(value)
+                return _hide(content)
         return self.copy(content, depth)
 
     def _copy_object(self, value: object, depth: int) -> object:
@@ -129,6 +134,7 @@ class Copier:
             return self.copy(self._layouts.read(value, WRAPPERS[origin]), depth - 1)
         if origin not in QUEUES and _is_runtime(layout.module, self._opaque):
             return Node("opaque", layout.name)
+        hidden = self._layouts.note_hidden(value)
         if depth <= 1:
             self.omitted += 1
             return Node("opaque", layout.name)
@@ -138,7 +144,9 @@ class Copier:
             fields = self._layouts.read_all(value)
         if not fields:
             return Node("opaque", layout.name)
-        return Node("object", layout.name, tuple((name, self.copy(each, depth - 2)) for name, each in fields.items()), layout.module)
+        copies = {name: self.copy(each, depth - 2) for name, each in fields.items()}
+        copies |= {name: _hide(copies[name]) for name in hidden}
+        return Node("object", layout.name, tuple(copies.items()), layout.module)
 
     def _admit(self, size: int) -> bool:
         """Return True if a container of this size may be copied, and otherwise count it."""
@@ -172,6 +180,18 @@ class Copier:
                 return [(key, dict.get(value, key)) for key in OrderedDict.__iter__(value)]
             self.omitted += 1
         return dict.items(value)
+
+
+def _hide(snapshot: object) -> object:
+    if snapshot is None or is_opaque(snapshot) or are_secrets_shown():
+        return snapshot
+    return Node("hidden", items=(snapshot,))
+
+
+def _format_hidden(snapshot: object) -> str:
+    if isinstance(snapshot, str):
+        return repr(mask(snapshot, "secret"))
+    return MASK
 
 
 def _rank(snapshot: object) -> tuple[Any, ...]:
@@ -214,6 +234,8 @@ def format_snapshot(snapshot: object, limit: int = 70) -> str:
         return f"<int of {snapshot.bit_length()} bits>"
     if not isinstance(snapshot, Node):
         return short(repr(snapshot), limit)
+    if snapshot.kind == "hidden":
+        return short(_format_hidden(snapshot.items[0]), limit)
     if snapshot.kind in _LEAVES:
         return short(f"<{snapshot.name}>" if is_opaque(snapshot) else snapshot.name, limit)
     items = list(snapshot.items[: limit // 3 + 1])
@@ -248,7 +270,7 @@ def describe_change(name: str, old: object, new: object) -> str:
         return f"{name} = {format_snapshot(new)}"
     before, after = format_snapshot(old), format_snapshot(new)
     is_unclear = before == after or max(len(before), len(after)) > _SHORT_VALUE
-    if isinstance(old, Node) and isinstance(new, Node) and old[:2] == new[:2]:
+    if isinstance(old, Node) and isinstance(new, Node) and old[:2] == new[:2] and old.kind != "hidden":
         if old.kind == "object" or (old.kind == "dict" and _has_distinct_keys(old) and _has_distinct_keys(new)):
             return _describe_entries(name, old, new)
         if is_unclear and (place := _find_replaced(old, new)) is not None:

@@ -325,5 +325,7 @@ class Tracer(Observer):
         if raised and is_yield(code, offset) and offset not in (call.thrown or ()):
             return
         call.function.note_secrets(frame)
+        if call.function.parameters[:1] == ("self",):  # a wrapper's methods take and return its content
+            self.layouts.note_hidden(call.function.scope.find(frame, ("self",)).value)
         self._listener.leave(frame, call, result, raised=raised)
         del self.calls[id(frame)]

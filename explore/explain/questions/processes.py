@@ -11,7 +11,7 @@ from functools import cache, partial
 from types import SimpleNamespace
 from typing import Any
 
-from ....properties._secrets.masking import note_variable
+from ....properties._secrets.masking import are_secrets_shown, note_hidden, note_variable
 from ....report.formatting import short
 from ....sim.cpython.operands import EMPTY
 from ....sim.processes import TracedHost, list_call_numbers
@@ -62,6 +62,7 @@ class ProcessEvents:
         if isinstance(subject, int) and subject not in list_call_numbers(machine):
             self.is_asked = False
         fields = {"kind": question.kind, "subject": subject, "only": question.only, "full": question.full, "since": question.since}
+        fields["shows_secrets"] = are_secrets_shown()
         self.host = TracedHost(machine, fields, self._is_open, self._receive)
         self.sites: dict[int, list[str]] = {}
         self._is_incomplete = self._has_dropped = False
@@ -94,6 +95,8 @@ class ProcessEvents:
             self._find_function(*fields)
         elif event == "secret":
             note_variable(*fields)
+        elif event == "hidden":
+            note_hidden(*fields)
         elif event == "untraced":
             self._is_incomplete = True
         elif (call := self._find_call(*fields[:2])) is not None:

@@ -80,6 +80,11 @@ def _send_secret(name: str, value: str | bytes) -> None:
     _send("secret", name, value if isinstance(value, str) else value.decode(errors="replace"))
 
 
+@lru_cache(256)
+def _send_hidden(value: str, is_wrapped: bool) -> None:
+    _send("hidden", value, is_wrapped)
+
+
 @cache
 def _list_variables(code: CodeType) -> dict[int | None, list[list[str]]]:
     """Return the variables of each line, each with the attributes that follow it."""
@@ -193,6 +198,8 @@ class _Call:
         elif event == "return":
             instruction = frame.f_code.co_code[frame.f_lasti]
             if instruction not in _YIELDS or frame.f_lasti in self._errors:
+                if frame.f_code.co_name == "__init__":  # a wrapper's content is among the arguments
+                    self.tracer.values.note_hidden(frame.f_locals.get("self"))
                 result = "" if self.tracer.kind == "errors" else self.tracer.values.format(argument)
                 self._send("leave", frame, result, instruction not in _RETURNS, self.hidden)
 
@@ -235,7 +242,7 @@ def _read_state(frame: Any) -> tuple[int, _Call | None, int]:
 class _Tracer:
     def __init__(self, words: memoryview, question: dict[str, Any]) -> None:
         self.kind: str = question["kind"]
-        self.values = Values(is_full=question["full"])
+        self.values = Values(is_full=question["full"], on_hidden=None if question.get("shows_secrets") else _send_hidden)
         self.pid = os.getpid()
         self.rest: Any = self._await_error if self.kind == "errors" else _ignore
         self._words = words
@@ -315,6 +322,7 @@ class _Tracer:
             holder = frame
             while holder is not None:
                 _send_secrets_of(holder)
+                self._note_hidden_in(holder)
                 holder = _find_caller(holder)
             variables = frame.f_locals
             arguments = {name: self.values.format(variables.get(name)) for name in function.parameters}
@@ -326,6 +334,12 @@ class _Tracer:
             callers.append((self._functions[address_of(caller.f_code)].key, _read_state(caller)[0], caller.f_lineno or 0))
         _send("enter", function.key, self.pid, number, above and (above.pid, above.number), level, arguments, list(lines), callers)
         return _Call(self, number, level).follow
+
+    def _note_hidden_in(self, frame: FrameType) -> None:
+        """Send the hidden content of the objects that a function names, which it may unwrap and pass on."""
+        variables = frame.f_locals
+        for name in (*frame.f_code.co_varnames, *frame.f_code.co_names):
+            self.values.note_hidden(variables.get(name, frame.f_globals.get(name)))
 
     def _await_error(self, state: tuple[int, None, int], frame: Any, event: str, argument: Any) -> None:
         if event != "exception" or argument[0] is StopIteration:
@@ -348,6 +362,7 @@ class _Tracer:
             if type(value) is type(sys) or (callable(value) and name not in variables):
                 continue
             for attribute in attributes:
+                self.values.note_hidden(value)
                 fields = list_fields(value)
                 if attribute not in fields:
                     break

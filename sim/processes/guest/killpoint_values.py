@@ -4,10 +4,16 @@ from __future__ import annotations
 
 import weakref
 from collections import deque
+from collections.abc import Callable
 from contextlib import suppress
 from enum import Enum
 from types import BuiltinFunctionType, FunctionType, GetSetDescriptorType, MemberDescriptorType, MethodType
-from typing import Any
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING or __package__:
+    from .killpoint_hiding import Hiding, find_hiding
+else:
+    from killpoint_hiding import Hiding, find_hiding
 
 address_of = getattr(getattr(id, "__func__", id), "__wrapped__", id)  # `killpoint_ids.py` may have replaced it
 _PLAIN_MODULES = ("datetime", "decimal", "fractions", "ipaddress", "pathlib", "pathlib._local", "uuid")
@@ -17,6 +23,7 @@ _LONGEST_STRING = 4400
 """This leaves room for `LONGEST_SECRET` beyond the simulator's cut."""
 _SHORT, _FULL = 200, 50_000
 """The characters after which a value gets no more items."""
+_HIDDEN = object()
 
 
 def list_fields(value: object) -> dict[str, object]:
@@ -33,9 +40,14 @@ def list_fields(value: object) -> dict[str, object]:
 
 
 class Values:
-    """Formats values, and remembers the labels of objects.  With `is_full`, it also shows their attributes."""
+    """Formats values, and remembers the labels of objects.  With `is_full`, it also shows their attributes.
 
-    def __init__(self, *, is_full: bool) -> None:
+    With `on_hidden`, it omits the content that an object's `repr` hides.  That function gets each such string, and `Hiding.is_wrapper`.
+    """
+
+    def __init__(self, *, is_full: bool, on_hidden: Callable[[str, bool], None] | None = None) -> None:
+        self._on_hidden = on_hidden
+        self._hidings: dict[int, tuple[type, Hiding | None]] = {}
         self._is_full = is_full
         self._labels: dict[int, tuple[weakref.ref[object], str]] = {}
 
@@ -48,6 +60,24 @@ class Values:
         """Label an object without keeping it alive."""
         if type(value).__weakrefoffset__:
             self._labels[address_of(value)] = weakref.ref(value), label
+
+    def note_hidden(self, value: object) -> list[str]:
+        """Report the strings that an object's `repr` hides.  Return the hidden attributes, where "" is a string's own content."""
+        kind = type(value)
+        if address_of(kind) not in self._hidings:
+            self._hidings[address_of(kind)] = kind, find_hiding(kind)  # the class keeps its address in use
+        _, hiding = self._hidings[address_of(kind)]
+        if hiding is None or self._on_hidden is None:
+            return []
+        fields: dict[str, Any] = {"": value} if issubclass(kind, str | bytes) else list_fields(value)
+        hidden = hiding.select(fields)
+        for name in hidden:
+            content = fields[name]
+            if issubclass(type(content), bytes | bytearray):
+                content = str(content, errors="replace")
+            if issubclass(type(content), str):
+                self._on_hidden(str.__str__(content)[:_LONGEST_STRING], hiding.is_wrapper)
+        return hidden
 
     def format(self, value: object) -> str:
         """Return a value on one line."""
@@ -62,6 +92,8 @@ class Values:
             return repr(value)
         if issubclass(kind, Enum):
             return f"{kind.__name__}.{value._name_}"
+        if value is _HIDDEN or "" in self.note_hidden(value):
+            return "***"
         base: Any
         for base in kind.__mro__[-2:]:
             if base is int or base is float:
@@ -88,7 +120,8 @@ class Values:
             return f"{kind.__name__}({self._join(arguments, room, depth)})"
         words = [kind.__name__, self.find_label(value)]
         if (self._is_full and depth == 0) or "__dataclass_fields__" in vars(kind):
-            words.append(self._join(((f"{name}=", item) for name, item in list_fields(value).items()), room, depth))
+            fields = list_fields(value) | dict.fromkeys(self.note_hidden(value), _HIDDEN)
+            words.append(self._join(((f"{name}=", item) for name, item in fields.items()), room, depth))
         return f"<{' '.join(filter(None, words))}>"
 
     def _join(self, entries: Any, room: int, depth: int) -> str:
