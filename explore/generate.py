@@ -99,6 +99,7 @@ class Generated(NamedTuple):
         """Return the live nemesis's run if it is a run of `schedule`, which spares a second one."""
         if self.record is None:
             return None
+        schedule = schedule.replace(certificates=self.record.schedule.certificates)
         # A search renames the scenario so that a saved file can find it.  That alone does not need another run.
         if self.record.schedule.replace(scenario=schedule.scenario) != schedule:
             return None
@@ -206,7 +207,7 @@ def draw_schedule(
         schedule = plan_preemptions(schedule, calibration.find_targets(mutant), ctx.stream("planned preemptions"))
     if ctx.is_long and ctx.record is not None and ctx.record.failure is None:
         # Only the drawn run is known to need no time to catch up.  Rewrites change it, and so may Hypothesis.  Waiting could hide a failure.
-        may_differ = arguments is not None or schedule != ctx.record.schedule
+        may_differ = arguments is not None or schedule != ctx.record.schedule.replace(certificates=schedule.certificates)
         schedule = schedule.replace(catch_up=schedule.catch_up or may_differ)
     is_alone = len(ctx.used) == 1
     return Generated(schedule, tuple(ctx.used), ctx.record, ctx.is_long, ctx.single_fault if is_alone else None)

@@ -37,6 +37,7 @@ from .fault import Fault
 from .faults.installed import INSTALLED, find_kind
 from .faults.membership import RollingRestart
 from .fs.models import LEGACY, MODELS
+from .recording.certificates import RealValidity
 from .scenario.schedule_validation import find_unknown_names, operations_of
 from .schedule import (
     BUDGETS,
@@ -88,7 +89,7 @@ BEHAVIOUR = 11
 
 _NOTES = ("failure", "made_by", "code")
 _FIELDS: tuple[str, ...] = ("format", "scenario", "mutant", "seed", "budget", "uptime", "calm_at", "settings", "noise", "persistence")
-_FIELDS += ("catch_up", "keeps_fault", "jobs")
+_FIELDS += ("catch_up", "keeps_fault", "certificates", "jobs")
 _FIELDS += ("repeatable", "until_return", "servers", "reload", "overrides", "actions", *_NOTES)
 _NOTHING: Mapping[str, str] = {}
 MAX_BYTES = 20_000_000
@@ -146,6 +147,7 @@ def encode(schedule: Schedule, *, failure: Failure | None = None, code: str = ""
         **({"jobs": schedule.jobs} if schedule.jobs not in ((), _imply_jobs(schedule)) else {}),
         **({"repeatable": True} if schedule.repeatable else {}),
         **({"reload": list(schedule.reload)} if schedule.reload else {}),
+        **({"certificates": schedule.certificates} if schedule.certificates else {}),
         "settings": dict(schedule.settings),
         "noise": msgspec.to_builtins(schedule.noise),
         **({"persistence": schedule.persistence} if schedule.persistence != LEGACY else {}),
@@ -340,6 +342,7 @@ class _Decoder:
             until_return=self._field(document, "until_return", bool, False),
             keeps_fault=self._field(document, "keeps_fault", bool, False),
             servers=self._field(document, "servers", tuple[str, ...], ()),
+            certificates=self._field(document, "certificates", tuple[RealValidity, ...], ()),
             reload=self._field(document, "reload", tuple[str, ...], ()),
         )
         if document.get("jobs", _imply_jobs(schedule)) is not None:

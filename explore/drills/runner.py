@@ -76,7 +76,7 @@ def conduct(
         except Exception as error:  # noqa: BLE001  # user code may raise anything, and the other drills must still run
             yield Ended(drill, schedule, error=error)
         else:
-            yield Ended(drill, schedule, report)
+            yield Ended(drill, schedule.replace(certificates=record.schedule.certificates), report)
 
 
 def simulated(

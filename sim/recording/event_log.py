@@ -21,6 +21,7 @@ from ...properties._support.interruption import Interrupted
 from ...properties.history import EVENTS, Event, Incident, Observe, Value
 from ...properties.verdict import Monitor, Property, Verdict, kinds_of, observations_of
 from ..base.doubts import Doubt
+from .certificates import CertificateDates
 from .digest import Digest, Tag, encode_detail
 from .key_watch import KeyWatch
 from .monitoring import InterruptedMonitor, PropertyError, start_monitor, validate_feed_result, wrap_monitor_error
@@ -94,6 +95,7 @@ class EventLog:
         """The `unknown` verdict of a run that could not continue."""
         self.doubts: dict[str, Doubt] = {}
         self.seeded_keys = KeyWatch()
+        self.certificates = CertificateDates()
         self.digest = Digest()
         self.note = self.digest.note
         self.failed: Exception | None = None

@@ -41,8 +41,8 @@ from ..engines.debugging import ignoring_breakpoints
 from ..fault import Fault
 from ..faults import PowerLoss
 from ..machine import Machine
-from ..recording.certificates import CertificateDates, RealValidity
 from ..record import Record, Strike
+from ..recording.certificates import CertificateDates, RealValidity
 from ..recording.monitoring import start_monitor
 from ..recording.trace import TraceEvent
 from ..recovery.availability import check_availability, is_service_owed

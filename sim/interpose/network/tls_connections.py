@@ -18,6 +18,7 @@ from ...kernel.tcp import note_http_secrets
 from ...recording.outcomes import Handling
 from ...recording.plaintext import TlsStream
 from .tls_contexts import apply_context
+from .tls_dates import CALLBACK, DATE_ERRORS, NOT_YET_VALID
 
 if TYPE_CHECKING:
     from ...machine import Machine
@@ -25,9 +26,6 @@ if TYPE_CHECKING:
 __all__ = ["PATCHES"]
 
 _TAP = "_killpoint_tap"
-_NOT_YET_VALID = 9
-_DATE_ERRORS = range(9, 13)
-"""OpenSSL's codes for a certificate or revocation list that is not yet valid or has expired."""
 _HIDDEN = "TLS uses the real date, and hosts share the contexts from import, because this build of Python hides OpenSSL's functions"
 
 
@@ -47,7 +45,9 @@ def _wrap_bio(machine: Machine, real: Real, context: ssl.SSLContext, incoming: A
     connection = real(context, incoming, outgoing, *args, **kwargs)
     setattr(connection, _TAP, _Tap(incoming, outgoing))
     apply_context(machine, connection)
-    if not openssl.AVAILABLE:
+    if openssl.AVAILABLE:
+        openssl.set_verify_callback(connection, CALLBACK)
+    else:
         machine.world.errors.counts[Handling.DIFFERS, _HIDDEN, machine.name] += 1
     return connection
 
@@ -106,9 +106,11 @@ def _describe_rejection(machine: Machine, connection: ssl.SSLObject, error: ssl.
     peer = "a client" if connection.server_side else connection.server_hostname or "a server"
     if isinstance(error, ssl.SSLCertVerificationError):
         reason = str(error.verify_message).rstrip(".")
-        if error.verify_code in _DATE_ERRORS and openssl.AVAILABLE:
+        if error.verify_code in DATE_ERRORS and openssl.AVAILABLE:
             reason += f"; the host's date is {datetime.fromtimestamp(machine.clock.timestamp(), UTC).date()}"
-            if error.verify_code == _NOT_YET_VALID:
+            if any(validity != "valid" for _, _, validity in machine.world.event_log.certificates.list_answers()):
+                reason += ", but the real date applies to a certificate that was dated by the real clock"
+            elif error.verify_code == NOT_YET_VALID:
                 reason += ", so backdate the certificate and its CA, or create both with `python -m trustme -i NAME`"
         return f"{machine.name} rejected the certificate of {peer} ({reason})"
     reason = str(getattr(error, "reason", "")).lower().replace("_", " ")

@@ -3,7 +3,7 @@
 OpenSSL opens only real files, so it gets an unnamed copy.  Like other C code, it may read a real file that the host does not have.
 
 A context that was created at import is shared by all hosts and runs.  Each process therefore loads into its own *overlay* of that context,
-and its connections take their certificates from there.
+and its connections take their certificates from there.  A load that runs only once for all processes also goes into the context itself.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
-from weakref import WeakKeyDictionary
+from weakref import WeakKeyDictionary, WeakSet
 
 from ...cpython import openssl
 from ...engines.patches import Real, for_hosts_with_real, patch_each
@@ -31,6 +31,7 @@ from ..escapes import is_importing_package
 from ..filesystem.files import files_of, is_real
 from ..filesystem.listing import list_real
 from ..filesystem.project_overlay import make_absolute
+from .once_guards import runs_once
 
 if TYPE_CHECKING:
     from ...machine import Machine
@@ -41,6 +42,9 @@ _CONTEXT = ssl.SSLContext
 _REAL: Any = _ssl._SSLContext
 _FILE_VARIABLE, _DEFAULT_FILE, _FOLDER_VARIABLE, _DEFAULT_FOLDER = _ssl.get_default_verify_paths()
 _HASHED_NAME = re.compile(r"[0-9a-f]{8}\.r?\d+")
+
+_extended: WeakSet[ssl.SSLContext] = WeakSet()
+"""The shared contexts that may have gained trust since an overlay copied it."""
 
 
 @dataclass
@@ -139,6 +143,11 @@ def _find_loaded(machine: Machine, context: ssl.SSLContext) -> _Loaded:
     return contexts.setdefault(context, loaded)
 
 
+def _is_for_all(machine: Machine, loaded: _Loaded) -> bool:
+    """Return True if the running load into a shared context is one that no other process will repeat."""
+    return loaded.is_shared and runs_once(sys._getframe(), is_app=files_of(machine).is_app)
+
+
 def _load_if_readable(machine: Machine, target: ssl.SSLContext, path: str) -> bool:
     """Trust the certificates in a file, and return True if that worked.  OpenSSL ignores errors in the files that it finds by itself."""
     try:
@@ -190,6 +199,9 @@ def _find_default(machine: Machine, variable: str, built_in: str) -> str:
 
 def _set_default_verify_paths(machine: Machine, real: Real, context: ssl.SSLContext) -> None:
     loaded = _find_loaded(machine, context)
+    if _is_for_all(machine, loaded):
+        real(context)
+        _extended.add(context)
     if loaded.overlay is not None or not openssl.AVAILABLE:
         _load_defaults(machine, loaded.overlay or context, loaded)
         return
@@ -212,6 +224,9 @@ def _load_verify_locations(
     targets = [loaded.overlay or context]
     if loaded.overlay is not None and not loaded.is_shared:  # another host may get the context from a cache
         targets.append(context)
+    elif _is_for_all(machine, loaded):
+        targets.append(context)
+        _extended.add(context)
     if cafile is not None or cadata is not None or not capath:
         with _expose(machine, cafile) as copy:
             for target in targets:
@@ -225,9 +240,13 @@ def _load_cert_chain(
     machine: Machine, real: Real, context: ssl.SSLContext, certfile: Any, keyfile: Any = None, password: Any = None
 ) -> None:
     loaded = _find_loaded(machine, context)
-    target = loaded.overlay if loaded.is_shared else context
+    targets = [context]
+    if loaded.overlay is not None and loaded.is_shared:
+        openssl.copy_security_level(context, loaded.overlay)
+        targets = [loaded.overlay, context] if _is_for_all(machine, loaded) else [loaded.overlay]
     with _expose(machine, certfile) as chain, _expose(machine, certfile if keyfile is None else keyfile) as key:
-        real(target, chain, key, password)
+        for target in targets:
+            real(target, chain, key, password)
 
 
 def _load_dh_params(machine: Machine, real: Real, context: ssl.SSLContext, path: Any, /) -> None:
@@ -244,8 +263,10 @@ def apply_context(machine: Machine, connection: ssl.SSLObject) -> None:
     loaded = _find_loaded(machine, connection.context)
     _scan_folders(machine, loaded.overlay or connection.context, loaded)
     if loaded.overlay is not None:
+        if loaded.is_shared and connection.context in _extended:
+            openssl.copy_trust(connection.context, loaded.overlay)
         openssl.use_trust(connection, loaded.overlay)
-        openssl.use_certificate(connection, loaded.overlay)
+        openssl.use_certificates(connection, loaded.overlay)
 
 
 PATCHES = patch_each(

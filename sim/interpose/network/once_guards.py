@@ -1,0 +1,120 @@
+"""Recognize a call that a program makes once for all hosts and runs, because state that they share remembers it.
+
+Such a call is in a cached function, or under an `if` that tests a variable which the guarded statements change.  No other process repeats
+the call, so its effect has to be shared as well.
+"""
+
+from __future__ import annotations
+
+import ast
+import linecache
+from collections.abc import Iterator, Sequence
+from functools import cache
+from types import CodeType, FrameType
+
+from ...base.frames import is_installed, is_program, walk_host_frames
+from ...threaded.context import as_real_thread
+from .. import current as running
+
+__all__ = ["runs_once"]
+
+_CACHES = ("cache", "lru_cache", "cached_property", "cached")
+_MUTATORS = ("add", "append", "extend", "update", "set", "setdefault")
+
+
+def runs_once(caller: FrameType, *, is_app: bool) -> bool:
+    """Return True if shared state keeps other processes from repeating a call.  The modules of an app are not shared."""
+    frames = [frame for frame in walk_host_frames(caller) if is_program(frame.f_code.co_filename)]
+    for frame in frames:
+        code = frame.f_code
+        if is_app and not is_installed(code.co_filename):
+            continue
+        if code.co_name == "<module>" and not is_app and frame is not frames[-1]:  # the host imports a shared module
+            return True
+        if any(_is_shared(name, frame, frames) for name in _list_guards(code.co_filename, code, frame.f_lineno)):
+            return True
+    return False
+
+
+def _is_shared(name: str, frame: FrameType, frames: Sequence[FrameType]) -> bool:
+    """Return True unless a variable of `frame` belongs to the running process."""
+    code = frame.f_code
+    if name in code.co_freevars or name == code.co_name:
+        outer = [each.f_code for each in frames if code.co_qualname.startswith(f"{each.f_code.co_qualname}.<locals>")]
+        return not any(name in (*each.co_varnames, *each.co_cellvars) for each in outer)
+    if name not in (*code.co_varnames, *code.co_cellvars):
+        return True
+    value = frame.f_locals.get(name)
+    if isinstance(value, bool | int | float | str | bytes | None):
+        return False
+    return isinstance(value, type) or any(value is other for each in frames for other in each.f_globals.values())
+
+
+@cache
+def _list_guards(filename: str, code: CodeType, line: int) -> tuple[str, ...]:
+    """Return the variables that remember that a line has run.  A cached function is such a variable itself."""
+    with as_real_thread(), running.outside():
+        source = "".join(linecache.getlines(filename))
+    try:
+        tree = ast.parse(source)
+    except (SyntaxError, ValueError):  # the file has changed since its import
+        return ()
+    for node in ast.walk(tree):
+        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and node.name == code.co_name and _contains([node], line):
+            return (*_list_caches(node), *_list_flags(node, line))
+    return ()
+
+
+def _list_caches(function: ast.FunctionDef | ast.AsyncFunctionDef) -> Iterator[str]:
+    for decorator in function.decorator_list:
+        called = decorator.func if isinstance(decorator, ast.Call) else decorator
+        if ast.unparse(called).rpartition(".")[2] in _CACHES:
+            is_method = [each.arg for each in function.args.args[:1]] == ["self"]
+            yield "self" if is_method else function.name
+
+
+def _list_flags(function: ast.FunctionDef | ast.AsyncFunctionDef, line: int) -> Iterator[str]:
+    for test, guarded in _list_branches(function):
+        if _contains(guarded, line):
+            inside = [name for statement in guarded for name in _list_changed(statement)]
+            everywhere = list(_list_changed(function))
+            for name in _list_read(test):
+                if name in inside and inside.count(name) == everywhere.count(name):  # otherwise the function resets its flag
+                    yield name.partition(".")[0]
+
+
+def _list_branches(function: ast.AST) -> Iterator[tuple[ast.expr, Sequence[ast.stmt]]]:
+    """Yield each condition with the statements that depend on it, including those after an early return."""
+    for node in ast.walk(function):
+        body = getattr(node, "body", None)
+        if isinstance(node, ast.If):
+            yield node.test, node.body
+            yield node.test, node.orelse
+        if isinstance(body, list):
+            for position, statement in enumerate(body):
+                if isinstance(statement, ast.If) and isinstance(statement.body[-1], ast.Return):
+                    yield statement.test, body[position + 1 :]
+
+
+def _contains(statements: Sequence[ast.stmt], line: int) -> bool:
+    return any(each.lineno <= line <= (each.end_lineno or 0) for each in statements)
+
+
+def _list_read(test: ast.expr) -> Iterator[str]:
+    for node in ast.walk(test):
+        match node:
+            case ast.Name() | ast.Attribute():
+                yield ast.unparse(node)
+            case ast.Call(ast.Name("getattr" | "hasattr"), [owner, ast.Constant(str(name)), *_]):
+                yield f"{ast.unparse(owner)}.{name}"
+
+
+def _list_changed(statement: ast.stmt) -> Iterator[str]:
+    for node in ast.walk(statement):
+        match node:
+            case ast.Name(ctx=ast.Store()) | ast.Attribute(ctx=ast.Store()):
+                yield ast.unparse(node)
+            case ast.Subscript(owner, ctx=ast.Store()):
+                yield ast.unparse(owner)
+            case ast.Call(ast.Attribute(owner, method)) if method in _MUTATORS:
+                yield ast.unparse(owner)

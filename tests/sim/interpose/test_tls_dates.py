@@ -1,0 +1,71 @@
+"""A run with certificates from the real clock replays on any later date."""
+
+import ssl
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
+
+import pytest
+import trustme
+
+from killpoint import Scenario
+from killpoint.sim import codec
+from killpoint.sim.cpython import openssl
+from killpoint.sim.schedule import Schedule
+from killpoint.sim.session import run
+
+pytestmark = pytest.mark.skipif(not openssl.AVAILABLE, reason="this Python hides OpenSSL's functions")
+
+CA = trustme.CA()
+TODAY, DAY = datetime(2027, 3, 4, 5, 6, 7, tzinfo=UTC), timedelta(days=1)
+QUIET = Schedule("tls", 0)
+
+
+def declare(start, end):
+    server, client = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    CA.issue_cert("api", not_before=start, not_after=end).configure_cert(server)
+    CA.configure_trust(client)
+
+    def program(host):
+        up, down = ssl.MemoryBIO(), ssl.MemoryBIO()
+        for side in [client.wrap_bio(down, up, server_hostname="api"), server.wrap_bio(up, down, server_side=True)] * 2:
+            with suppress(ssl.SSLWantReadError):
+                side.do_handshake()
+
+    return type("Tls", (Scenario,), {"hosts": {"a": program}})
+
+
+@pytest.fixture
+def run_on(monkeypatch):
+    def run_on(date, schedule, scenario):
+        monkeypatch.setattr(openssl, "read_real_time", lambda: int(date.timestamp()))
+        return run(schedule, scenario)
+
+    return run_on
+
+
+@pytest.mark.parametrize("days_later", [5, 365])
+@pytest.mark.parametrize(("start", "end", "passes"), [(0, 2, True), (-900, 2, True), (-30, -1, False), (1, 900, False)])
+def test_a_saved_run_replays_with_a_kept_or_a_new_certificate(run_on, start, end, passes, days_later):
+    first = run_on(TODAY, QUIET, declare(TODAY + start * DAY, TODAY + end * DAY))
+    assert (first.failure is None) == passes
+    saved = codec.decode(codec.encode(first.schedule).encode(), "saved").schedule
+    later = TODAY + days_later * DAY
+    for made in (TODAY, later):
+        assert run_on(later, saved, declare(made + start * DAY, made + end * DAY)).digest == first.digest
+
+
+def test_a_certificate_lasts_for_the_search_that_has_accepted_it(run_on):
+    scenario = declare(TODAY, TODAY + DAY)
+    assert run_on(TODAY, QUIET, scenario).failure is None
+    assert run_on(TODAY + 2 * DAY, QUIET, scenario).failure is None
+    assert run_on(TODAY + 2 * DAY, QUIET, declare(TODAY, TODAY + DAY)).failure is not None
+
+
+def test_a_run_without_real_dates_stores_nothing():
+    assert "certificates" not in codec.encode(run(QUIET, declare(None, None)).schedule)
+
+
+def test_a_malformed_answer_is_refused_with_its_line():
+    text = codec.encode(QUIET.replace(certificates=((1, 2, "good"),)))
+    with pytest.raises(codec.ScheduleError, match=r'line \d+: "certificates"'):
+        codec.decode(text.encode(), "saved")
