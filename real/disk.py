@@ -9,12 +9,13 @@ from __future__ import annotations
 import errno
 import os
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from pathlib import Path
 from stat import S_ISDIR
 
 import trio
 
-from ..sim.fs.paths import decode, fail, list_parents, normalize
+from ..sim.fs.paths import decode, fail
 
 __all__ = ["RealDisk", "fsync_path"]
 
@@ -25,8 +26,6 @@ class RealDisk:
     def __init__(self, root: Path, hit: Callable[..., None]) -> None:
         self._root = root
         self._hit = hit
-        self._held_files: set[str] = set()
-        """The directories from which this process has taken a file.  They need a sync even if they have vanished with it."""
 
     async def _begin_operation(self, operation: str, path: str) -> Path:
         await trio.lowlevel.checkpoint()
@@ -42,7 +41,8 @@ class RealDisk:
         if inside != path:  # the shorter spelling no longer says which names must be directories
             before, dots, _ = f"{path}/".rpartition("/../")
             if dots:
-                Path(self._root, before, "..").stat()
+                with suppress(FileNotFoundError):  # a missing directory counts as an empty one
+                    Path(self._root, before, "..").stat()
             if _names_directory(path) and real.is_file():
                 fail(errno.ENOTDIR, path)
         return real
@@ -99,9 +99,8 @@ class RealDisk:
         while not folder.is_dir():
             folder = folder.parent
         await self._sync_upwards(folder)
-        # The error comes last, because a directory that an earlier process has emptied still needs its sync.
-        if folder != wanted and normalize(decode(path)) not in self._held_files:
-            fail(errno.ENOTDIR if any(map(Path.is_file, (wanted, *wanted.parents))) else errno.ENOENT, path)
+        if folder != wanted and any(map(Path.is_file, (wanted, *wanted.parents))):
+            fail(errno.ENOTDIR, path)
 
     async def _sync_upwards(self, folder: Path) -> None:
         while True:
@@ -116,14 +115,12 @@ class RealDisk:
         if S_ISDIR(begun.stat().st_mode):
             fail(errno.EISDIR, source)
         begun.replace(self._make_parent(self._real_path(target), target))
-        self._held_files.update(list_parents(decode(source)))
         self._remove_empty_folders(begun.parent)
 
     async def remove(self, path: str) -> None:
         """Remove a file."""
         file = await self._begin_operation("remove", path)
         file.unlink()
-        self._held_files.update(list_parents(decode(path)))
         self._remove_empty_folders(file.parent)
 
     def _remove_empty_folders(self, folder: Path) -> None:

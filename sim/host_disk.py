@@ -228,7 +228,7 @@ class SimDisk:
         fits = await self._begin("write", path, data, start)
         self._image.write(path, start + self.write_offset, data[:fits])
         self._all_written(path, data, fits)
-        if offset is None:
+        if offset is None and self._image.exists(path):  # a new file `a/../a` blocks its own path
             file = self._image.file(path)
             self._machine.world.errors.tails.note_write(self._machine.name, file.number, path, len(data), file.data)
 

@@ -25,7 +25,7 @@ from ..processes.guest.killpoint_edits import VARIABLE as EDITS
 from ..processes.protocol import HOME
 from ..processes.read_cache import ReadCache
 from .output_roles import RolePatterns
-from .sources import find_start_folder
+from .sources import find_start_folder, find_target_folder
 
 __all__ = ["COMMAND_NAME", "GUEST", "Command"]
 
@@ -67,18 +67,26 @@ class Command:
     start_folder: str | None = None
     """The folder in which the command starts, if its target does not decide that."""
     roles: RolePatterns = ()
+    prepares: str | Path | None = None
+    """The target of the app whose files this command prepares."""
 
     @cached_property
     def digest(self) -> str:
         """Identifies the command."""
         fields = str(self.target), self.args, sorted(self.env.items()), sorted(self.files.items()), sorted(self.reload), self.hide
-        return hashlib.sha256(ascii((fields, self.folders, self.prepare)).encode()).hexdigest()
+        return hashlib.sha256(ascii((fields, self.folders + self._target_folders, self.prepare)).encode()).hexdigest()
 
     @cached_property
     def folders(self) -> tuple[str, ...]:
         """The real folders whose entries the working directory shows: the one in which the app starts, and the top of its project."""
         start = self._find_start_folder()
         return tuple(dict.fromkeys([start, find_project(start)]))
+
+    @cached_property
+    def _target_folders(self) -> tuple[str, ...]:
+        """The folder of `pip install --target` that has the app, and the top of its project.  They supply the entries that `folders` lack."""
+        folder = find_target_folder(self.prepares or self.target)
+        return () if folder is None else (folder, find_project(folder))
 
     def identify(self) -> Hashable:
         """Return a value that is equal for commands that can share a zygote.  It includes the inherited environment variables."""
@@ -90,7 +98,8 @@ class Command:
         if self.prepare is None:
             return None
         target, args = self.prepare
-        return replace(self, target=target, args=args, prepare=None, preload=False, restart=NEVER, start_folder=self.folders[0])
+        command = replace(self, target=target, args=args, prepare=None, preload=False, restart=NEVER)
+        return replace(command, start_folder=self.folders[0], prepares=self.target)
 
     def _find_start_folder(self) -> str:
         if self.start_folder is not None:
@@ -175,6 +184,8 @@ class Command:
         """Return the real files that one start of an in-process app sees."""
         project = ProjectFiles(self.hide)
         project.add_working(self._find_start_folder())
+        if self._target_folders:
+            project.add_working(self._target_folders[0])
         return project
 
     def list_visible(self) -> dict[str, Path]:
@@ -183,7 +194,7 @@ class Command:
         above = Path(self.folders[-1]).parent
         if any((above / name).exists() for name in _ABOVE_PROJECT):
             found = {f"../{entry.name}": entry for entry in sorted(above.iterdir()) if entry.name != Path(HOME).name}
-        for folder in self.folders:
+        for folder in self.folders + self._target_folders:
             for entry in sorted(Path(folder).iterdir()):
                 found.setdefault(entry.name, entry)
         return {name: entry for name, entry in found.items() if entry.name not in _LEFTOVERS and not is_hidden(f"/{entry.name}", self.hide)}
@@ -191,7 +202,7 @@ class Command:
     def list_real_paths(self, path: str) -> Iterator[str]:
         """Yield the real paths that a path of the host may stand for."""
         if f"{path}/".startswith(f"{HOME}/"):
-            yield from (folder + path.removeprefix(HOME) for folder in self.folders)
+            yield from (folder + path.removeprefix(HOME) for folder in self.folders + self._target_folders)
         elif f"{path}/".startswith(f"{_ABOVE_HOME}/"):
             yield str(Path(self.folders[-1]).parent) + path.removeprefix(_ABOVE_HOME)
             yield path
@@ -202,7 +213,7 @@ class Command:
         """Return the stored results of this command from any checkout.  `key` has JSON values for their other inputs."""
         files = hashlib.sha256(ascii(sorted(self.files.items())).encode()).hexdigest()
         options = str(self.target), self.args, files, sorted(self.reload), self.hide, self.preload == "all"
-        places = self.entry_point, self.folders, any(name.startswith("../") for name in self.list_visible())
+        places = self.entry_point, self.folders + self._target_folders, any(name.startswith("../") for name in self.list_visible())
         env = self.build_environment()
         if EDITS in env:  # all removals of `killpoint safeguards` share the results of its first search, and no other command gets them
             env[EDITS] = ""

@@ -19,7 +19,7 @@ from ..interpose import current as running
 from ..threaded.context import as_real_thread
 from .imports import is_user_path
 
-__all__ = ["find_sources", "find_start_folder"]
+__all__ = ["find_sources", "find_start_folder", "find_target_folder"]
 
 _imports: dict[bytes, tuple[str, ...]] = {}
 """The imported names of each parsed file, by the hash of its content."""
@@ -45,13 +45,23 @@ def find_start_folder(target: str | Path) -> str | None:
     """Return the folder from which a script or module is usually started, or None if it is installed, like `uvicorn`."""
     if isinstance(target, Path):
         return str(target.parent) if is_user_path(str(target)) else None
+    place = _find_top_module(target)
+    return None if place is None or _is_recorded(place) else str(place.parent)
+
+
+def find_target_folder(target: str | Path) -> str | None:
+    """Return the folder into which `pip install --target` has put a module, or None for any other program."""
+    place = None if isinstance(target, Path) else _find_top_module(target)
+    return str(place.parent) if place is not None and _is_recorded(place) else None
+
+
+def _find_top_module(target: str) -> Path | None:
+    """Return the top-level module or package of a target, unless it is in `site-packages`."""
     spec = PathFinder.find_spec(re.split("[.:]", target)[0])
     if spec is None:
         return None
     place = next(iter(spec.submodule_search_locations or [spec.origin or ""]))
-    if not is_user_path(place) or _is_recorded(Path(place)):
-        return None
-    return str(Path(place).parent)
+    return Path(place) if is_user_path(place) else None
 
 
 @cache

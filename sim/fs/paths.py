@@ -9,7 +9,7 @@ from typing import Any, NamedTuple, NoReturn
 
 from .nodes import Directory, Node, Symlink
 
-__all__ = ["NAME_MAX", "PATH_MAX", "Location", "decode", "fail", "list_parents", "locate", "normalize"]
+__all__ = ["NAME_MAX", "PATH_MAX", "Location", "decode", "fail", "locate", "normalize"]
 
 NAME_MAX, PATH_MAX = 255, 4096
 """The most bytes in a name, and in a path with its final zero."""
@@ -43,12 +43,6 @@ def normalize(path: str) -> str:
     if "/" not in path and not path.startswith("."):
         return path
     return normpath(f"/{path}").lstrip("/")
-
-
-def list_parents(path: str) -> list[str]:
-    """Return the normalized paths of the directories above a path."""
-    parts = normalize(path).split("/")
-    return ["/".join(parts[:length]) for length in range(len(parts))]
 
 
 class Location(NamedTuple):

@@ -14,11 +14,11 @@ import os
 import posixpath
 import sys
 import zoneinfo
-from collections.abc import Callable, Iterator
-from functools import partial
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial, wraps
 from importlib._bootstrap_external import SourceFileLoader, SourceLoader
 from operator import index
-from pathlib import Path
+from pathlib import Path, PurePath
 from typing import TYPE_CHECKING, Any
 
 from ...engines.patches import Patch, Real, Toggle, for_hosts_class, for_hosts_with_real
@@ -27,6 +27,7 @@ from ...fs.filesystem import PRESENT
 from ...fs.nodes import BLOCK, Directory
 from ...fs.paths import fail
 from ...kernel.descriptors import FIRST_DESCRIPTOR as FIRST_SOCKET
+from .. import current as running
 from ..packages.numpy_files import adapt_numpy, restore_numpy
 from .host_files import FIRST_DESCRIPTOR, HostFiles, files_of
 from .open_file import OpenFile
@@ -332,6 +333,7 @@ def _make_spec(_machine: Machine, real: Real, name: str, location: Any = None, *
 
 def _make_absolute(machine: Machine, real: Real, *args: Any, **kwargs: Any) -> Any:
     """Let the absolute form of a relative path name the same entry of the project."""
+    _note_joined(args[:1])
     absolute = real(*args, **kwargs)
     project = None if machine.files is None else machine.files.project
     if project is not None and args and not os.fsdecode(args[0]).startswith("/"):
@@ -339,7 +341,33 @@ def _make_absolute(machine: Machine, real: Real, *args: Any, **kwargs: Any) -> A
     return absolute
 
 
+def _note_joined(parts: Sequence[Any]) -> None:
+    machine = running.machine()
+    project = None if machine is None or machine.files is None else machine.files.project
+    if project is not None and project.knows_working:
+        project.note_joined([os.fsdecode(part) for part in parts if isinstance(part, str | bytes | PurePath)])
+
+
+def _watch_join(real: Real, list_parts: Callable[..., Sequence[Any]]) -> Any:
+    """Wrap a function that joins paths, to distinguish `join(os.getcwd(), "data")` from a literal `/data`."""
+    function = getattr(real, "__func__", real)
+
+    @wraps(function)
+    def join(*args: Any) -> Any:
+        if sys._getframe(1).f_globals is not vars(posixpath):  # `realpath` joins the names of every path
+            _note_joined(list_parts(*args))
+        return function(*args)
+
+    return join if function is real else classmethod(join)
+
+
+_JOINS = [Patch(posixpath, "join", lambda *parts: parts, _watch_join)]
+if sys.version_info < (3, 12):  # later versions of pathlib call `posixpath.join`
+    _JOINS.append(Patch(PurePath, "_make_child", lambda path, parts: (path, *parts), _watch_join))
+    _JOINS.append(Patch(PurePath, "_from_parts", lambda _kind, parts: parts, _watch_join))
+
 PATCHES = (
+    *_JOINS,
     Patch(posixpath, "abspath", _make_absolute, for_hosts_with_real),
     Patch(posixpath, "realpath", _make_absolute, for_hosts_with_real),
     Patch(Path, "absolute", _make_absolute, for_hosts_with_real),

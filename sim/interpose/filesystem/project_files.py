@@ -99,6 +99,8 @@ class ProjectFiles:
         """If it is not None, each real path that the process has looked for, and whether it has listed it."""
         self.knows_working = False
         """Whether the process has asked for its working directory, and so may build absolute paths from it."""
+        self.joined: set[str] = set()
+        """The names that the process has since joined to `/`.  Other absolute paths do not come from its working directory."""
         self._hide = hide
         self._roots: tuple[str, ...] = ()
         self._added: set[str] = set()
@@ -124,6 +126,19 @@ class ProjectFiles:
     def link(self, path: str) -> None:
         """Show the entry in `/` with which a relative path has begun.  `path` is its absolute form."""
         self._find_prefix(posixpath.normpath(path), is_relative=True)
+
+    def note_joined(self, parts: Sequence[str]) -> None:
+        """Note the name in `/` if the parts of a path are the first working directory and a relative path."""
+        is_at_root = False
+        for part in parts:
+            name = posixpath.normpath(f"/{part}").lstrip("/").partition("/")[0]
+            if part.startswith("//"):  # `os.getcwd() + "/name"`
+                is_at_root = True
+            elif part.startswith("/"):
+                is_at_root = not name
+            if name and is_at_root:
+                self.joined.add(name)
+                is_at_root = False
 
     def hides(self, path: str) -> bool:
         """Return True if a pattern in `hide` matches the project's entry at the host's absolute `path`, or a folder above it."""

@@ -37,6 +37,9 @@ def _may_be_relative(machine: Machine, project: ProjectFiles, path: str, *, is_n
     if not project.knows_working:
         return False
     top, _, below = make_absolute(machine.disk.root, path)[1:].partition("/")
+    project.note_joined([path])
+    if top not in project.joined:
+        return False
     if is_new and not below:
         return False
     if machine.disk.root.find(top) is not None and f"/{top}" not in machine.disk.mirrored:

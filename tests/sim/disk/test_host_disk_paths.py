@@ -4,7 +4,8 @@
 from __future__ import annotations
 
 import os
-from contextlib import closing
+import re
+from contextlib import closing, suppress
 from itertools import product
 from pathlib import Path
 
@@ -34,13 +35,26 @@ def rename_file(path):
     os.rename(path, "moved")
 
 
+def sync_directory(path):
+    with suppress(FileNotFoundError):
+        use(path, os.O_DIRECTORY, os.fsync)
+
+
+def skip_missing(path):
+    """Return the path for `os`, which cannot leave a missing directory with `..`."""
+    found = re.fullmatch(r"(.*?)([^/]*[a-z])[/.]*?/\.\.(/.*|)", str(path))
+    if found and os.path.isdir(found[1] or ".") and not Path(found[1], found[2]).exists():
+        return f"{found[1]}.{found[3]}"
+    return path
+
+
 METHODS = {
     "read": (lambda disk, path: disk.read(path), lambda path: use(path, os.O_RDONLY, lambda file: os.read(file, 99))),
     "write": (lambda disk, path: disk.write(path, b"x"), lambda path: put(path, 0)),
     "append": (lambda disk, path: disk.append(path, b"x"), lambda path: put(path, os.O_APPEND)),
     "truncate": (lambda disk, path: disk.truncate(path, 2), lambda path: os.truncate(path, 2)),
     "fsync": (lambda disk, path: disk.fsync(path), lambda path: use(path, os.O_RDONLY, os.fsync)),
-    "fsync_directory": (lambda disk, path: disk.fsync_directory(path), lambda path: use(path, os.O_DIRECTORY, os.fsync)),
+    "fsync_directory": (lambda disk, path: disk.fsync_directory(path), sync_directory),
     "rename from": (lambda disk, path: disk.rename(path, "moved"), rename_file),
     "rename to": (lambda disk, path: disk.rename("f", path), lambda path: os.rename("f", make_parent(path))),
     "remove": (lambda disk, path: disk.remove(path), os.remove),
@@ -97,7 +111,7 @@ def run_for_real(root, call, path, monkeypatch):
 def test_each_method_agrees_with_os(method, tmp_path, monkeypatch):
     call, reference = METHODS[method]
     for number, path in enumerate(SPELLINGS):
-        expected, files = run_for_real(tmp_path / f"os{number}", lambda _, path: reference(path), path, monkeypatch)
+        expected, files = run_for_real(tmp_path / f"os{number}", lambda _, path: reference(skip_missing(path)), path, monkeypatch)
         real = run_for_real(tmp_path / f"real{number}", call, path, monkeypatch)
         simulated = simulate(lambda disk, path=path: attempt(disk, call, path))[:2]
         # A new file with the spelling of a directory is wrong in several ways, and systems differ in the error that they choose.
