@@ -399,7 +399,7 @@ def _try_release(session: Session, version: str) -> None:
     world.run_until(lambda: world.event_log.work >= last_work, within=_JOB_SECONDS)
     if world.membership.find_jobs(version):
         session.apply(Inject(world.now, RollingRestart(version=version)))
-        await_release(world, max(session.scenario._declared_deadline() or 0.0, _RELEASE_SECONDS))
+        await_release(world, max(session.scenario._kp_declared_deadline() or 0.0, _RELEASE_SECONDS))
 
 
 def log_uniform(random: Random, least: float, most: float) -> float:

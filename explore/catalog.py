@@ -137,12 +137,12 @@ def _make_variant(scenario: type[Scenario], changed: dict[str, object]) -> type[
 
 def reference_to(scenario: type[Scenario]) -> str:
     """Return a reference that `find_scenario` resolves to this scenario from the current folder."""
-    if (own := scenario._private_hooks().own_reference()) is not None:
+    if (own := scenario._kp_private_hooks().own_reference()) is not None:
         return own
     for name, point in scenario_names().items():
         if point.value == f"{scenario.__module__}:{scenario.__qualname__}":
             return name
-    source, _ = scenario._private_hooks().definition()
+    source, _ = scenario._kp_private_hooks().definition()
     if source is None or "." in scenario.__module__:
         return f"{scenario.__module__}:{scenario.__qualname__}"
     return f"{short_path(Path(source))}:{scenario.__qualname__}"
@@ -160,7 +160,7 @@ def refers_to(reference: str, scenario: type[Scenario], near: Path) -> bool:
     name = ",".join(functions)
     if not source.endswith(".py"):
         source, _, name = reference.rpartition(":")
-    own, own_name = scenario._private_hooks().definition()
+    own, own_name = scenario._kp_private_hooks().definition()
     if own is None or not source.endswith(".py") or name != own_name:
         return False
     places = (folder / source for folder in (Path.cwd(), *near.resolve().parents))

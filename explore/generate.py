@@ -162,14 +162,14 @@ def generate_named(
 
     `arguments` replaces the pools of argument values.  Without `may_direct`, the default mix leaves out the nemeses that need a run.
     """
-    scenario._private_hooks().check_nemesis(nemesis)
+    scenario._kp_private_hooks().check_nemesis(nemesis)
     calibration = calibrate(scenario)
     has_default_nemeses = nemesis is None and scenario.mutant(mutant).nemesis is None
     has_default_inputs = where is None and arguments is None
     is_live = may_direct and (is_directed(scenario, number) or is_single(scenario, number))
     is_opening = 0 <= number < RUNS and not is_live
     if is_opening and has_default_nemeses and has_default_inputs:
-        own = scenario._private_hooks().own_schedule(seed, number, budget)
+        own = scenario._kp_private_hooks().own_schedule(seed, number, budget)
         if own is not None:
             return Generated(own, ())
         # The opening is sorted by length, so one of its schedules cannot be drawn without the others.
@@ -193,7 +193,7 @@ def draw_schedule(
 ) -> Generated:
     """Draw one schedule like `generate_named`, but never of an opening.  Only with `may_run` does the default mix use live nemeses."""
     scenario = calibration.scenario
-    if (own := scenario._private_hooks().own_schedule(seed, number, budget)) is not None:
+    if (own := scenario._kp_private_hooks().own_schedule(seed, number, budget)) is not None:
         return Generated(own, ())
     ctx = _make_context(calibration, seed, number, mutant, budget, where, may_run=may_run)
     ctx.calls.arguments = arguments or ctx.calls.arguments
@@ -242,7 +242,7 @@ def check_nemesis(scenario: type[Scenario], nemesis: str | None, *, mutant: str 
     """
     if nemesis is None:
         return
-    scenario._private_hooks().check_nemesis(nemesis)
+    scenario._kp_private_hooks().check_nemesis(nemesis)
     owner = scenario.mutant(mutant)
     for each in requested(owner, nemesis):
         for number in range(_NEMESIS_TRIALS):

@@ -355,7 +355,7 @@ def action_text(action: Action, *, at_length: bool = False, cut_short: bool = Fa
         return _describe_call(action, at_length=at_length), ""
     length = f"for {duration(action.fault.duration)}" if action.fault.duration else ""
     length = "until all faults end" if cut_short else length
-    if action.fault._length_field is None:  # such a fault never ends, and ignores its duration
+    if action.fault._kp_length_field is None:  # such a fault never ends, and ignores its duration
         length = ""
     if isinstance(action.fault, ConnectionReset | ConnectionDrop):  # the duration bounds only the wait for a segment
         is_bounded = action.fault.segment and action.fault.duration

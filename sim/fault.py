@@ -95,7 +95,7 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     if_not_stored: ClassVar[Mapping[str, object]] = {}
     """For parameters that older schedule files lack, the value that keeps their meaning.  New files always store these parameters."""
 
-    _length_field: ClassVar[str | None] = "duration"
+    _kp_length_field: ClassVar[str | None] = "duration"
     """The field that the limit `longest` bounds, or None for a kind that has no end."""
 
     duration: float = 0.0
@@ -171,15 +171,15 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     def _kp_measure_length(self) -> float:
         """Return the seconds that the limit `longest` bounds.  They are infinite for a fault that lasts until the recovery phase."""
-        if self._length_field is None:
+        if self._kp_length_field is None:
             return 0.0
-        return getattr(self, self._length_field) or inf
+        return getattr(self, self._kp_length_field) or inf
 
-    def _apply_limits(self, limits: Limits, cast: Cast) -> Self:  # noqa: ARG002  # the interface of every kind
+    def _kp_apply_limits(self, limits: Limits, cast: Cast) -> Self:  # noqa: ARG002  # the interface of every kind
         """Return the fault with its parameters reduced to the limits.  Its target stays."""
-        if self._length_field is None or self._kp_measure_length() <= (limits.longest or inf):
+        if self._kp_length_field is None or self._kp_measure_length() <= (limits.longest or inf):
             return self
-        return msgspec.structs.replace(self, **{self._length_field: limits.longest})
+        return msgspec.structs.replace(self, **{self._kp_length_field: limits.longest})
 
 
 _Kind = TypeVar("_Kind", bound=Fault)
@@ -248,9 +248,9 @@ class LimitedDraw(msgspec.Struct, frozen=True):
         if self.limits.hosts is not None and fault._kp_list_targets():
             fault = fault._kp_draw_target_from(self.limits.hosts, random)
         longest = self.limits.longest or inf
-        if longest < inf and fault._length_field is not None and random.random() < _AT_LIMIT:
-            fault = msgspec.structs.replace(fault, **{fault._length_field: longest})
-        return fault._apply_limits(self.limits, cast)
+        if longest < inf and fault._kp_length_field is not None and random.random() < _AT_LIMIT:
+            fault = msgspec.structs.replace(fault, **{fault._kp_length_field: longest})
+        return fault._kp_apply_limits(self.limits, cast)
 
 
 class FaultMix(tuple[tuple[str, Draw], ...]):

@@ -39,7 +39,7 @@ def make_empty_tally(scenario: type[Scenario], mutant: str | None = None, nemesi
     functions = [spec.name for spec in scenario.mutant(mutant).operations().values() if spec.weight > 0 or spec.final]
     aims = {"role": scenario.roles, "phase": scenario.phases, "kill point": scenario.killpoints}
     named = [f"{what} {name}" for what, names in aims.items() for name in names]
-    serves_clients = scenario._private_hooks().serves_clients and scenario.mutant(mutant)._kp_draws_calls()
+    serves_clients = scenario._kp_private_hooks().serves_clients and scenario.mutant(mutant)._kp_draws_calls()
     hosts = scenario.hosts if serves_clients else ()
     tally.expect(faults=kinds, functions=functions, hosts=hosts, aims=named)
     tally.mix = sorted({*kinds, *_sample_kinds(scenario, mutant)})

@@ -50,7 +50,7 @@ def find_declaration_doubts(scenario: type[Scenario]) -> Iterator[Doubt]:
     yield from _check_settings(scenario)
     yield from find_guard_doubts(scenario)
     yield from _check_damage(scenario)
-    if not scenario._private_hooks().serves_clients:  # a script or a marked test declares neither
+    if not scenario._kp_private_hooks().serves_clients:  # a script or a marked test declares neither
         return
     # Programs without operations check themselves, and are often searched only for races.
     severity = Severity.WARNING if scenario.operations() else Severity.NOTE

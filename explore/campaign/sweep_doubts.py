@@ -32,7 +32,7 @@ def find_sweep_doubts(scenario: type[Scenario], begun: SweepStarted, tally: Swee
     if begun.verdict is Status.UNKNOWN:
         message = f"The verdict of the run without a crash is undecided: {begun.outcome.property}: {begun.outcome.reason}."
         yield Doubt("undecided", Severity.UNKNOWN, message, "Remove the cause.")
-    if scenario._private_hooks().is_unfinished(boundary.event for boundary in begun.boundaries):
+    if scenario._kp_private_hooks().is_unfinished(boundary.event for boundary in begun.boundaries):
         yield UNFINISHED
     if not tally.total and tally.left_out:
         yield Doubt("no-crashes", Severity.UNKNOWN, "No crash was tried: --most is 0.", "Raise it.")

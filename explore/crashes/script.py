@@ -104,7 +104,7 @@ class Script(Scenario):
         """True from the start of a threaded `main` or `check` until one of them returns."""
 
     @classmethod
-    def _private_hooks(cls) -> _ScriptHooks:
+    def _kp_private_hooks(cls) -> _ScriptHooks:
         return _ScriptHooks(cls)
 
     @classmethod

@@ -51,7 +51,7 @@ _REPLAY = "to be replayed from the start"
 
 def state_limit(scenario: type[Scenario], given: int | None) -> int:
     """Return the limit of disk states at one boundary: `given`, or the default for the scenario."""
-    return scenario._private_hooks().sweep_states if given is None else given
+    return scenario._kp_private_hooks().sweep_states if given is None else given
 
 
 def sample_crashes(crashes: Sequence[Crash], most: int | None) -> tuple[int, ...]:
@@ -106,7 +106,7 @@ class CrashSweep:
         self._scenario = scenario
         self.workload = workload
         self._again = again
-        script = not scenario._private_hooks().serves_clients
+        script = not scenario._kp_private_hooks().serves_clients
         limit = state_limit(scenario, states)
         self._choice = partial(CrashChooser, limit, samples, together=together, exhaustive=exhaustive, script=script, kinds=kinds)
         self._calls: Sequence[Action] = workload.actions

@@ -94,7 +94,7 @@ def workload(
     header = header.replace(settings=drawn if settings is None else dict(settings), uptime=UPTIME)
     levels = restrict_noise(NOISE, scenario.mutant(header.mutant).message_noise) if noise else Noise()
     header = header.replace(noise=levels, persistence=persistence or scenario.persistence)
-    if not specs and kind._private_hooks().serves_clients and kind._kp_duration() is None:
+    if not specs and kind._kp_private_hooks().serves_clients and kind._kp_duration() is None:
         return add_return_wait(header, scenario)
     if not specs or not operations:  # hosts may work without clients, as a plain script does
         return header

@@ -35,7 +35,7 @@ def declared_conditions(scenario: type[Scenario]) -> tuple[str, ...]:
 
 def is_mentioned(scenario: type[Scenario], name: str) -> bool:
     """Return True if the code of a scenario's programs has `name` as a string or as the keyword of an argument."""
-    for function in _reach_code(scenario, [program for _, program in scenario._list_programs()]):
+    for function in _reach_code(scenario, [program for _, program in scenario._kp_list_programs()]):
         constants = [constant for code in _with_nested(function) for constant in code.co_consts]
         keywords = [keyword for constant in constants if isinstance(constant, tuple) for keyword in constant]
         if name in constants or name in keywords:

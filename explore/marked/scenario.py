@@ -64,7 +64,7 @@ class MarkedTest(Scenario):
         return ()
 
     @classmethod
-    def _private_hooks(cls) -> _MarkedHooks:
+    def _kp_private_hooks(cls) -> _MarkedHooks:
         return _MarkedHooks(cls)
 
     @classmethod

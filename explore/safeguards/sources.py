@@ -113,7 +113,7 @@ def list_program_files(scenario: type[Scenario]) -> set[Path]:
         file = getattr(module, "__dict__", {}).get("__file__")
         if isinstance(file, str) and name != "__main__" and (name.startswith(_BUNDLED) or is_user_module(name, file)):
             files.add(Path(file))
-    definition, _ = scenario._private_hooks().definition()
+    definition, _ = scenario._kp_private_hooks().definition()
     if definition is not None and scenario.__module__.startswith(_BUNDLED):
         files.update(_walk_folder(Path(definition).parent))
     elif definition is not None and is_user_module("", definition):

@@ -48,7 +48,7 @@ def faults_for_preemption(decision: PreemptNoise, scenario: type[Scenario]) -> I
 
 def _list_lengths(scenario: type[Scenario]) -> tuple[float, ...]:
     """Return the lengths to try.  A marked test may sleep to wait for a thread, so a long preemption could fail it for another reason."""
-    if scenario._private_hooks().brief_preemptions:
+    if scenario._kp_private_hooks().brief_preemptions:
         return (0.0,)
     return LENGTHS
 

@@ -80,10 +80,10 @@ def place_of(verdict: Verdict) -> str:
 
 def pattern_of(verdict: Verdict, scenario: type[Scenario]) -> str:
     """Return the `reason_pattern` of a verdict of this scenario."""
-    return reason_pattern(verdict.reason, place_of(verdict), scenario._private_hooks().script_source())
+    return reason_pattern(verdict.reason, place_of(verdict), scenario._kp_private_hooks().script_source())
 
 
 def same_reason(one: Verdict, other: Verdict, scenario: type[Scenario]) -> bool:
     """Return False if two failures with the same property and kind of evidence have different reasons."""
-    hooks = scenario._private_hooks()
+    hooks = scenario._kp_private_hooks()
     return hooks.reason_key(one) == hooks.reason_key(other)

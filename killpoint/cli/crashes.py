@@ -164,7 +164,7 @@ class _Sweep:
                 elif isinstance(message, CrashFinished):
                     outcomes = [self._ensure_verdict(outcome) for outcome in message.outcomes]
                     known = len(self.tally.violations)
-                    for violation in self.tally.add(outcomes, self.scenario._private_hooks().script_source()):
+                    for violation in self.tally.add(outcomes, self.scenario._kp_private_hooks().script_source()):
                         if violation in self.tally.detailed():
                             self._save_failure(violation, progress)
                     told = f"{format_count(sum(found.count for found in self.tally.violations), 'failure')}"

@@ -367,7 +367,7 @@ def run(options: Namespace) -> int:
     prepare_folder(options.out, scenario)
     check_nemesis(scenario, options.nemesis, mutant=options.mutant)
     if options.results is not None:
-        if scenario._private_hooks().is_unfinished():
+        if scenario._kp_private_hooks().is_unfinished():
             raise UsageError(f"--results cannot be used with this script, because {UNFINISHED.text}")
         return run_into_results(options, scenario, MINUTE)
     interrupt = Interruptible()
@@ -394,7 +394,7 @@ def run(options: Namespace) -> int:
         if saved is not None and not is_unsaved:
             saved.discard_draft()  # only now, because the draft may have been the only file with this failure
         stopped = bool(interrupt)
-    if finding is None and campaign.tally.schedules and scenario._private_hooks().is_unfinished():
+    if finding is None and campaign.tally.schedules and scenario._kp_private_hooks().is_unfinished():
         campaign.tally.given_doubts.append(UNFINISHED)
     print_result = _print_json if options.json else _print_text
     print_result(campaign, finding, stopped=stopped and finding is None)

@@ -130,7 +130,7 @@ def _change_action(action: Inject, changes: Mapping[str, object]) -> Inject:
 
 def _convert_parameter(fault: Fault, name: str, value: object) -> object:
     types = {field.name: field.type for field in msgspec.structs.fields(fault)}
-    if fault._length_field is None:  # such a kind ignores its duration
+    if fault._kp_length_field is None:  # such a kind ignores its duration
         del types["duration"]
     if name not in types:
         raise TypeError(f"the fault {fault.kind()} has no parameter {name!r}; it has {', '.join(['at', *types])}")

@@ -131,7 +131,7 @@ class MarkedSearch:
             NotExploredError: The test cannot be simulated, or its runs depend on each other.
             ScheduleError: The file of `--killpoint-replay` is not a schedule of this test.
         """
-        self._scenario._private_hooks().check_nemesis(self._options.nemesis if self._explicit else None)
+        self._scenario._kp_private_hooks().check_nemesis(self._options.nemesis if self._explicit else None)
         warn_about_guards(self._scenario)
         try:
             prepare_process_hosts(self._scenario)

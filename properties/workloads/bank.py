@@ -55,7 +55,7 @@ class Bank(Workload):
     def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
         reads = [one for one in operations if one.function == "read" and one.ok]
         if not reads:
-            return self._unknown_verdict("the accounts were never read")
+            return self._kp_unknown_verdict("the accounts were never read")
         reads.sort(key=lambda one: one.completed or 0)
         for one in operations:
             if one.function == "transfer" and one.outcome is not FAIL:
@@ -89,7 +89,7 @@ class Bank(Workload):
                 self._kp_record_negative_balance(findings, read)
         if findings:
             return findings.verdict()
-        return self._valid_verdict(f"{count_noun(len(reads), 'read')}, each with a total of {total}{assumed}")
+        return self._kp_valid_verdict(f"{count_noun(len(reads), 'read')}, each with a total of {total}{assumed}")
 
     def _kp_unknown_accounts(self, accounts: Iterable[Value]) -> list[Value]:
         if self.accounts is None:

@@ -46,12 +46,12 @@ class CausalReverse(Workload):
         findings = Findings(self.name, "causal-reverse", "unexpected", "aborted-read")
         reads = [one for one in operations if one.function == "read" and one.ok]
         if not reads:
-            return self._unknown_verdict("nothing was ever read")
+            return self._kp_unknown_verdict("nothing was ever read")
         keyed = _is_keyed(operations)
         parts = _group_by_key(operations) if keyed else {None: operations}
         for part in parts.values():
             _KeyHistory(part, keyed=keyed).judge(findings)
-        return findings.verdict() if findings else self._valid_verdict(f"{count_noun(len(reads), 'read')} consistent with real time")
+        return findings.verdict() if findings else self._kp_valid_verdict(f"{count_noun(len(reads), 'read')} consistent with real time")
 
 
 def _is_keyed(operations: Sequence[Operation]) -> bool:

@@ -51,7 +51,7 @@ class CounterBounds(Workload):
 
     def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
         if not any(one.function == "read" and one.outcome is OK for one in operations):
-            return self._unknown_verdict("the counter was never read")
+            return self._kp_unknown_verdict("the counter was never read")
         findings = Findings(self.name, "below-bounds", "above-bounds")
         reads = 0
         # The acknowledged increments and decrements, and the highest and lowest possible values.
@@ -73,7 +73,7 @@ class CounterBounds(Workload):
                 self._kp_check_read_bounds(one, least + before[0], most + before[1], findings, taken=least != self.initial)
         if findings:
             return findings.verdict()
-        return self._valid_verdict(f"{count_noun(reads, 'read')} within the bounds")
+        return self._kp_valid_verdict(f"{count_noun(reads, 'read')} within the bounds")
 
     def _kp_check_read_bounds(self, read: Operation, low: int, high: int, findings: Findings, *, taken: bool) -> None:
         """Record a violation if the read is outside the bounds.  `taken` is True if a decrement may have happened by then."""

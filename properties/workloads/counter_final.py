@@ -61,8 +61,8 @@ class CounterFinal(Workload):
         sums = _Sums(self.initial + sum(acknowledged), uncertain)
         stale_sums = _Sums(self.initial, acknowledged + uncertain)
         reads = _final_reads(happened, changes)
-        early = [read for read in reads if read.invoked < self._recovery_began]
-        final = [read for read in reads if read.invoked > self._recovery_began]
+        early = [read for read in reads if read.invoked < self._kp_recovery_began]
+        final = [read for read in reads if read.invoked > self._kp_recovery_began]
         findings = Findings(self.name, "wrong-sum")
         undecided = None
         for read in final:
@@ -78,14 +78,14 @@ class CounterFinal(Workload):
         if findings:
             return findings.verdict()
         if undecided is not None:
-            return self._unknown_verdict(f"the changes of unknown outcome have too many sums to check {describe_completion(undecided)}")
-        if not stale and not self._lacks_final_read(operations):
+            return self._kp_unknown_verdict(f"the changes of unknown outcome have too many sums to check {describe_completion(undecided)}")
+        if not stale and not self._kp_lacks_final_read(operations):
             final = final or early
         if final:
-            return self._valid_verdict(f"{count_noun(len(final), 'read')} of the correct sum")
-        if self._recovery_began >= 0:
-            return self._unknown_verdict(f"{NO_FINAL_READ}; a read with `final=True` must follow the last change")
-        return self._unknown_verdict("no process ended with a read that began after the last change")
+            return self._kp_valid_verdict(f"{count_noun(len(final), 'read')} of the correct sum")
+        if self._kp_recovery_began >= 0:
+            return self._kp_unknown_verdict(f"{NO_FINAL_READ}; a read with `final=True` must follow the last change")
+        return self._kp_unknown_verdict("no process ended with a read that began after the last change")
 
 
 class _Sums:

@@ -166,14 +166,14 @@ class Lease(Workload):
         if grants and endless == grants:
             why = "how long it lasts (set duration for all grants)" if timed else "when, as the history has no times"
             if not tokens:
-                return self._unknown_verdict(f"none of {count_noun(grants, 'grant')} says {why}, and none has a token")
-            return self._unknown_verdict(f"tokens rise and old ones are refused, but none of {count_noun(grants, 'grant')} says {why}")
+                return self._kp_unknown_verdict(f"none of {count_noun(grants, 'grant')} says {why}, and none has a token")
+            return self._kp_unknown_verdict(f"tokens rise and old ones are refused, but none of {count_noun(grants, 'grant')} says {why}")
         has_writes = any(one.function == "write" and one.outcome is OK for one in operations)
         if tokens and has_writes and not any(lease.written for lease in leases.values()):
-            return self._unknown_verdict('no write has a token, so fencing was not checked: let write return (("token", token),)')
+            return self._kp_unknown_verdict('no write has a token, so fencing was not checked: let write return (("token", token),)')
         some = f" ({endless} of them without an end, which were not compared)" if endless else ""
         rising = "; tokens rise and old ones are refused" if tokens else ""
-        return self._valid_verdict(f"{count_noun(grants, 'grant')}, no two known to overlap{some}{rising}")
+        return self._kp_valid_verdict(f"{count_noun(grants, 'grant')}, no two known to overlap{some}{rising}")
 
     def _kp_parse_call(self, one: Operation, process: str) -> _LeaseCall:
         argument, result = one.argument, one.result if one.outcome is OK else None

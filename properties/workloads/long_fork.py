@@ -88,12 +88,14 @@ class LongFork(Workload):
             return findings.verdict()
         for key, others in again.items():
             both = f"{describe_completion(writes[key])} and {describe_completion(next(iter(others.values())))}"
-            return self._unknown_verdict(f"{render(key)} is written twice, by {both}: a read does not say which came first")
+            return self._kp_unknown_verdict(f"{render(key)} is written twice, by {both}: a read does not say which came first")
         if not enough:
-            return self._unknown_verdict(f"reads are of too many overlapping groups of keys to compare them all ({COMPARED} keys compared)")
+            return self._kp_unknown_verdict(
+                f"reads are of too many overlapping groups of keys to compare them all ({COMPARED} keys compared)"
+            )
         if not reads:
-            return self._unknown_verdict("nothing was ever read")
-        return self._valid_verdict(f"{count_noun(reads, 'read')} that agree on an order of the writes")
+            return self._kp_unknown_verdict("nothing was ever read")
+        return self._kp_valid_verdict(f"{count_noun(reads, 'read')} that agree on an order of the writes")
 
     def _kp_add_read(
         self, read: Operation, groups: dict[Keys, States], values: dict[Value, Value], early: list[tuple[Operation, Value, Value]]

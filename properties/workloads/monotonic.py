@@ -72,7 +72,7 @@ class Monotonic(Workload):
         findings = Findings(self.name, "nonmonotonic", "duplicate", "aborted-read", "lost")
         reads = [one for one in operations if one.function == "read" and one.ok]
         if not reads:
-            return self._unknown_verdict("nothing was ever read")
+            return self._kp_unknown_verdict("nothing was ever read")
         adds = [one for one in operations if one.function == "add"]
         bare = self._kp_has_bare_values(adds, reads)
         failed = _index_failed_adds(adds, bare)
@@ -98,7 +98,7 @@ class Monotonic(Workload):
                     note_lost(value, one, reads, final, self._kp_read_values, findings)
         if findings:
             return findings.verdict()
-        return self._valid_verdict(
+        return self._kp_valid_verdict(
             f"{count_noun(len(reads), 'read')} in the order of timestamps, the last with all {added} acknowledged rows"
         )
 

@@ -52,7 +52,7 @@ class TotalQueue(Workload):
         missing = self._kp_unmatched_enqueues(operations, takes)
         pending = [one for one in operations if one.pending and one.function != "enqueue"]
         excuse = "" if not pending else _explain_missing(len(missing), pending)
-        if not excuse and self._lacks_final_read(operations):
+        if not excuse and self._kp_lacks_final_read(operations):
             excuse = NO_FINAL_READ
         if missing and not excuse:
             drained = any(one.function == "drain" or one.result is None for one in takes)
@@ -65,20 +65,20 @@ class TotalQueue(Workload):
         if findings:
             return findings.verdict()
         if missing:
-            return self._unknown_verdict(
+            return self._kp_unknown_verdict(
                 f"{count_noun(len(missing), 'acknowledged element')} never came out, and {excuse}: {_list_missing(missing)}"
             )
         if not any(one.function == "enqueue" for one in operations):
-            return self._valid_verdict("nothing was enqueued, and nothing came out")
+            return self._kp_valid_verdict("nothing was enqueued, and nothing came out")
         again = f", {count_noun(repeated, 'element')} more than once, which is allowed without exactly_once" if repeated else ""
-        return self._valid_verdict(f"every acknowledged element came out{again}")
+        return self._kp_valid_verdict(f"every acknowledged element came out{again}")
 
-    def _lacks_final_read(self, operations: Iterable[Operation]) -> bool:
+    def _kp_lacks_final_read(self, operations: Iterable[Operation]) -> bool:
         # Clients report an empty queue as a failed dequeue, in any words.
-        takes = self._list_recovery_reads(operations)
+        takes = self._kp_list_recovery_reads(operations)
         if any(take.function == "dequeue" and take.outcome is FAIL for take in takes):
             return False
-        return super()._lacks_final_read(takes) and not any(map(_found_empty, takes))
+        return super()._kp_lacks_final_read(takes) and not any(map(_found_empty, takes))
 
     def _kp_check_dequeues(self, operations: Sequence[Operation], takes: Sequence[Operation], findings: Findings) -> int:
         """Record invalid dequeues.  Return the number of duplicated elements if duplicates are allowed."""

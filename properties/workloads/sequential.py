@@ -47,8 +47,10 @@ class SequentialInserts(Workload):
         if findings:
             return findings.verdict()
         if not reads:
-            return self._unknown_verdict("nothing was ever read")
-        return self._valid_verdict(f"{count_noun(len(reads), 'read')}, none of which found a key but missed one that was inserted earlier")
+            return self._kp_unknown_verdict("nothing was ever read")
+        return self._kp_valid_verdict(
+            f"{count_noun(len(reads), 'read')}, none of which found a key but missed one that was inserted earlier"
+        )
 
     def _kp_extract_values(self, read: Operation) -> tuple[Value, ...]:
         result = read.result

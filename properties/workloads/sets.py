@@ -118,14 +118,14 @@ class SetFinal(Workload):
     def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
         reads = [one for one in operations if one.function == "read" and one.ok]
         if not reads:
-            return self._unknown_verdict("the set was never read, so its contents are unknown")
-        final = max(self._list_recovery_reads(reads) or reads, key=lambda one: one.completed or 0)
+            return self._kp_unknown_verdict("the set was never read, so its contents are unknown")
+        final = max(self._kp_list_recovery_reads(reads) or reads, key=lambda one: one.completed or 0)
         assert final.completed is not None
         shown = result_elements(self.name, final)
         there = set(shown)
         findings = Findings(self.name, "lost", "unexpected", "aborted-read", "duplicate")
         adds = _AddIndex(operations)
-        is_unread = self._lacks_final_read(operations)
+        is_unread = self._kp_lacks_final_read(operations)
         late = 0
         for element, add in adds.acknowledged.items():
             if element in there or is_unread:
@@ -141,9 +141,11 @@ class SetFinal(Workload):
         if findings:
             return findings.verdict()
         if is_unread:
-            return self._unknown_verdict(NO_FINAL_READ)
+            return self._kp_unknown_verdict(NO_FINAL_READ)
         besides = f"; {count_noun(late, 'add')} ended only after the final read had begun" if late else ""
-        return self._valid_verdict(f"the final read holds all {count_noun(len(adds.acknowledged) - late, 'acknowledged element')}{besides}")
+        return self._kp_valid_verdict(
+            f"the final read holds all {count_noun(len(adds.acknowledged) - late, 'acknowledged element')}{besides}"
+        )
 
 
 @dataclass(frozen=True)
@@ -172,10 +174,10 @@ class SetFull(Workload):
         findings = Findings(self.name, "lost", "duplicate", "unexpected", "aborted-read", "stale")
         reads = [one for one in operations if one.function == "read" and one.ok]
         if not reads:
-            return self._unknown_verdict("the set was never read, so its contents are unknown")
+            return self._kp_unknown_verdict("the set was never read, so its contents are unknown")
         adds = _AddIndex(operations)
-        is_unread = self._lacks_final_read(operations)
-        shown = self._index_reads(reads, adds, findings)
+        is_unread = self._kp_lacks_final_read(operations)
+        shown = self._kp_index_reads(reads, adds, findings)
         unseen = _ElementReads((), NEVER, len(reads) - 1)
         begins = [one.invoked for one in reads]
         stable = stale = unread = 0
@@ -205,15 +207,15 @@ class SetFull(Workload):
         if findings:
             return findings.verdict()
         if is_unread:
-            return self._unknown_verdict(NO_FINAL_READ)
+            return self._kp_unknown_verdict(NO_FINAL_READ)
         never = f"{count_noun(unread, 'element')} never read after being known" if unread else ""
         if not stable:
-            return self._unknown_verdict(f"no element was read after it was known to be there{f': {never}' if never else ''}")
+            return self._kp_unknown_verdict(f"no element was read after it was known to be there{f': {never}' if never else ''}")
         notes = [f"{count_noun(stale, 'element')} missing from a read for a while, which is allowed"] if stale else []
         notes += [never] if never else []
-        return self._valid_verdict(f"{count_noun(stable, 'element')} stayed once known{''.join(f'; {note}' for note in notes)}")
+        return self._kp_valid_verdict(f"{count_noun(stable, 'element')} stayed once known{''.join(f'; {note}' for note in notes)}")
 
-    def _index_reads(self, reads: Sequence[Operation], adds: _AddIndex, findings: Findings) -> Mapping[Value, _ElementReads]:
+    def _kp_index_reads(self, reads: Sequence[Operation], adds: _AddIndex, findings: Findings) -> Mapping[Value, _ElementReads]:
         """Return the reads that contain each element, and record duplicate and impossible elements."""
         collections = [result_elements(self.name, read) for read in reads]
         times: Counter[Value] = Counter()

@@ -73,7 +73,7 @@ class Stats(Workload):
             if not by_end[OK] and function not in self.hopeless:
                 findings.record_violation("never-ok", partial(_describe_never_ok, function, by_end), first[function])
         summary = "; ".join(f"{function}: {_format_outcomes(by_end)}" for function, by_end in [*counts.items()][:LISTED])
-        return findings.verdict() if findings else self._valid_verdict(f"{count_noun(len(operations), 'operation')}: {summary}")
+        return findings.verdict() if findings else self._kp_valid_verdict(f"{count_noun(len(operations), 'operation')}: {summary}")
 
 
 def _format_outcomes(by_end: dict[Outcome, int]) -> str:
@@ -121,12 +121,12 @@ class UnhandledErrors(Workload):
                         findings.record_violation(f"error:{kind}", example.describe, example)
                 return findings.verdict()
         if not ordered:
-            return self._valid_verdict("no operation ended with an error of unknown consequence")
+            return self._kp_valid_verdict("no operation ended with an error of unknown consequence")
         summary = "; ".join(
             f"{kind} {count_noun(len(examples), 'time')}, as {examples[0].describe()}" for kind, examples in ordered[:LISTED]
         )
         more = f"; and {len(ordered) - LISTED} more kinds" if len(ordered) > LISTED else ""
-        return self._valid_verdict(f"operations of unknown outcome ended with {summary}{more}")
+        return self._kp_valid_verdict(f"operations of unknown outcome ended with {summary}{more}")
 
 
 CLASS = re.compile(r"\s*:?(?P<alone>[A-Za-z_][\w.$/-]*)(?:$|:$|:\s)|[(\[{][\s(\[{:'\"]*(?P<inside>[A-Za-z_][\w.$/-]*)")

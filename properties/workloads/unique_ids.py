@@ -39,7 +39,7 @@ class UniqueIds(Workload):
                 findings.record_violation("duplicate-id", partial(_describe_duplicate, earlier, one), earlier, one, items=[one.result])
         if findings:
             return findings.verdict()
-        return self._valid_verdict(f"{count_noun(len(first), 'id')}, all different" if first else "no call was given an id")
+        return self._kp_valid_verdict(f"{count_noun(len(first), 'id')}, all different" if first else "no call was given an id")
 
 
 def _describe_duplicate(earlier: Operation, later: Operation) -> str:

@@ -47,7 +47,7 @@ class Workload(ABC):
     revealing: ClassVar[tuple[str, ...]] = ()
     _kp_needs_writes: ClassVar[bool] = True
     _kp_checker_kind = "workload"  # see `registry.Checker.kind`
-    _recovery_began = -1  # the index of that event, if the history has one
+    _kp_recovery_began = -1  # the index of that event, if the history has one
 
     @property
     def name(self) -> str:
@@ -101,28 +101,28 @@ class Workload(ABC):
         """Return a copy that knows when the recovery phase began.  `judge` cannot take that as an argument, because users override it."""
         for event in filter(_begins_recovery, history):
             informed = copy(self)
-            object.__setattr__(informed, "_recovery_began", event.index)
+            object.__setattr__(informed, "_kp_recovery_began", event.index)
             return informed
         return self
 
-    def _lacks_final_read(self, operations: Iterable[Operation]) -> bool:
+    def _kp_lacks_final_read(self, operations: Iterable[Operation]) -> bool:
         """Return True if the recovery phase tried to read, and never succeeded.  An earlier read may be stale, so it is no substitute."""
-        reads = self._list_recovery_reads(operations)
+        reads = self._kp_list_recovery_reads(operations)
         return bool(reads) and not any(read.ok for read in reads)
 
-    def _list_recovery_reads(self, operations: Iterable[Operation]) -> list[Operation]:
-        if self._recovery_began < 0:
+    def _kp_list_recovery_reads(self, operations: Iterable[Operation]) -> list[Operation]:
+        if self._kp_recovery_began < 0:
             return []
         functions = self._kp_find_revealing().functions
-        return [one for one in operations if one.invoked > self._recovery_began and one.function in functions]
+        return [one for one in operations if one.invoked > self._kp_recovery_began and one.function in functions]
 
     def _kp_is_permanent(self, verdict: Verdict) -> bool:
         return verdict.evidence is not None and verdict.evidence.kind in self.lasting
 
-    def _valid_verdict(self, reason: str) -> Verdict:
+    def _kp_valid_verdict(self, reason: str) -> Verdict:
         return Verdict(self.name, Status.VALID, reason)
 
-    def _unknown_verdict(self, reason: str) -> Verdict:
+    def _kp_unknown_verdict(self, reason: str) -> Verdict:
         return Verdict(self.name, Status.UNKNOWN, reason)
 
 

@@ -26,7 +26,7 @@ class Cancellation(Fault, frozen=True):
     connection, the operations in progress end `info`.  A host's main task, its background tasks and shielded work are never cancelled.
     """
 
-    _length_field: ClassVar[str | None] = None
+    _kp_length_field: ClassVar[str | None] = None
     awaits: int = 1
     after: float = 0.0
     handler: bool = False

@@ -54,8 +54,8 @@ class _Clock(Fault, frozen=True):
         """Return the fault that moves the clock by only `seconds`, in the same direction."""
         raise NotImplementedError
 
-    def _apply_limits(self, limits: Limits, cast: Cast) -> Self:
-        fault = super()._apply_limits(limits, cast)
+    def _kp_apply_limits(self, limits: Limits, cast: Cast) -> Self:
+        fault = super()._kp_apply_limits(limits, cast)
         most = limits.max_offset or inf
         if abs(fault._kp_measure_offset()) <= most + _ROUNDING:
             return fault
@@ -104,7 +104,7 @@ class ClockJump(_Seconds, frozen=True):
     `duration` is ignored.
     """
 
-    _length_field: ClassVar[str | None] = None
+    _kp_length_field: ClassVar[str | None] = None
 
     @classmethod
     def draw(cls, random: Random, cast: Cast) -> Self:
@@ -203,10 +203,10 @@ class ClockDrift(_Clock, frozen=True):
     def _kp_reduce_offset(self, seconds: float) -> Self:
         return msgspec.structs.replace(self, duration=round(seconds / abs(self.rate - 1.0), 12))
 
-    def _apply_limits(self, limits: Limits, cast: Cast) -> Self:
+    def _kp_apply_limits(self, limits: Limits, cast: Cast) -> Self:
         drift = limits.max_drift or inf
         fault = msgspec.structs.replace(self, rate=min(max(self.rate, 1.0 - drift), 1.0 + drift))
-        return super(ClockDrift, fault)._apply_limits(limits, cast)
+        return super(ClockDrift, fault)._kp_apply_limits(limits, cast)
 
 
 def _watch_wall_clock(world: World, machine: Machine) -> Callable[[], None]:

@@ -155,14 +155,14 @@ class Contract:
             action = self._move(action, allowance.limits.hosts or ())
         # A function of the user's has chosen its own shapes of partition, so only stated hosts restrict those.
         limits = replace(allowance.limits, hosts=allowance.stated.hosts)
-        action = replace(action, fault=action.fault._apply_limits(limits, self._cast))
+        action = replace(action, fault=action.fault._kp_apply_limits(limits, self._cast))
         if _must_stay_apart(allowance) and any(self._adds_to(each, action) for each in earlier):
             return None
         if isinstance(action.fault, _Clock) and limits.max_offset is not None:
             room = round(limits.max_offset - self._sum_offsets(action, action.fault._kp_measure_offset(), earlier), 12)
             if room < _LEAST_OFFSET:
                 return None
-            action = replace(action, fault=action.fault._apply_limits(Limits(max_offset=room), self._cast))
+            action = replace(action, fault=action.fault._kp_apply_limits(Limits(max_offset=room), self._cast))
         return action
 
     # -- hosts ------------------------------------------------------------------------------------
@@ -261,7 +261,7 @@ def _must_stay_apart(allowance: Allowance) -> bool:
         return allowance.longest < inf
     if allowance.stated.max_delay is not None and issubclass(allowance.kind, _KINDS_OF_LIMIT["max_delay"]):
         return True
-    if not allowance.kind.tagged().isdisjoint(("crash", "restart", "theft")) or allowance.kind._length_field is None:
+    if not allowance.kind.tagged().isdisjoint(("crash", "restart", "theft")) or allowance.kind._kp_length_field is None:
         return False  # a crash during recovery is a fault of its own, and finds many bugs
     return (allowance.stated.longest or inf) < inf
 

@@ -99,7 +99,7 @@ class KillChild(Fault, frozen=True):
     With `running`, a child that has reached the fault's injection point is the one that dies, before its call.
     """
 
-    _length_field: ClassVar[str | None] = None
+    _kp_length_field: ClassVar[str | None] = None
     target: str
     child: int = 0
     running: bool = False

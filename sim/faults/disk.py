@@ -66,7 +66,7 @@ class Scar(Fault, frozen=True):
     """
 
     for_real: ClassVar[bool] = True
-    _length_field: ClassVar[str | None] = None
+    _kp_length_field: ClassVar[str | None] = None
     target: str
     place: int = 0
     file: str = ""
@@ -101,7 +101,7 @@ class Scar(Fault, frozen=True):
         if not affords(world, [machine.name]):
             return FaultOutcome("over-budget")
         instance = getattr(machine, "instance", None)  # the hosts of a real run have none
-        damaged = self._damage(machine.disk, ()) if instance is None else instance.damage(machine.disk, self._damage)
+        damaged = self._kp_damage(machine.disk, ()) if instance is None else instance.damage(machine.disk, self._kp_damage)
         if damaged is None:
             return FaultOutcome("nothing")
         machine.lost_durable_data = True
@@ -109,7 +109,7 @@ class Scar(Fault, frozen=True):
             machine.affected["damaged-read"] += 1  # a read through a map makes no call
         return FaultOutcome("struck", (machine.name,), damaged)
 
-    def _damage(self, disk: DiskImage, spared: Collection[str]) -> str | None:
+    def _kp_damage(self, disk: DiskImage, spared: Collection[str]) -> str | None:
         files = {path: size for path, size in self.choice(disk).items() if path not in spared}
         return self.damage_file(disk, files) if files else None
 
@@ -133,8 +133,8 @@ class SlowDisk(_Disk, frozen=True):
         seconds = log_uniform(random, 0.001, 1.0, 4)
         return cls(target=target_of(random, cast), seconds=seconds, duration=duration_of(random))
 
-    def _apply_limits(self, limits: Limits, cast: Cast) -> Self:
-        fault = super()._apply_limits(limits, cast)
+    def _kp_apply_limits(self, limits: Limits, cast: Cast) -> Self:
+        fault = super()._kp_apply_limits(limits, cast)
         if limits.max_delay is None:
             return fault
         return msgspec.structs.replace(fault, seconds=min(self.seconds, limits.max_delay))

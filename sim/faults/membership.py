@@ -35,7 +35,7 @@ class AddHost(Fault, frozen=True):
     `Scenario.added` can inform the running hosts.  All safety properties must still hold.  `duration` is ignored.
     """
 
-    _length_field: ClassVar[str | None] = None
+    _kp_length_field: ClassVar[str | None] = None
     spare: str = ""
     for_real: ClassVar[bool] = True
 
@@ -61,7 +61,7 @@ class RemoveHost(Fault, frozen=True):
     The host counts as impaired for the rest of the run.  Acknowledged data must survive on the other hosts.  `duration` is ignored.
     """
 
-    _length_field: ClassVar[str | None] = None
+    _kp_length_field: ClassVar[str | None] = None
     target: str
     for_real: ClassVar[bool] = True
 
@@ -96,7 +96,7 @@ class RollingRestart(Fault, frozen=True):
     """
 
     tags: ClassVar[Collection[str]] = ("restart",)
-    _length_field: ClassVar[str | None] = "downtime"
+    _kp_length_field: ClassVar[str | None] = "downtime"
     version: str = ""
     gap: float = 0.5
     downtime: float = 0.1

@@ -90,8 +90,8 @@ class Delay(_Packets, frozen=True):
     def _kp_describe_parameters(self) -> str:
         return f"{self.seconds:g} s" + (f" and about {self.jitter:g} s more" if self.jitter else "")
 
-    def _apply_limits(self, limits: Limits, cast: Cast) -> Self:
-        fault = super()._apply_limits(limits, cast)
+    def _kp_apply_limits(self, limits: Limits, cast: Cast) -> Self:
+        fault = super()._kp_apply_limits(limits, cast)
         if limits.max_delay is None:
             return fault
         return msgspec.structs.replace(fault, seconds=min(self.seconds, limits.max_delay), jitter=0.0)  # jitter has no upper bound

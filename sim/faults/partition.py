@@ -140,8 +140,8 @@ class Partition(_Cut, frozen=True):
     def _kp_draw_target_from(self, hosts: Sequence[str], random: Random) -> Self:
         return msgspec.structs.replace(self, target=random.choice(hosts), companions=())
 
-    def _apply_limits(self, limits: Limits, cast: Cast) -> Self:
-        fault = super()._apply_limits(limits, cast)
+    def _kp_apply_limits(self, limits: Limits, cast: Cast) -> Self:
+        fault = super()._kp_apply_limits(limits, cast)
         if limits.hosts is None or self.shape in ("isolate", "inbound", "outbound"):
             return fault
         affected = [*cast.hosts, *cast.spares]
@@ -325,7 +325,7 @@ class Swizzle(_Cut, frozen=True):
     def _kp_measure_length(self) -> float:
         return super()._kp_measure_length() + (len(self.targets) - 1) * self.gap
 
-    def _apply_limits(self, limits: Limits, cast: Cast) -> Self:  # noqa: ARG002  # the interface of every kind
+    def _kp_apply_limits(self, limits: Limits, cast: Cast) -> Self:  # noqa: ARG002  # the interface of every kind
         if limits.longest is None or self._kp_measure_length() <= limits.longest:
             return self
         # Half of the time is for cutting the hosts off, and the other half for reconnecting them.

@@ -110,8 +110,8 @@ class SlowCpu(Fault, frozen=True):
         seconds = log_uniform(random, 0.001, 0.2, 4)
         return cls(target=target_of(random, cast), seconds=seconds, duration=duration_of(random))
 
-    def _apply_limits(self, limits: Limits, cast: Cast) -> Self:
-        fault = super()._apply_limits(limits, cast)
+    def _kp_apply_limits(self, limits: Limits, cast: Cast) -> Self:
+        fault = super()._kp_apply_limits(limits, cast)
         if limits.max_delay is None:
             return fault
         return msgspec.structs.replace(fault, seconds=min(self.seconds, limits.max_delay))
@@ -176,7 +176,7 @@ class OutOfMemory(Fault, frozen=True):
 
     tags: ClassVar[Collection[str]] = ("restart",)
     for_real: ClassVar[bool] = True
-    _length_field: ClassVar[str | None] = "delay"
+    _kp_length_field: ClassVar[str | None] = "delay"
     target: str
     times: int = 3
     uptime: float = 0.1

@@ -253,7 +253,7 @@ class Scenario:
     @classmethod
     def code_digest(cls) -> str:
         """Return a digest of the scenario's source: the modules of the class and its bases, or their whole packages, and its apps."""
-        return cls._private_hooks().digest_code(OPENED.env_files)
+        return cls._kp_private_hooks().digest_code(OPENED.env_files)
 
     @classmethod
     def _kp_list_programs(cls) -> list[tuple[str, Callable[..., object]]]:
@@ -285,7 +285,7 @@ class Scenario:
         return any(spec.weight > 0 for spec in cls.operations().values())
 
     @classmethod
-    def _private_hooks(cls) -> ScenarioHooks[Any]:
+    def _kp_private_hooks(cls) -> ScenarioHooks[Any]:
         """Return the hooks that differ for a plain script and a marked test."""
         return ScenarioHooks(cls)
 

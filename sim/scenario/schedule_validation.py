@@ -38,7 +38,7 @@ def find_unknown_names(schedule: Schedule, scenario: type[Scenario]) -> Iterator
         for message in _check_action(action, scenario, hosts, operations):
             yield "actions", place, f"action {place}: {message}"
     for place, override in enumerate(schedule.overrides):
-        if isinstance(override, CollectionNoise) and not (scenario._private_hooks().brief_preemptions and scenario.preemption):
+        if isinstance(override, CollectionNoise) and not (scenario._kp_private_hooks().brief_preemptions and scenario.preemption):
             yield "overrides", place, f"override {place}: only a marked test with `preemption` collects garbage at a place"
         for host in _hosts_of(override):
             if host not in hosts and host not in scenario._kp_set_ups:

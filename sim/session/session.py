@@ -148,7 +148,7 @@ class Session:
         # `choose_reload` and `prepare_hosts` may make trial runs, which must be over before this run's isolation begins.
         reload = choose_reload(kind, reload, Session)
         self.scenario = kind()
-        self._hooks = kind._private_hooks()
+        self._hooks = kind._kp_private_hooks()
         prepare_hosts(self.scenario, Session)
         self.operations = kind.operations()
         self._declared_scenario = scenario

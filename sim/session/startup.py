@@ -59,7 +59,7 @@ def find_changed_settings(header: Schedule, kind: type[Scenario]) -> dict[str, V
 def build_config(scenario: Scenario, header: Schedule, shared: SharedState | None, *, trace: bool, may_lose_power: bool) -> WorldConfig:
     """Collect the options of the world."""
     kind = type(scenario)
-    hooks = kind._private_hooks()
+    hooks = kind._kp_private_hooks()
     scope = PreemptionScope(kind.preempt_packages, kind.preempt_exclude, hooks.brief_preemptions)
     return WorldConfig(
         seed=header.seed,

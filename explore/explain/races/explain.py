@@ -112,7 +112,7 @@ def _locate_cancelled_handlers(record: Record) -> dict[int, str]:
 
 def _is_single_program(record: Record, scenario: type[Scenario]) -> bool:
     """Return True for a run of one host alone, in which no fault other than a preemption was injected."""
-    if scenario._private_hooks().serves_clients or len(scenario.hosts) != 1 or scenario.outsiders:
+    if scenario._kp_private_hooks().serves_clients or len(scenario.hosts) != 1 or scenario.outsiders:
         return False
     return all(isinstance(action, Inject) and isinstance(action.fault, Preemption) for action in record.schedule.actions)
 

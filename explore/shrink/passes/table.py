@@ -205,7 +205,7 @@ def add_long_groups(groups: tuple[PassGroup, ...], schedule: Schedule) -> tuple[
 
 def choose_round(scenario: type[Scenario]) -> tuple[PassGroup, ...]:
     """Return `SHORT_ROUND` if runs are expensive or if schedules have only noise, as in a marked test, and otherwise `ROUND`."""
-    has_actions = bool(scenario.faults or scenario.operations() or scenario.mutants or scenario._private_hooks().script_source())
+    has_actions = bool(scenario.faults or scenario.operations() or scenario.mutants or scenario._kp_private_hooks().script_source())
     if is_expensive(scenario) or not has_actions:
         return SHORT_ROUND
     return ROUND

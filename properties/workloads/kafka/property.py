@@ -92,18 +92,18 @@ class KafkaLog(Workload):
         follow_consumers(logs, findings)
         note_cycles(logs, findings, self.isolated_sends)
         passed, unseen = logs.unpolled_sends()
-        is_unread = bool(self.final_polls) and self._lacks_final_read(operations)
+        is_unread = bool(self.final_polls) and self._kp_lacks_final_read(operations)
         excused = self._kp_record_missing_messages(logs, passed, [] if is_unread else unseen, findings)
         if findings:
             return findings.verdict()
         if unseen and is_unread:
-            return self._unknown_verdict(NO_FINAL_READ)
+            return self._kp_unknown_verdict(NO_FINAL_READ)
         if not logs.polled:
-            return self._unknown_verdict("nothing was ever polled")
+            return self._kp_unknown_verdict("nothing was ever polled")
         if excused:
             send, key, message = excused[0]
             maybe = f"and {describe_completion(logs.excuse)} may have polled it" if logs.excuse is not None else ""
-            return self._unknown_verdict(
+            return self._kp_unknown_verdict(
                 f"{_describe_lost(logs, send, key, message)}, {maybe} ({count_noun(len(excused), 'message')} like this)"
             )
         if unseen and self.final_polls is None:
@@ -112,9 +112,9 @@ class KafkaLog(Workload):
                 f"{describe_message(key, message)}, sent by {describe_completion(send)}, was never polled ("
                 f"{count_noun(len(unseen), 'message')} like this)"
             )
-            return self._unknown_verdict(f"{what}: it is lost, or the history ends too early (set final_polls to decide)")
+            return self._kp_unknown_verdict(f"{what}: it is lost, or the history ends too early (set final_polls to decide)")
         besides = f"; {count_noun(len(unseen), 'acknowledged message')} not polled" if unseen else ""
-        return self._valid_verdict(f"{count_noun(logs.polled, 'poll')} in the order of {count_noun(len(logs.by_key), 'log')}{besides}")
+        return self._kp_valid_verdict(f"{count_noun(logs.polled, 'poll')} in the order of {count_noun(len(logs.by_key), 'log')}{besides}")
 
     def _kp_record_missing_messages(self, logs: Logs, passed: list[int], unseen: list[int], findings: Findings) -> list[Sent]:
         """Record lost and unseen messages.  Return the missing messages that a poll of unknown outcome may have consumed."""
