@@ -143,6 +143,7 @@ class ClusterMachine(BaseMachine):
         super().__init_subclass__()
         if getattr(cls, "nemesis", None) is not None:
             raise ScenarioError(f"{cls.__name__}.nemesis has no effect, because Hypothesis draws the steps; subclass machine(...) instead")
+        _prefer_mixin(cls, "follow_schedule")
         if hasattr(cls, "scenario"):
             _install_rules(cls)
             cls._kp_followed_scenario = _restrict_to_standard_rules(cls)
@@ -156,7 +157,7 @@ class ClusterMachine(BaseMachine):
         self._kp_phases = 0
         self._kp_number = 0
         names = [each.function.__name__ for each in self.rules]
-        own = [name for name in names if not _is_generated(getattr(self, name, None))]
+        own = [name for name in names if not _is_generated(getattr(type(self), name, None))]
         long, directed, following = ([] if name in own else [name] for name in ("run_long", "hand_over", "follow_schedule"))
         prefer_rules(self, [long, directed, own, following], self._kp_find_shares)
         drawn_rules = (self.inject_at, self.hand_over, self.inject_background)
@@ -274,12 +275,14 @@ class ClusterMachine(BaseMachine):
         drawn = draw_followed(self._kp_followed_scenario, self.mutant, self.budget, seed, number)  # type: ignore[arg-type]  # hashable
         self._kp_nemeses = drawn.nemeses
         self._kp_open(Cluster.from_schedule(self.scenario, drawn.schedule.replace(actions=())))
-        self._kp_follower = Follower(self.cluster, drawn, interleaves=interleaves and _has_user_rules(type(self)))
+        contract = find_contract(self.scenario, self.mutant)
+        self._kp_follower = Follower(self.cluster, drawn, interleaves=interleaves and _has_user_rules(type(self)), contract=contract)
 
     def follow_schedule(self, actions: Sequence[Action]) -> None:
         """Apply actions of the schedule that `start` has named, and check the invariants after each.
 
-        Overriding or removing `start`, `inject_at`, `inject_chain` or `hand_over` also removes this rule.
+        Overriding or removing `start`, `inject_at`, `inject_chain` or `hand_over` also removes this rule.  A fault is weakened or left out
+        if, together with those of other rules, it would exceed the limits of the mix.
 
         Args:
             actions: Their times count from the start of the run.  Time that other rules have taken delays them.
@@ -422,7 +425,8 @@ class ClusterMachine(BaseMachine):
     def run_long(self, variant: int) -> None:
         """Let impaired hosts return, and then age the system and inject outages of up to ten minutes.
 
-        Few runs take this rule.  Overriding or removing `hand_over` also removes it.
+        Few runs take this rule.  Overriding or removing `hand_over` also removes it.  Without the standard rule, `follow_schedule` leaves
+        out the long runs of `explore`, and its single faults with a load or a long outage.
 
         Args:
             variant: The seed for the choices of loads and faults.
@@ -626,9 +630,13 @@ def _is_plain(cls: type[ClusterMachine]) -> bool:
 def _restrict_to_standard_rules(cls: type[ClusterMachine]) -> type[Scenario]:
     kinds, operations = _create_drawer(cls).kinds, _list_standard_operations(cls)
     has_all_kinds = kinds == list(fault_mix(cls.scenario, cls.mutant))
+    runs_long = _is_standard(cls, "run_long")
     if has_all_kinds and _has_all_calls(cls) and _is_standard(cls, "inject_background"):
-        return cls.scenario
-    return restrict_scenario(cls.scenario, cls.mutant, kinds, operations, extra_faults=hand_overs.name in _list_adding_nemeses(cls))
+        has_single_faults = cls.scenario.mutant(cls.mutant).nemesis is None
+        if runs_long or not has_single_faults:
+            return cls.scenario
+    extra_faults = hand_overs.name in _list_adding_nemeses(cls)
+    return restrict_scenario(cls.scenario, cls.mutant, kinds, operations, extra_faults=extra_faults, runs_long=runs_long)
 
 
 def _is_generated(member: object) -> bool:
@@ -641,6 +649,14 @@ def _is_standard(cls: type[ClusterMachine], name: str) -> bool:
         return True
     member = getattr(cls, name)
     return _is_generated(member) or (member is not None and member is vars(ClusterMachine).get(name))
+
+
+def _prefer_mixin(cls: type[ClusterMachine], name: str) -> None:
+    """Let a mixin that comes after `ClusterMachine` among the bases keep a member whose name was free in an earlier release."""
+    later = cls.__mro__[cls.__mro__.index(ClusterMachine) + 1 :]
+    members = [vars(base)[name] for base in later if name in vars(base)]
+    if members and _is_standard(cls, name):
+        setattr(cls, name, members[0])
 
 
 def _install_rules(cls: type[ClusterMachine]) -> None:

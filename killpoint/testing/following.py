@@ -18,9 +18,10 @@ from ..explore.generate import Generated, generate_named
 from ..explore.nemeses.kinds import Kind
 from ..explore.nemeses.selection import is_built_in
 from ..sim.fault import FaultMix
+from ..sim.faults.contract import Contract
 from ..sim.scenario import Scenario
 from ..sim.scenario.unique_values import renumber_action
-from ..sim.schedule import Action, Load, pin_choices
+from ..sim.schedule import Action, Inject, Load, pin_choices
 from .cluster import Cluster
 
 __all__ = ["Follower", "draw_followed", "restrict_scenario"]
@@ -30,12 +31,17 @@ _PARTS = 4
 
 
 class Follower:
-    """Applies the actions of a schedule to a cluster.  Time that rules take in between delays the remaining actions."""
+    """Applies the actions of a schedule to a cluster.  Time that rules take in between delays the remaining actions.
 
-    def __init__(self, cluster: Cluster, generated: Generated, *, interleaves: bool = False) -> None:
+    With a `contract`, the schedule's faults are weakened or left out where they would add to those of rules beyond its limits.
+    """
+
+    def __init__(self, cluster: Cluster, generated: Generated, *, interleaves: bool = False, contract: Contract | None = None) -> None:
         actions = generated.schedule.actions
         self._cluster = cluster
         self.single_fault = generated.single_fault
+        self._contract = contract
+        self._applied = 0
         self._delay = 0.0
         self.remaining = deque(pin_choices(actions))  # rules and shrinking change the positions
         has_load = any(isinstance(action, Load) for action in actions)
@@ -59,13 +65,30 @@ class Follower:
         self._delay = max(self._delay, now - action.at)
         if self._delay:
             action = replace(action, at=max(round(action.at + self._delay, 6), now))
+        fitted = self._fit(action)
+        if fitted is None:
+            return
+        action = fitted
         is_overtaken = cluster._kp_unique != self._unique
         if is_overtaken and self._may_renumber:  # `unique` values rise with time
             action = renumber_action(cluster._kp_session.operations, action, count(cluster._kp_unique + 1))
         cluster._kp_reserve_unique(action)
         if not is_overtaken:
             self._unique = cluster._kp_unique
+        self._applied += 1
         cluster._kp_apply(action)
+
+    def _fit(self, action: Action) -> Action | None:
+        """Return the action within the limits of the mix, or None if the earlier faults leave no room for it."""
+        session = self._cluster._kp_session
+        if self._contract is None or not isinstance(action, Inject):
+            return action
+        if session.applied == self._applied:  # no rule has acted, and the schedule was drawn within the limits
+            return action
+        fitted = self._contract.fit(action, session.schedule.actions)
+        if fitted != action:
+            self.single_fault = None  # the summary must not count it as tried
+        return fitted
 
 
 @lru_cache(maxsize=1)  # Hypothesis asks for the same schedule in each attempt to shrink, and drawing it can cost a run
@@ -78,7 +101,7 @@ def draw_followed(scenario: Any, mutant: str | None, budget: str | None, seed: i
 
 
 def restrict_scenario(
-    scenario: type[Scenario], mutant: str | None, kinds: Sequence[Kind], operations: Collection[str], *, extra_faults: bool
+    scenario: type[Scenario], mutant: str | None, kinds: Sequence[Kind], operations: Collection[str], *, extra_faults: bool, runs_long: bool
 ) -> type[Scenario]:
     """Return a scenario for which the built-in nemeses draw only these kinds of fault and these operations.  It includes the mutant."""
     planted = scenario.mutant(mutant)
@@ -87,6 +110,7 @@ def restrict_scenario(
     members["faults"] = FaultMix(kinds)
     members["nemesis"] = None  # a user's nemesis may name any fault or operation
     members["extra_faults"] = extra_faults
+    members["_kp_has_long_cases"] = runs_long
     specs = {name: spec if name in operations else replace(spec, weight=0.0) for name, spec in planted.operations().items()}
     members["operations"] = classmethod(lambda _kind: dict(specs))
     return type(scenario.__name__, (planted,), members)

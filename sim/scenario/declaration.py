@@ -139,6 +139,7 @@ class Scenario:
     drills: ClassVar[Sequence[object] | str] = ()
     minimal: ClassVar[int] = 0
     _kp_clients_share_host: ClassVar[bool] = False
+    _kp_has_long_cases: ClassVar[bool] = True  # whether the single faults include loads and long outages
     _kp_set_ups: ClassVar[Mapping[str, SetUp]] = {}
 
     def __init_subclass__(cls, *, shared_memory: bool | None = None, **misplaced: object) -> None:

@@ -91,7 +91,7 @@ def _list_kinds_and_outages(scenario: type[Scenario], mutant: str | None, seed: 
     owner = scenario.mutant(mutant)
     if cases and owner.liveness and not owner.survives() and not owner.survives_outages:  # or no run would check liveness
         cases.insert(1, cases[0]._replace(name=f"{cases[0].name} within the budget", is_quorum_safe=True))
-    if (owner._kp_duration() or inf) <= OUTAGE_SECONDS:
+    if (owner._kp_duration() or inf) <= OUTAGE_SECONDS or not owner._kp_has_long_cases:
         return cases
     contract = find_contract(scenario, mutant)
     for host in (*cast.hosts, *cast.outsiders):

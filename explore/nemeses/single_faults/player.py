@@ -178,6 +178,8 @@ class Player:
         gap = round(1.2 * max(run.world.now - began, LATENCY), 5)
         run.wait(self._unit, is_done)
         self._run_jobs(is_done)
+        if not self._ctx.scenario._kp_has_long_cases:
+            return
         if is_done() or self._count_disk_operations() == before or not self._ctx.with_tag("crash"):
             return
         pattern = [self._ctx.calls.call(0.0, spec, self._ctx.random) for spec in self._writers]

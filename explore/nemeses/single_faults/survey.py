@@ -157,6 +157,8 @@ class Survey:
             return []
         if not player.has_served or player.is_loading or rehearsal.duration <= OUTAGE_SECONDS:
             return []
+        if not player.run.session.scenario._kp_has_long_cases:
+            return []
         pause = Pause(target=point.host, duration=OUTAGE_SECONDS)
         is_declared = any(type(fault) is Pause for fault in rehearsal.list_faults(point.host))
         if not is_declared or not self._ctx.contract.allows(pause):
