@@ -41,3 +41,25 @@ def test_a_failed_final_read_hides_no_other_violation():
     tale = recover_after(("add", 1), ("read", None), (2,)).did("a", "read", outcome=FAIL)
     assert check_events(SetFinal(), tale.events).evidence.kind == "unexpected"
     assert check_events(SetFull(linearizable=True), tale.events).evidence.kind == "lost"
+
+
+@pytest.mark.parametrize(("early", "status"), [(0, "valid"), (None, "valid"), (-5, "valid"), (-3, "invalid"), (5, "invalid")])
+def test_a_right_final_sum_excuses_only_a_stale_one(early, status):
+    tale = recover_after(("add", -5), ("read", None), early).did("a", "read", None, -5)
+    assert check_events(CounterFinal(), tale.events).status == status
+
+
+@pytest.mark.parametrize(("early", "status"), [((), "valid"), ((1, 2), "invalid"), ((1, 1), "invalid")])
+def test_a_read_that_outlasts_the_final_one_may_only_lack_elements(early, status):
+    tale = Tale().did("a", "add", 1)
+    tale.begin("b", "read", None)
+    tale.events.append(Incident(len(tale.events), 1.0, "calm"))
+    tale.did("a", "read", None, (1,)).end("b", early)
+    assert check_events(SetFinal(), tale.events).status == status
+
+
+@pytest.mark.parametrize(("workload", "result"), [(WORKLOADS[3], (2,)), (WORKLOADS[4], (2,)), (WORKLOADS[5], (("k", ((0, 2),)),))])
+def test_an_early_read_of_an_invented_element_fails(workload, result):
+    prop, write, read, *_ = workload
+    tale = recover_after(write, read, result).did("a", *read, None, FAIL)
+    assert check_events(prop, tale.events).status == "invalid"

@@ -184,3 +184,25 @@ Correct, Fragile = declare(), declare(mark_twice, properties=())
 def test_the_search_kills_a_job_at_each_step_and_accepts_its_return(name, options, code, tmp_path, capsys):
     assert main(["explore", f"{__file__}:{name}", "--examples", "40", "--jobs", "1", "--out", str(tmp_path), *options]) == code
     assert "host-exited" not in capsys.readouterr().out
+
+
+async def retry_forever(host):
+    while True:
+        await host.request("db", "list", timeout=1.0)
+        await trio.sleep(1)
+
+
+@pytest.mark.parametrize("program", [serve, retry_forever])
+def test_a_listed_job_never_becomes_a_service(program):
+    assert play(declare(program, properties=(), recovery_time=10), DEPLOY, jobs=("job",)).status is Status.UNKNOWN
+
+
+def test_a_script_warns_if_a_new_service_may_be_a_job_that_retries():
+    record = play(declare(retry_forever, properties=(), recovery_time=10), DEPLOY)
+    assert [(doubt.code, doubt.severity) for doubt in record.doubts] == [("host-exited", "warning")]
+
+
+@pytest.mark.medium
+def test_one_release_can_have_a_job_and_a_new_service():
+    scenario = declare(hosts={"new": prepare, "job": prepare}, versions={"v2": {"new": serve, "job": migrate}})
+    assert generate(scenario, 0, 0).jobs == ("job",)

@@ -1,0 +1,26 @@
+"""A strict script may assert that no host has observed a name."""
+
+import pytest
+
+SCRIPT = """
+from killpoint import Cluster, Scenario
+
+async def node(host):
+    host.observe(state="up", locked=False)
+    await host.receive()
+    host.observe(blocked=True)
+
+class Node(Scenario):
+    hosts = {"node": node}
+
+def test_health():
+    with Cluster(Node) as cluster:
+        cluster.run_until(lambda: cluster.find(state="up"))
+        assert not cluster.find(degraded=True) + cluster.find(stale=True) + cluster.find(blocked=True)
+"""
+
+
+def test_the_strict_script(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "test_absent_names.py").write_text(SCRIPT)
+    assert pytest.main(["test_absent_names.py", "--killpoint-strict", "--import-mode=importlib"]) == 0
