@@ -1,5 +1,5 @@
 """Sound tests pass strictly, and a fault that can do nothing does not."""
-# ruff: noqa: RUF012
+# ruff: noqa: ASYNC240, RUF012
 
 import sqlite3
 from contextlib import closing
