@@ -235,6 +235,8 @@ def pytest_itemcollected(item: pytest.Item) -> None:
         item.config.stash.setdefault(_TESTS, {})[_test_name(item), item.nodeid, "", None] = None
     if kind is not None:
         item.add_marker("invariants")
+        for option in ("trace", "usepdb"):  # `-p no:debugging` removes them, but pytest reads them for every `TestCase`
+            vars(item.config.option).setdefault(option, False)
         if hasattr(kind, "reference"):
             explored = (_test_name(item), kind.reference, kind.scenario.label(), kind.mutant)
             item.config.stash.setdefault(_TESTS, {})[explored] = None
@@ -307,7 +309,7 @@ def _collect_options(item: pytest.Item) -> dict[str, Any]:
         "require_sometimes": config.getoption("killpoint_require_sometimes"),
         "fail_on_unknown": config.getoption("killpoint_fail_on_unknown"),
         "strict": config.getoption("killpoint_strict") or config.getini("killpoint_strict"),
-        "verbose": config.option.verbose > 0,
+        "verbose": config.getoption("verbose", 0) > 0,  # `-p no:terminal` removes the option
         "statistics": config.getoption("hypothesis_show_statistics", False),
         "replay": config.getoption("killpoint_replay"),
         "corpus": _corpus(config),
