@@ -59,7 +59,7 @@ def _sign(start_name: str, end_name: str, machine: Machine, real: Real, /, *args
 
 CALLBACK = openssl.create_verify_callback(_correct)
 
-_X509: Any = _rust.x509
+_X509 = vars(_rust)["x509"]  # the stubs omit this attribute
 
 PATCHES = (
     in_place(_X509.create_x509_certificate, partial(_sign, "not_valid_before_utc", "not_valid_after_utc")),
