@@ -36,6 +36,7 @@ from ..processes.protocol import Flag
 from ..processes.read_cache import Entry, ReadCache
 from ..processes.setup import open_setup_world
 from ..processes.shadow import Shadow
+from ..processes.shortages import has_high_descriptors
 from ..processes.tracing import is_trace_complete
 from .command import Command
 from .initial_files import install_files
@@ -272,7 +273,8 @@ class _Preparation(TracedApp):
 
 
 def _open_prepared(command: Command) -> ReadCache:
-    return command.open_cache(("prepare/2", os.geteuid(), os.getegid()))  # these decide the owners
+    # The ids decide the owners of the files.  An absolute link has the number of one of the library's descriptors.
+    return command.open_cache(("prepare/2", os.geteuid(), os.getegid(), has_high_descriptors()))
 
 
 def _load_or_prepare(command: Command, cache: ReadCache, purpose: str) -> Entry:

@@ -9,6 +9,8 @@
 | `relay.py` | joins the processes' sockets to simulated ones |
 | `socket_tables.py` | lists those sockets for `/proc/net` |
 | `timers.py` | runs their timerfd timers |
+| `ipc/` | keeps their System V semaphores and message queues |
+| `go_variables.py` | decides which of the caller's variables a Go program sees |
 | `output.py`, `notes.py`, `stacks.py` | read what the processes print and report |
 | `call_tracing.py` | passes a question about calls, lines or exceptions to their Python code |
 | `failures.py` | judges their exceptions |

@@ -1,6 +1,6 @@
 """Pass a question to the Python processes of a run, and receive their events.  `guest/killpoint_tracer.py` is the other side.
 
-The question is appended to the memory that a host's processes share.  So it follows each fork and exec, and needs no zygote of its own.
+The question is at the start of the memory that a host's processes share.  So it follows each fork and exec, and needs no zygote of its own.
 """
 
 from __future__ import annotations
@@ -13,7 +13,20 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from .guest.killpoint_notes import CALLS, FULL_LEVELS, IS_OPEN, LAST_LEVEL, MEMORY, OMITTED, QUESTION, SIZE, WORDS
+from ..base.user_errors import AuthorError
+from .guest.killpoint_notes import (
+    CALLS,
+    FULL_LEVELS,
+    HIGH_MEMORY,
+    IS_OPEN,
+    LAST_LEVEL,
+    LOW_MEMORY,
+    OMITTED,
+    QUESTION,
+    QUESTION_BYTES,
+    SIZE,
+    WORDS,
+)
 
 if TYPE_CHECKING:
     from ..machine import Machine
@@ -70,7 +83,10 @@ class TracedHost:
     def connect(self, pid: int, locate: Callable[[str], str]) -> None:
         """Write the question for a new first process, before its first turn."""
         self.locate = cache(locate)
-        descriptor = os.open(f"/proc/{pid}/fd/{MEMORY}", os.O_RDWR)
+        if self._words.nbytes + len(self._question) > QUESTION_BYTES:
+            raise AuthorError(f"a question to a process host can have at most {QUESTION_BYTES:,} bytes: give it fewer or shorter names")
+        memory = HIGH_MEMORY if os.path.lexists(f"/proc/{pid}/fd/{HIGH_MEMORY}") else LOW_MEMORY
+        descriptor = os.open(f"/proc/{pid}/fd/{memory}", os.O_RDWR)
         try:
             os.pwrite(descriptor, bytes(self._words) + self._question, QUESTION)
             self._words = memoryview(mmap.mmap(descriptor, 8 * WORDS, offset=QUESTION)).cast("q")

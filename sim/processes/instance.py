@@ -13,6 +13,7 @@ from ..engines.process_hosts import Damage
 from ..threaded.context import as_real_thread
 from .damage import damage_app, damage_server
 from .folders import Snapshot, acquire_folder
+from .ipc import Ipc
 from .shadow import Shadow
 
 __all__ = ["Instance"]
@@ -39,6 +40,7 @@ class Instance:
         installed: The digests of the programs whose initial files the folder has received.
         prepared: The paths below its root that the `prepare` commands of those programs have supplied.
         shadow: The tie between an app's folder and its machine's disk.  A server has none.
+        ipc: The System V semaphores and message queues, which last until a power loss.
         unmodelled_sync: The way of syncing that a server has used and that `durability.py` does not know, or "".
         stale_files: The files of the working directory that a power loss removes.
         notes: If it is not None, the notes that a run has no use for, as pairs of kind and text.
@@ -56,6 +58,7 @@ class Instance:
         self.installed: set[str] = set()
         self.prepared: set[str] = set()
         self.shadow: Shadow | None = None
+        self.ipc = Ipc()
         self.unmodelled_sync = ""
         self.stale_files: Collection[str] = ()
         self.notes: dict[tuple[str, str], None] | None = None
@@ -90,6 +93,7 @@ class Instance:
         """Kill the processes.  For a server, see `DurableFiles.lose_power`.  For an app, update the machine's disk and return None."""
         with outside(), as_real_thread():
             self.stop()
+            self.ipc = Ipc()
             if self.shadow is not None:
                 self.shadow.prepare_power_loss()
                 return None

@@ -88,8 +88,10 @@ class Lockstep:
         answer: Answers the questions that are not about threads.
         choose_order: Takes the number of runnable threads, and returns their order or None for oldest first.
         on_end: Takes the real id of a process that has become a zombie, and whether it is the first process.
+        on_removed: Then takes the number of that process, once its threads are gone.
         is_halted: Set it to end a batch after the current turn.
         has_changed: A callback sets it if it has read or closed a descriptor, which may have made a thread runnable.
+        wall: The wall clock at the latest `set_time`, in nanoseconds.
         ticks: The nanoseconds by which readings have advanced the wall clock since `set_time`.
         is_querying: True during `query`.
     """
@@ -101,6 +103,7 @@ class Lockstep:
         self.answer: Callable[[Message], Answer] = lambda _message: 0
         self.choose_order: Callable[[int], Sequence[int] | None] = lambda _count: None
         self.on_end: Callable[[int, bool], None] = lambda _pid, _is_first: None
+        self.on_removed: Callable[[int], None] = lambda _number: None
         self.is_halted = self.is_querying = self.has_changed = False
         self.runnable: dict[int, _Thread] = {}
         self._group = group
@@ -111,7 +114,7 @@ class Lockstep:
         self._poller = select.poll()
         self._callbacks: dict[int, Callable[[int], None]] = {}
         self._marked: dict[int, int] = {}
-        self._wall = self._monotonic = self.ticks = 0
+        self.wall = self._monotonic = self.ticks = 0
         self._is_frozen = False
         self._latest = 0
         """The number of the thread that had the latest turn."""
@@ -133,7 +136,7 @@ class Lockstep:
     def set_time(self, wall: int, monotonic: int, *, is_frozen: bool) -> None:
         """Set the clocks, in nanoseconds.  Readings do not advance a frozen wall clock."""
         self.ticks, self._is_frozen = 0, is_frozen
-        self._wall, self._monotonic = wall, monotonic
+        self.wall, self._monotonic = wall, monotonic
         for thread, deadline in self._deadlines.items():
             if deadline <= monotonic:
                 self.runnable[thread.number] = thread
@@ -143,6 +146,15 @@ class Lockstep:
         due = {thread: self._monotonic for thread in self._threads.values() if thread.follows_wall}
         self._deadlines.update(due)
         return bool(due)
+
+    def has_thread(self, number: int) -> bool:
+        """Return True if a thread has not ended."""
+        return number in self._threads
+
+    def wake_thread(self, number: int) -> None:
+        """Make a thread runnable, unless it has ended."""
+        if number in self._threads:
+            self.runnable[number] = self._threads[number]
 
     def send_signal(self, process: Process, number: int) -> None:
         """Send a signal to a process, at the beginning of its next turn."""
@@ -234,7 +246,7 @@ class Lockstep:
         del self.runnable[thread.number]
         self.running, self._latest = thread.process, thread.number
         number, thread.signal = thread.signal, 0
-        self._command(thread, RUN_COMMAND.pack(RUN, self._wall + self.ticks, self._monotonic, number, self._is_frozen))
+        self._command(thread, RUN_COMMAND.pack(RUN, self.wall + self.ticks, self._monotonic, number, self._is_frozen))
         if 0 in self.processes:  # otherwise the engine polls, once it knows the exit status
             self.poll()
 
@@ -293,8 +305,7 @@ class Lockstep:
         """Act on a message about threads, and return the answer or b"" if it needs none."""
         kind = message.kind
         if kind == _WOKE:
-            if message.first in self._threads:
-                self.runnable[message.first] = self._threads[message.first]
+            self.wake_thread(message.first)
             return b""
         if kind == _SIGNALLED:
             if message.first in self.processes:
@@ -371,6 +382,7 @@ class Lockstep:
         del self.processes[process.number]
         for thread in process.threads[:]:
             self._remove_thread(thread)
+        self.on_removed(process.number)
         for child in self.processes.values():
             if child.parent is process and child.death_signal:
                 self.send_signal(child, child.death_signal)

@@ -33,7 +33,7 @@ class ProcessProgram(ABC):
     patience = 0.8
     """The real time that one turn may take, as a multiple of the watchdog's limit."""
     patience_without_progress = inf
-    """The processor time that one turn may take without new output or a change of a file, in the same unit."""
+    """The processor time without new output or a change of a file after which a turn gets a warning, in the same unit."""
     purpose = ""
     """What progress lines call the program, if it is not a host of the scenario."""
     prepared_ids: tuple[str, ...] = ()

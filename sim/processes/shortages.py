@@ -13,17 +13,36 @@ from contextlib import contextmanager
 from .errors import ServerError
 from .folders import find_folders_root
 
-__all__ = ["SHORTAGES", "check_death", "check_real_limits", "describe_shortage", "explaining_shortages"]
+__all__ = [
+    "SHORTAGES",
+    "SmallStackError",
+    "check_death",
+    "check_real_limits",
+    "describe_shortage",
+    "explaining_shortages",
+    "has_high_descriptors",
+]
 
 SHORTAGES = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EMFILE, errno.ENFILE})
 """The errors of the real kernel that end a run.  `library/limits.c` reports those of the host's own calls."""
 
 _MIB = 1 << 20
+_STACK = 8 * _MIB
+_ROOMY_LIMIT = 2048
+"""This must match `library/lockstep.h`."""
 _NEEDED = (
-    (resource.RLIMIT_NOFILE, 1024, "open files", "-n"),
-    (resource.RLIMIT_FSIZE, 256 * _MIB, "bytes in a file", "-f"),  # the library's shared memory is a sparse file
-    (resource.RLIMIT_STACK, 8 * _MIB, "bytes of stack", "-s"),
+    (resource.RLIMIT_NOFILE, 520, "open files", "-n"),  # the library's descriptors have fixed numbers
+    (resource.RLIMIT_FSIZE, _MIB // 2, "bytes in a file", "-f"),  # its shared memory is a file
 )
+
+
+class SmallStackError(Exception):
+    """A process may have died only because the real machine limits its stack.  The message has the cause and the remedy."""
+
+
+def has_high_descriptors() -> bool:
+    """Return True if the real limit has room for the library's descriptors above the program's."""
+    return resource.getrlimit(resource.RLIMIT_NOFILE)[1] >= _ROOMY_LIMIT
 
 
 def check_real_limits() -> None:
@@ -36,12 +55,14 @@ def check_real_limits() -> None:
 
 
 def check_death(status: int) -> None:
-    """Raise `OSError` if a shortage has killed the process with this wait status, which then could not report it."""
+    """Raise `OSError` or `SmallStackError` if a shortage has killed the process with this wait status, which then could not report it."""
     number = os.WTERMSIG(status)
     if number == signal.SIGXFSZ and resource.getrlimit(resource.RLIMIT_FSIZE)[1] != resource.RLIM_INFINITY:
         raise OSError(errno.EFBIG, "SIGXFSZ")
     if number == signal.SIGBUS and shutil.disk_usage(find_folders_root()).free < _MIB:  # a store to a mapped file
         raise OSError(errno.ENOSPC, "SIGBUS")
+    if number == signal.SIGSEGV and 0 <= resource.getrlimit(resource.RLIMIT_STACK)[1] < _STACK:
+        raise SmallStackError("a process got SIGSEGV, and the real machine allows less than 8 MiB of stack: raise `ulimit -s`")
 
 
 def describe_shortage(number: int, place: str = "") -> str:

@@ -7,6 +7,7 @@ import select
 import time
 from collections.abc import Callable
 from contextlib import suppress
+from math import inf
 from pathlib import Path
 
 from .errors import SpinError, StuckError
@@ -28,9 +29,10 @@ _CALLS: dict[int, str] = {Report.TICKS: "a reading of the wall clock", Report.DI
 
 
 class ProgressWatch:
-    """The limit on the processor time that may pass while `measure` returns the same value.  A busy machine does not shorten it."""
+    """A watch that calls `warn` once, after `limit` seconds of processor time in which `measure` returns the same value."""
 
-    def __init__(self, limit: float, measure: Callable[[], object]) -> None:
+    def __init__(self, limit: float, measure: Callable[[], object], warn: Callable[[str], None]) -> None:
+        self._warn = warn
         self._limit = limit
         self._measure = measure
         self._progress: object = None
@@ -39,7 +41,7 @@ class ProgressWatch:
         self._spent = 0.0
 
     def check(self, pid: int, call: str) -> None:
-        """Look at the process that has the turn, and raise `SpinError` at the limit."""
+        """Look at the process that has the turn.  `call` names its latest call, for the warning."""
         earlier_pid, earlier_used, earlier_own = self._latest
         used = sum(map(int, _read_fields(f"/proc/{pid}")[_TIME_FIELDS])) / os.sysconf("SC_CLK_TCK")
         own = time.thread_time()  # a simulated call spends most of its time here
@@ -51,7 +53,8 @@ class ProgressWatch:
         if progress != self._progress:
             self._progress, self._spent = progress, 0.0
         if self._spent >= self._limit:
-            raise SpinError(f"it was still computing after {self._limit:g} s of processor time without progress", pid, call)
+            self._limit = inf
+            self._warn(call)
 
 
 class TurnWatch:
@@ -61,7 +64,7 @@ class TurnWatch:
         limit: The most seconds.
         on_look: Called at each look.
         on_wait: Also called if the process is silent.
-        progress: A second limit, checked at each look.
+        progress: Warns before the limit.  It is checked at each look.
     """
 
     def __init__(self, limit: float, on_look: Callable[[], None], on_wait: Callable[[], None], progress: ProgressWatch | None) -> None:

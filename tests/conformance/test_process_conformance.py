@@ -73,6 +73,24 @@ def test_threads_timers_and_signals_of_c_behave_as_on_linux(tmp_path):
     assert len(digests) == 1
 
 
+@pytest.mark.smoke
+def test_system_v_semaphores_and_queues_behave_as_on_linux(tmp_path):
+    tool = tmp_path / "ipc_programs"
+    subprocess.run(["cc", "-w", "-pthread", RUNNER.with_name("ipc_programs.c"), "-o", tool], check=True)
+    expected = subprocess.check_output([tool], text=True, timeout=60).splitlines()
+    scenario = type("Programs", (Scenario,), {"hosts": {"a": app("sh", args=["-c", f"{tool} && sleep 1000"], process=True, preload=False)}})
+    digests = set()
+    for _ in range(2):
+        session = Session(scenario)
+        session.advance_to(10)
+        record = session.finish()
+        assert [line.text for line in record.logs if line.level == "print"] == expected
+        assert record.status == "valid"
+        assert not record.errors
+        digests.add(record.digest)
+    assert len(digests) == 1
+
+
 HARMLESS = """
 import ctypes, os, select, signal, socket, struct, time
 libc, timers = ctypes.CDLL(None), [ctypes.c_void_p(), ctypes.c_void_p()]

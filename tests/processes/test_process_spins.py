@@ -71,7 +71,8 @@ def test_another_program_shows_its_function_or_call(monkeypatch, tmp_path, step,
 
 
 @pytest.mark.real_time
-def test_a_loop_that_starts_processes_has_the_limit_of_one_turn(script, monkeypatch):
+def test_a_loop_that_starts_processes_has_a_time_limit(script, monkeypatch):
+    monkeypatch.setattr("killpoint.sim.processes.engine._STARTS_PATIENCE", 3.0)
     monkeypatch.setattr("killpoint.sim.processes.engine._MANY_STARTS", 10)
     program = script("import os\nwhile os.fork(): os.wait()\nos._exit(0)", preload=False)
     assert "in the loop `while os.fork()`" in find_reason(program, monkeypatch)
@@ -111,9 +112,10 @@ def test_a_spin_in_prepare_makes_runs_unknown_until_it_is_fixed(script, monkeypa
     hosts = {"a": script("pass", prepare=[tmp_path / "project/init.py"], preload=False)}
     with monkeypatch.context() as patch:
         patch.setattr(watchdog, "limit", 0.3)
+        patch.setattr("killpoint.sim.apps.process_app.TracedApp.patience", 6.0)
         [verdict] = play(hosts).verdicts
     assert verdict.status == "unknown"
-    for text in ("`prepare` command", "1.8 s of processor time", "`while True`", "output: step 1", "raise KILLPOINT_WATCHDOG"):
+    for text in ("`prepare` command", "1.8 s of real time", "`while True`", "output: step 1", "raise KILLPOINT_WATCHDOG"):
         assert text in verdict.reason
     script("pass", name="init.py")
     assert play(hosts).status == "valid"
@@ -121,15 +123,25 @@ def test_a_spin_in_prepare_makes_runs_unknown_until_it_is_fixed(script, monkeypa
 
 @pytest.mark.real_time
 @pytest.mark.parametrize("progress", ["print(end='.', flush=True)", "open('data', 'a').write('x')"])
-def test_a_long_prepare_that_makes_progress_ends(script, monkeypatch, tmp_path, progress):
+def test_a_long_prepare_that_makes_progress_ends(script, monkeypatch, tmp_path, capfd, progress):
     monkeypatch.setattr("killpoint.sim.apps.process_app.TracedApp.patience_without_progress", 0.05)
     script(f"for _ in range(100):\n    sum(range(1_000_000))\n    {progress}", name="init.py")
     assert play({"a": script("pass", prepare=[tmp_path / "project/init.py"], preload=False)}).status == "valid"
+    assert "may spin" not in capfd.readouterr().err
+
+
+@pytest.mark.real_time
+def test_a_long_silent_prepare_gets_one_warning_and_ends(script, monkeypatch, tmp_path, capfd):
+    monkeypatch.setattr("killpoint.sim.apps.process_app.TracedApp.patience_without_progress", 0.01)
+    script(f"sum(range(100_000_000))  # {tmp_path} has no cached result", name="init.py")
+    record = play({"a": script("pass", prepare=[tmp_path / "project/init.py"], preload=False)})
+    assert record.status == "valid"
+    assert capfd.readouterr().err.count("warning: a `prepare` command has computed") == 1
 
 
 @pytest.mark.real_time
 def test_time_off_the_processor_does_not_count_against_prepare():
-    watch = ProgressWatch(0.1, lambda: 0)
+    watch = ProgressWatch(0.1, lambda: 0, pytest.fail)
     watch.check(os.getpid(), "")
     time.sleep(0.2)
     watch.check(os.getpid(), "")

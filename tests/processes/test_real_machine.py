@@ -51,6 +51,7 @@ record = play({"a": app("python", args=["-c", sys.argv[1]], process=True, preloa
 print(record.status, *(verdict.reason for verdict in record.verdicts))
 """
 FAR_WRITE = "os.pwrite(os.open('data', os.O_CREAT | os.O_WRONLY), b'x', 1 << 31)"
+THREADS = "import threading; [threading.Timer(9, print).start() for _ in range(50)]"
 MORE_FILES = "resource.setrlimit(resource.RLIMIT_NOFILE, (5000, 5000))"
 
 
@@ -91,6 +92,10 @@ def test_the_umask_the_limits_and_the_release_are_fixed(script):
         pytest.param("-f 1000000", FAR_WRITE, id="write"),
         pytest.param("-f 1000000", f"signal.signal(signal.SIGXFSZ, signal.SIG_DFL); {FAR_WRITE}", id="signal"),
         pytest.param("-n 1100", f"{MORE_FILES}; [os.pipe() for _ in range(1000)]", id="host"),
+        pytest.param("-f 4000", "assert os.write(os.open('data', os.O_CREAT | os.O_WRONLY), bytes(1 << 23)) == 1 << 23", id="short-write"),
+        pytest.param("-n 1024", f"{THREADS}; [os.dup(1) for _ in range(950)]", id="threads"),
+        pytest.param("-f 1024", "import threading; [threading.Thread().start() for _ in range(3000)]", id="shared-memory"),
+        pytest.param("-s 512", "os.execvp('bash', ['bash', '-c', 'f() { f; }; f'])", id="stack"),
         pytest.param("-Sn 100", "[socket.socket() for _ in range(200)]", id="simulator"),
     ],
 )
@@ -112,7 +117,8 @@ def test_a_limit_that_the_program_has_set_is_its_own_crash(script):
 @pytest.mark.parametrize(
     ("source", "status"),
     [
-        ("assert libc.semget(0, 0, 0) >= 0", "unknown"),
+        ("assert libc.mq_open(b'/jobs', 0) >= 0", "unknown"),
+        ("assert libc.semctl(0, 0, 3, ctypes.create_string_buffer(64)) >= 0", "unknown"),
         ("libc.syscall(425, 1, None); raise OSError(ctypes.get_errno(), 'no ring')", "unknown"),
         ("libc.syscall(425, 1, None); libc.perror(b'ring'); libc.exit(1)", "unknown"),
         ("libc.syscall(425, 1, None); raise KeyError('a bug after a probe')", "invalid"),
@@ -170,4 +176,3 @@ def test_a_host_does_not_get_the_real_machines_semaphores(script):
         removals = libc.sem_unlink(name), libc.semctl(number, 0, 0)
     assert removals == (0, 0)
     assert [line.text for line in record.logs if line.level == "print"] == ["-1 -1 None", "2 0"]
-    assert "semctl" in repr(record.errors)

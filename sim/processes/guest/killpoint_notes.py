@@ -9,12 +9,17 @@ import sys
 import traceback
 from contextlib import suppress
 
-MEMORY, NOTES = 512, 514
-"""These must match `library/lockstep.h`."""
-QUESTION = 1 << 27
-"""The offset of a question in the host's shared memory, far beyond the library's part."""
+HIGH_MEMORY, LOW_MEMORY = 1616, 512
+"""The two numbers that the descriptor of the host's shared memory can have.  These must match `library/lockstep.h`."""
+MEMORY = LOW_MEMORY
+with suppress(OSError):
+    os.lseek(HIGH_MEMORY + 4, 0, os.SEEK_CUR)  # the library's file, which a zygote has too
+    MEMORY = HIGH_MEMORY
+NOTES = MEMORY + 2
+QUESTION, QUESTION_BYTES = 0, 1 << 18
+"""The offset of a question in that memory, and the room before the library's part."""
 SIZE, CALLS, OBJECTS, OMITTED, IS_OPEN, FULL_LEVELS, WORDS = range(7)
-"""The positions of the 64-bit words at that offset.  `SIZE` bytes of JSON follow them."""
+"""The positions of the 64-bit words of a question.  `SIZE` bytes of JSON follow them."""
 LAST_LEVEL = 62
 """The bit of `FULL_LEVELS` that also stands for all deeper levels of a call tree."""
 LONGEST = 2000

@@ -17,11 +17,11 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING or __package__:
     from . import killpoint_errors, killpoint_ids
-    from .killpoint_notes import MEMORY, NOTES, QUESTION, note
+    from .killpoint_notes import MEMORY, NOTES, QUESTION, SIZE, note
 else:
     import killpoint_errors
     import killpoint_ids
-    from killpoint_notes import MEMORY, NOTES, QUESTION, note
+    from killpoint_notes import MEMORY, NOTES, QUESTION, SIZE, note
 
 _DUMP_SIGNAL = 60
 """This must match `library/lockstep.h`."""
@@ -106,7 +106,7 @@ def _use_raw_clock() -> None:
 def trace_if_asked() -> None:
     """Start `killpoint_tracer.py` if the simulator has a question for this host."""
     try:
-        is_asked = bool(os.pread(MEMORY, 1, QUESTION))
+        is_asked = any(os.pread(MEMORY, 8, QUESTION + 8 * SIZE))
     except OSError:  # a zygote is not yet a host
         return
     if not is_asked or not hasattr(sys, "exception"):

@@ -21,7 +21,7 @@ char carried_path[PATH_MAX];
 
 static int open_executable(const char *path) {
     path = LOCATED(path);
-    return sys(SYS_faccessat, AT_FDCWD, path, X_OK) ? -1 : sys(SYS_openat, AT_FDCWD, path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    return sys(SYS_faccessat, AT_FDCWD, path, X_OK) ? -1 : sys_own(SYS_openat, AT_FDCWD, path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
 }
 
 /* Return 0 unless the open file is a program for this processor. */
@@ -57,8 +57,8 @@ static int is_unreachable(const char *path, char *real) {
     return 1;
 }
 
-/* Return whether the file has the note of Go's linker.  musl's loader would need the variables that Go must not see, so it is left out. */
-int is_go_program(const char *path) {
+/* Open a file if it has the note of Go's linker, or return -1.  musl's loader would need the variables that Go must not see, so it is left out. */
+int open_go_program(const char *path) {
     struct image image;
     int error = errno, is_go = 0, file = open_executable(path);
     int is_program = file >= 0 && read_image(file, &image) && (!*image.loader || is_glibc_loader(image.loader));
@@ -68,9 +68,9 @@ int is_go_program(const char *path) {
         sys(SYS_pread64, file, notes, sizeof notes, image.segments[index].p_offset);
         is_go |= memmem(notes, sizeof notes, GO_NOTE, sizeof GO_NOTE - 1) != NULL;
     }
-    if (file >= 0) sys(SYS_close, file);
+    if (file >= 0 && !is_go) sys(SYS_close, file);
     errno = error;
-    return is_go;
+    return is_go ? file : -1;
 }
 
 /* Split the first line of a script into its interpreter and at most one argument.  Return their number. */

@@ -23,8 +23,8 @@ void record(enum change change, int file, int64_t first, int64_t second) {
 /* Send a message about a path, or about `folder` if the path is NULL or empty.  Closing an O_PATH descriptor releases no locks. */
 static int exchange_about(struct message *message, size_t size, int folder, const char *path, int flags) {
     int error = errno, file = folder;
-    if (path && *path) file = sys(SYS_openat, folder, path, O_PATH | (flags & AT_SYMLINK_NOFOLLOW ? O_NOFOLLOW : 0));
-    else if (folder == AT_FDCWD) file = sys(SYS_openat, folder, ".", O_PATH);
+    if (path && *path) file = sys_own(SYS_openat, folder, path, O_PATH | (flags & AT_SYMLINK_NOFOLLOW ? O_NOFOLLOW : 0));
+    else if (folder == AT_FDCWD) file = sys_own(SYS_openat, folder, ".", O_PATH);
     int is_sent = file >= 0 && is_own(file, NULL, CHANGES);
     if (is_sent) exchange(message, size, &file, 1);
     if (file >= 0 && file != folder) sys(SYS_close, file);
@@ -42,7 +42,7 @@ int open_parent(int folder, const char *path) {
     if (!has_shadow()) return -1;
     char parent[PATH_MAX];
     copy_parent(path, parent);
-    int error = errno, file = sys(SYS_openat, folder, parent, O_PATH);
+    int error = errno, file = sys_own(SYS_openat, folder, parent, O_PATH);
     errno = error;
     return file;
 }
@@ -80,6 +80,7 @@ void record_close(int file) {
 /* An `offset` of -1 means the file's own position.  `options` are those of pwritev2. */
 long record_write(long result, int file, off_t offset, int options) {
     struct stat status;
+    if (result > 0) check_short_write(file);
     if (result <= 0 || !has_shadow() || !is_own_regular(file, &status)) return result;
     int flags = sys(SYS_fcntl, file, F_GETFL);
     if (flags & O_APPEND || options & RWF_APPEND) offset = status.st_size - result;
@@ -99,7 +100,14 @@ int record_times(int result, int folder, const char *path, const struct timespec
     return result;
 }
 
-/* Replace the real times in the status of an app's own file.  Return whether it is such a file. */
+/* An absolute link is stored with ROOT_PATH, whose length depends on the real machine. */
+static void correct_link_size(int folder, const char *path, struct stat *status) {
+    char start[32] = "";
+    sys(SYS_readlinkat, folder, path ?: "", start, sizeof start - 1);
+    if (starts_with(start, IN_ROOT("/"))) status->st_size -= strlen(ROOT_PATH);
+}
+
+/* Replace the real times, and the size of a link, in the status of an app's own file.  Return whether it is such a file. */
 int replace_times(int folder, const char *path, struct stat *status, int flags) {
     int is_stream = S_ISCHR(status->st_mode) || S_ISFIFO(status->st_mode) || S_ISSOCK(status->st_mode);
     if (!has_shadow() || !may_be_own(status) || is_stream) return 0;
@@ -110,5 +118,6 @@ int replace_times(int folder, const char *path, struct stat *status, int flags) 
     status->st_atim = times[0];
     status->st_mtim = times[1];
     status->st_ctim = times[2];
+    if (S_ISLNK(status->st_mode)) correct_link_size(folder, path, status);
     return 1;
 }

@@ -8,28 +8,60 @@
 #define MAX_RESERVED 65536
 #define LONGEST_RETRY (50 * MILLISECOND)
 
-static char reserved[MAX_RESERVED];
-static int highest;
+enum owner { NO_OWNER, OF_THREAD, OF_HOST };
 
-void mark_reserved(int descriptor) {
-    reserved[descriptor] = 1;
+static char reserved[MAX_RESERVED];
+static int lowest = MAX_RESERVED, highest;
+
+/* The real hard limit never changes, so all processes of a host agree. */
+int has_high_descriptors(void) {
+    static rlim_t hard;
+    if (!hard) hard = read_real_limit(RLIMIT_NOFILE);
+    return hard >= ROOMY_LIMIT;
+}
+
+static void mark_reserved(int descriptor, enum owner owner) {
+    reserved[descriptor] = owner;
+    if (descriptor < lowest) lowest = descriptor;
     if (descriptor > highest) highest = descriptor;
 }
 
-int is_reserved(int descriptor) { return descriptor >= MEMORY_FD && descriptor <= highest && reserved[descriptor]; }
+int is_reserved(int descriptor) { return descriptor >= lowest && descriptor <= highest && reserved[descriptor]; }
 
-/* Move a descriptor above those that the program usually has.  Return its new number, or -1. */
-int reserve(int descriptor) {
-    int moved = call_above_limit(SYS_fcntl, descriptor, F_DUPFD_CLOEXEC, FIRST_THREAD_FD);
-    sys(SYS_close, descriptor);
-    if (moved < 0 || moved >= MAX_RESERVED) return fail(EMFILE);
-    mark_reserved(moved);
-    return moved;
+/* Return the real limit below which the program has `limit` numbers for itself. */
+rlim_t add_reserved(rlim_t limit) {
+    for (int descriptor = lowest; descriptor <= highest && (rlim_t)descriptor < limit; descriptor++) {
+        if (reserved[descriptor]) limit++;
+    }
+    return limit;
 }
+
+/* Return whether the program is below its limit, and else set errno.  Call it before `sys_own` creates a pair with one end for the program. */
+int can_open_file(void) {
+    int file = sys(SYS_dup, ROOT_FD);
+    return file >= 0 && sys(SYS_close, file) == 0;
+}
+
+/* Move a descriptor above those that the program usually has, as far as the real limit allows.  Return its new number, or -1. */
+int reserve(int descriptor) {
+    int moved = -1;
+    lift_file_limit();
+    for (int first = FIRST_THREAD_FD; moved < 0 && first > STDERR_FILENO; first = first * 2 / 3) {
+        moved = call_unchecked(SYS_fcntl, descriptor, F_DUPFD_CLOEXEC, first, 0, 0, 0);
+    }
+    sys(SYS_close, descriptor);
+    int is_moved = moved >= 0 && moved < MAX_RESERVED;
+    if (is_moved) mark_reserved(moved, OF_THREAD);
+    apply_limit(RLIMIT_NOFILE);
+    if (!is_moved && is_scheduled()) ask(SHORTAGE, EMFILE, 0);
+    return is_moved ? moved : fail(EMFILE);
+}
+
+void keep_host_descriptor(int descriptor) { mark_reserved(descriptor, OF_HOST); }
 
 void move_descriptor(int descriptor, int target) {
     if (descriptor == target) return;
-    if (call_above_limit(SYS_dup3, descriptor, target, 0) < 0) {
+    if (sys_own(SYS_dup3, descriptor, target, 0) < 0) {
         perror("cannot move a descriptor; raise the limit on open files");
         _exit(1);
     }
@@ -38,20 +70,24 @@ void move_descriptor(int descriptor, int target) {
 
 /* Reserve the channel and the poller that this thread has brought from another program. */
 void keep_thread_descriptors(void) {
-    mark_reserved(thread.channel);
-    mark_reserved(thread.poller);
+    mark_reserved(thread.channel, OF_THREAD);
+    mark_reserved(thread.poller, OF_THREAD);
+    apply_limit(RLIMIT_NOFILE);
     sys(SYS_fcntl, thread.channel, F_SETFD, FD_CLOEXEC);
     sys(SYS_fcntl, thread.poller, F_SETFD, FD_CLOEXEC);
 }
 
 void release(int descriptor) {
     if (!is_reserved(descriptor)) return;
-    reserved[descriptor] = 0;
+    int has_raised_limit = (rlim_t)descriptor < add_reserved(find_limit(self, RLIMIT_NOFILE).rlim_cur);
+    reserved[descriptor] = NO_OWNER;
     sys(SYS_close, descriptor);
+    if (has_raised_limit) apply_limit(RLIMIT_NOFILE);
 }
 
 void release_other_threads(void) {
-    for (int descriptor = FIRST_THREAD_FD; descriptor <= highest; descriptor++) {
+    for (int descriptor = lowest; descriptor <= highest; descriptor++) {
+        if (reserved[descriptor] != OF_THREAD) continue;
         if (descriptor != thread.channel && descriptor != thread.poller) release(descriptor);
     }
 }
@@ -105,6 +141,7 @@ void closefrom(int first) {
 int posix_spawn_file_actions_addclosefrom_np(posix_spawn_file_actions_t *actions, int first) {
     int error = 0;
     for (int descriptor = first; descriptor < MEMORY_FD && !error; descriptor++) {
+        if (is_reserved(descriptor)) continue;
         if (sys(SYS_fcntl, descriptor, F_GETFD) >= 0) error = posix_spawn_file_actions_addclose(actions, descriptor);
     }
     return error;

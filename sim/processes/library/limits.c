@@ -4,6 +4,7 @@
 #include <sched.h>
 
 #define MOST_OPEN_FILES (1 << 20) /* Linux's `nr_open`, which binds the superuser too */
+#define FEW_DESCRIPTORS 16 /* the library may take these from the program, or no leak could be found under a real hard limit of 1,024 */
 
 /* Return 0 if an id names the caller, and else -1. */
 static int require_self(pid_t pid, const char *call) {
@@ -27,14 +28,27 @@ struct rlimit find_limit(int process, int resource) {
     return (struct rlimit){RLIM_INFINITY, RLIM_INFINITY};
 }
 
+rlim_t read_real_limit(int resource) {
+    struct rlimit real = {0};
+    sys(SYS_prlimit64, 0, resource, NULL, &real);
+    return real.rlim_max;
+}
+
 /* Let the kernel enforce a limit, as far as the real hard limit allows.  That one stays, because the library's own descriptors have high
  * numbers.  Only for processor time does a hard limit have an effect of its own. */
-static void apply_limit(int resource) {
-    struct rlimit real, shown = find_limit(self, resource);
-    if (sys(SYS_prlimit64, 0, resource, NULL, &real)) return;
-    if (resource == RLIMIT_CPU && shown.rlim_max < real.rlim_max) real.rlim_max = shown.rlim_max;
-    real.rlim_cur = shown.rlim_cur < real.rlim_max ? shown.rlim_cur : real.rlim_max;
-    sys(SYS_prlimit64, 0, resource, &real, NULL);
+void apply_limit(int resource) {
+    struct rlimit wanted = find_limit(self, resource);
+    rlim_t hard = read_real_limit(resource);
+    if (resource == RLIMIT_NOFILE) wanted.rlim_cur = add_reserved(wanted.rlim_cur);
+    if (resource != RLIMIT_CPU || wanted.rlim_max > hard) wanted.rlim_max = hard;
+    if (wanted.rlim_cur > hard) wanted.rlim_cur = hard;
+    sys(SYS_prlimit64, 0, resource, &wanted, NULL);
+}
+
+/* Allow all descriptors until the next `apply_limit`. */
+void lift_file_limit(void) {
+    rlim_t hard = read_real_limit(RLIMIT_NOFILE);
+    sys(SYS_prlimit64, 0, RLIMIT_NOFILE, (&(struct rlimit){hard, hard}), NULL);
 }
 
 void apply_default_limits(void) {
@@ -51,16 +65,18 @@ static int change_limit(int resource, struct rlimit wanted) {
     return 0;
 }
 
-static int has_other_real_limit(int resource) {
-    struct rlimit real;
-    return sys(SYS_prlimit64, 0, resource, NULL, &real) == 0 && real.rlim_cur != find_limit(self, resource).rlim_cur;
+static int exceeds_real_limit(int resource) { return find_limit(self, resource).rlim_cur > read_real_limit(resource); }
+
+static int lacks_descriptors(void) {
+    if (exceeds_real_limit(RLIMIT_NOFILE)) return 1;
+    return add_reserved(find_limit(self, RLIMIT_NOFILE).rlim_cur) > read_real_limit(RLIMIT_NOFILE) + FEW_DESCRIPTORS;
 }
 
 static int is_shortage(int error) {
     switch (error) {
     case ENOSPC: case EDQUOT: case ENFILE: return 1;
-    case EFBIG: return has_other_real_limit(RLIMIT_FSIZE);
-    case EMFILE: return has_other_real_limit(RLIMIT_NOFILE);
+    case EFBIG: return exceeds_real_limit(RLIMIT_FSIZE);
+    case EMFILE: return lacks_descriptors();
     }
     return 0;
 }
@@ -70,14 +86,24 @@ void check_shortage(int error) {
     if (is_shortage(error) && is_scheduled()) ask(SHORTAGE, error, 0);
 }
 
-/* Make a system call that creates one of the library's descriptors, even above the program's soft limit. */
-long call_above_limit(long number, long a, long b, long c) {
-    long result = sys(number, a, b, c);
-    struct rlimit limit;
-    if (result >= 0 || sys(SYS_prlimit64, 0, RLIMIT_NOFILE, NULL, &limit)) return result;
-    sys(SYS_prlimit64, 0, RLIMIT_NOFILE, (&(struct rlimit){limit.rlim_max, limit.rlim_max}), NULL);
-    result = sys(number, a, b, c);
-    sys(SYS_prlimit64, 0, RLIMIT_NOFILE, &limit, NULL);
+/* The kernel shortens a write at the real limit without an error. */
+void check_short_write(int file) {
+    struct stat status;
+    if (shared->largest_file == RLIM_INFINITY || !is_scheduled() || sys(SYS_fstat, file, &status)) return;
+    if ((rlim_t)status.st_size == shared->largest_file) check_shortage(EFBIG);
+}
+
+/* See `sys_own`. */
+long call_above_limit(long number, long a, long b, long c, long d, long e, long f) {
+    int error = errno;
+    long result = call_unchecked(number, a, b, c, d, e, f);
+    if (result < 0 && errno == (number == SYS_dup3 ? EBADF : EMFILE)) {
+        errno = error;
+        lift_file_limit();
+        result = call_unchecked(number, a, b, c, d, e, f);
+        apply_limit(RLIMIT_NOFILE);
+    }
+    if (result < 0) check_shortage(errno);
     return result;
 }
 

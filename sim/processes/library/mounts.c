@@ -31,7 +31,7 @@ static enum mount find_mount_of(int file) {
 /* An empty path names `folder`. */
 static enum mount find_mount(int folder, const char *path, int flags) {
     if (!*path && folder != AT_FDCWD) return find_mount_of(folder);
-    int file = sys(SYS_openat, folder, *path ? path : ".", O_PATH | (flags & AT_SYMLINK_NOFOLLOW ? O_NOFOLLOW : 0));
+    int file = sys_own(SYS_openat, folder, *path ? path : ".", O_PATH | (flags & AT_SYMLINK_NOFOLLOW ? O_NOFOLLOW : 0));
     if (file < 0) return ON_MACHINE;
     enum mount mount = find_mount_of(file);
     sys(SYS_close, file);
@@ -42,7 +42,7 @@ static enum mount find_mount(int folder, const char *path, int flags) {
 dev_t find_device(int folder, const char *path, const struct stat *status, int flags) {
     static struct stat memory;
     if (!has_shadow()) return status->st_dev;
-    if (!memory.st_ino) sys(SYS_newfstatat, AT_FDCWD, ROOT_PATH MEMORY_PATH, &memory, 0);
+    if (!memory.st_ino) sys(SYS_newfstatat, AT_FDCWD, IN_ROOT(MEMORY_PATH), &memory, 0);
     if (status->st_dev != memory.st_dev) return status->st_dev;
     if (status->st_ino == memory.st_ino) return MEMORY_DEVICE;
     return may_be_own(status) && find_mount(folder, path ?: "", flags) == IN_MEMORY ? MEMORY_DEVICE : status->st_dev;

@@ -68,7 +68,7 @@ void note_read(const char *kind, const char *path) {
 
 /* Return the path in the host's folder to which an absolute path leads, or NULL. */
 static const char *redirect(const char *path, char *buffer) {
-    if (strlen(path) + sizeof ROOT_PATH > PATH_MAX || !leads_to_host(path, buffer)) return NULL;
+    if (strlen(path) + strlen(ROOT_PATH) >= PATH_MAX || !leads_to_host(path, buffer)) return NULL;
     return strcat(strcpy(buffer, ROOT_PATH), path);
 }
 
@@ -130,12 +130,12 @@ static int is_own_file(int file) {
  * A path of NULL names `folder`. */
 int is_own(int folder, const char *path, enum access access) {
     if (!path) return is_own_file(folder);
-    int error = errno, file = sys(SYS_openat, folder, path, O_PATH | (access & FOLLOWS ? 0 : O_NOFOLLOW));
+    int error = errno, file = sys_own(SYS_openat, folder, path, O_PATH | (access & FOLLOWS ? 0 : O_NOFOLLOW));
     int is_affected = access & (file >= 0 ? CHANGES : CREATES);
     if (file < 0 && is_affected) {
         char parent[PATH_MAX];
         copy_parent(path, parent);
-        file = sys(SYS_openat, folder, parent, O_PATH);
+        file = sys_own(SYS_openat, folder, parent, O_PATH);
     }
     int result = file < 0 || !is_affected || is_own_file(file);
     if (file >= 0) sys(SYS_close, file);

@@ -22,7 +22,7 @@ static int has_pipe(int process, int file, uint64_t inode) {
 static int find_pipe(int process, uint64_t inode) {
     char path[32];
     snprintf(path, sizeof path, "/proc/%d/fd", shared->processes[process].real);
-    int folder = call_above_limit(SYS_openat, AT_FDCWD, (long)path, O_RDONLY | O_DIRECTORY), found = -1;
+    int folder = sys_own(SYS_openat, AT_FDCWD, path, O_RDONLY | O_DIRECTORY), found = -1;
     if (folder < 0) return is_alive(process) ? 0 : -1;
     struct dirent64 entries[16];
     for (long size; found < 0 && (size = sys(SYS_getdents64, folder, entries, sizeof entries)) > 0;) {

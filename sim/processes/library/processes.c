@@ -32,7 +32,7 @@ static int is_ended_orphan(int process) {
     if (parent <= 0 || parent == self || is_alive(process)) return 0; /* the first process lives as long as the host */
     char path[32], text[128] = "";
     snprintf(path, sizeof path, "/proc/%d/stat", find_waited(process));
-    int file = sys(SYS_openat, AT_FDCWD, path, O_RDONLY);
+    int file = sys_own(SYS_openat, AT_FDCWD, path, O_RDONLY);
     if (file < 0) return 0;
     sys(SYS_read, file, text, sizeof text - 1);
     sys(SYS_close, file);
@@ -57,11 +57,14 @@ int find_process(pid_t pid) {
 
 /* Number a thread, and open its channel and its poller.  Return -1 on failure. */
 int create_thread(struct thread *created, int *scheduler_end) {
-    int ends[2];
-    if (shared->count == MAX_THREADS || sys(SYS_socketpair, AF_UNIX, SOCK_SEQPACKET, 0, ends)) return fail(EAGAIN);
+    if (shared->count == MAX_THREADS) return fail(EAGAIN);
+    size_t needed = (char *)(shared->processes + shared->count + 1) - (char *)shared;
+    if (HOST_OFFSET + needed > shared->largest_file) ask(SHORTAGE, EFBIG, 0);
+    int ends[2] = {-1, -1};
+    sys_own(SYS_socketpair, AF_UNIX, SOCK_SEQPACKET, 0, ends); /* `reserve` reports a failure */
     *scheduler_end = reserve(ends[0]);
     *created = (struct thread){.number = shared->count, .channel = reserve(ends[1]), .blocked_traps = thread.blocked_traps};
-    created->poller = reserve(sys(SYS_epoll_create1, 0));
+    created->poller = reserve(sys_own(SYS_epoll_create1, 0));
     if (*scheduler_end < 0 || created->channel < 0 || created->poller < 0) {
         release(*scheduler_end);
         release(created->channel);

@@ -6,7 +6,7 @@ static int is_in_home(int folder, const char *path) {
     char name[PATH_MAX];
     struct stat parent, home;
     copy_parent(path, name);
-    if (sys(SYS_newfstatat, folder, name, &parent, 0) || sys(SYS_newfstatat, AT_FDCWD, ROOT_PATH HOME_PATH, &home, 0)) return 0;
+    if (sys(SYS_newfstatat, folder, name, &parent, 0) || sys(SYS_newfstatat, AT_FDCWD, IN_ROOT(HOME_PATH), &home, 0)) return 0;
     return parent.st_dev == home.st_dev && parent.st_ino == home.st_ino;
 }
 

@@ -49,7 +49,7 @@ static int name_file(int file, char *name) {
 static int name_missing(int folder, const char *path, char *name) {
     copy_parent(path, name);
     const char *last = strcmp(name, ".") == 0 ? path : path + strlen(name);
-    int parent = sys(SYS_openat, folder, name, O_PATH);
+    int parent = sys_own(SYS_openat, folder, name, O_PATH);
     if (parent < 0) return 0;
     int is_inside = name_file(parent, name);
     sys(SYS_close, parent);
@@ -84,7 +84,7 @@ void reach_path_point(enum point_kind kind, int folder, const char *path) {
     if (*path == '/' && !starts_with(path, ROOT_PATH)) return;
     char name[PATH_MAX];
     int error = errno, follows = kind != POINT_REMOVE && kind != POINT_RENAME;
-    int file = sys(SYS_openat, folder, path, O_PATH | (follows ? 0 : O_NOFOLLOW));
+    int file = sys_own(SYS_openat, folder, path, O_PATH | (follows ? 0 : O_NOFOLLOW));
     int is_inside = file >= 0 ? name_file(file, name) : name_missing(folder, path, name);
     if (file >= 0) sys(SYS_close, file);
     if (is_inside) reach_name_point(refine(kind, file >= 0), name);

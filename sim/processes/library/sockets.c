@@ -41,7 +41,8 @@ int64_t ask_socket(enum report kind, int descriptor, int64_t value, void *data, 
 /* Return a new simulated socket.  `origin` is the family for OPEN, and the listener for ACCEPT. */
 int open_simulated(enum report kind, int64_t origin, int type, void *address, socklen_t *size) {
     int ends[2], is_stream = (type & TYPE_MASK) == SOCK_STREAM;
-    if (sys(SYS_socketpair, AF_UNIX, (type & ~TYPE_MASK) | (is_stream ? SOCK_STREAM : SOCK_SEQPACKET), 0, ends)) return -1;
+    if (!can_open_file()) return -1;
+    if (sys_own(SYS_socketpair, AF_UNIX, (type & ~TYPE_MASK) | (is_stream ? SOCK_STREAM : SOCK_SEQPACKET), 0, ends)) return -1;
     for (int end = 0; end < 2; end++) sys(SYS_setsockopt, ends[end], SOL_SOCKET, SO_SNDBUF, &(int){BUFFER}, sizeof(int));
     struct message message = {.kind = kind, .first = kind == ACCEPT ? find_inode(origin) : origin, .second = type & TYPE_MASK};
     message.third = find_inode(ends[0]);
@@ -65,6 +66,9 @@ int socket(int family, int type, int protocol) {
     return open_simulated(OPEN, family, type, NULL, NULL);
 }
 
+/* Replace /proc/self by /dev at the start of a path, because an address has little room.  Return the new start. */
+static char *shorten_root(char *path) { return memcpy(path + strlen("/proc/self") - strlen("/dev"), "/dev", strlen("/dev")); }
+
 /* Write what the host's abstract addresses begin with, and return its size. */
 static size_t write_prefix(char *name) { return sprintf(name, "%c%08x", 0, (unsigned)sys(SYS_getpgid, 0)); }
 
@@ -84,11 +88,12 @@ int locate_socket(const struct sockaddr **address, socklen_t *size, struct socka
     if (given.sun_path[0]) {
         memcpy(name, given.sun_path, length);
         path = locate(name, room);
-        length = strlen(path) + 1;
         if (!is_own(AT_FDCWD, path, CREATES | CHANGES | FOLLOWS)) {
             note("socket", name);
             return fail(ENOENT);
         }
+        if (strlen(path) >= sizeof given.sun_path && starts_with(path, IN_ROOT("/"))) path = shorten_root((char *)path);
+        length = strlen(path) + 1;
     } else {
         size_t prefix = write_prefix(name);
         memcpy(name + prefix, given.sun_path, length);
@@ -106,7 +111,8 @@ int locate_socket(const struct sockaddr **address, socklen_t *size, struct socka
 int restore_address(int result, struct sockaddr *address, socklen_t *size, socklen_t room) {
     size_t offset = offsetof(struct sockaddr_un, sun_path);
     if (result < 0 || !address || *size <= offset || *size > room || address->sa_family != AF_UNIX) return result;
-    char *name = (char *)address + offset, prefix[] = ROOT_PATH;
+    char *name = (char *)address + offset, root[32], *prefix = strcpy(root, ROOT_PATH);
+    if (*size > offset + strlen("/dev") && starts_with(name, "/dev")) prefix = shorten_root(root);
     size_t length = *name ? strlen(prefix) : write_prefix(prefix);
     if (*size < offset + length || memcmp(name, prefix, length)) return result;
     *size -= length;

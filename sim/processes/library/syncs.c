@@ -39,7 +39,7 @@ int msync(void *address, size_t size, int flags) {
     if (!is_app()) note("sync", "msync");
     if (!has_shadow()) return 0;
     reach_point(POINT_FSYNC, "a mapped file");
-    int maps = sys(SYS_openat, AT_FDCWD, "/proc/self/maps", O_RDONLY);
+    int maps = sys_own(SYS_openat, AT_FDCWD, "/proc/self/maps", O_RDONLY);
     if (maps < 0) return -1;
     record(SYNCED_MAP, maps, (intptr_t)address, size);
     return sys(SYS_close, maps);

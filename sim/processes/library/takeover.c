@@ -19,7 +19,7 @@ struct settings { struct thread thread; int self; mode_t umask; uint64_t mask, i
 struct entry { uint64_t inode; int64_t offset; unsigned short size; unsigned char type; char name[]; };
 
 static int has_ended(pid_t real, int waits) {
-    struct pollfd process = {.fd = sys(PIDFD_OPEN, real, 0), .events = POLLIN};
+    struct pollfd process = {.fd = sys_own(PIDFD_OPEN, real, 0), .events = POLLIN};
     if (process.fd < 0) return 1;
     long ready;
     while ((ready = sys(SYS_ppoll, &process, 1, waits ? NULL : &(struct timespec){0}, NULL)) < 0 && errno == EINTR) {}
@@ -62,6 +62,7 @@ int start_spare(void) {
     if (has_ended(sys(SYS_getpid), 0) || sys(CLOSE_RANGE, ~0U, ~0U, 0)) return 0; /* the kernel is too old */
     if (sys(SYS_socketpair, AF_UNIX, SOCK_SEQPACKET, 0, ends)) return 0;
     move_descriptor(ends[0], SPARE_FD);
+    keep_host_descriptor(SPARE_FD);
     if (sys(SYS_clone, CLONE_PARENT | SIGCHLD, 0, 0, 0, 0)) {
         sys(SYS_close, ends[1]);
         shared->interpreter_device = interpreter.st_dev;
@@ -94,7 +95,7 @@ uint64_t lockstep_take_over(void) {
     pid_t real = sys(SYS_getpid);
     send_message(TAKEOVER_FD, &real, sizeof real, NULL, 0);
     if (receive_message(TAKEOVER_FD, &settings, sizeof settings, NULL, 0) <= 0) _exit(1);
-    sys(SYS_prlimit64, 0, RLIMIT_NOFILE, &settings.limits[RLIMIT_NOFILE], NULL);
+    lift_file_limit();
     for (int number, received; receive_message(TAKEOVER_FD, &number, sizeof number, &received, 1) > 0;) move_descriptor(received, number);
     sys(SYS_close, TAKEOVER_FD);
     for (int limit = 0; limit < LIMITS; limit++) sys(SYS_prlimit64, 0, limit, &settings.limits[limit], NULL);
@@ -126,6 +127,7 @@ static int can_be_taken_over(void) {
     struct stat program;
     siginfo_t child;
     uint64_t pending = 0;
+    if (sys(SYS_fcntl, TAKEOVER_FD, F_GETFD) >= 0) return 0; /* the program uses this number */
     if (sys(SYS_newfstatat, AT_FDCWD, "/proc/self/exe", &program, 0)) return 0;
     if (program.st_dev != shared->interpreter_device || program.st_ino != shared->interpreter_inode) return 0;
     if (sys(SYS_waitid, P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT, NULL) == 0) return 0;
@@ -149,7 +151,7 @@ static int send_command(int socket, int count, char **arguments) {
     static char command[COMMAND_BYTES];
     size_t size = snprintf(command, sizeof command, "%d", count) + 1;
     size = append_strings(command, append_strings(command, size, arguments), environ);
-    int folder = sys(SYS_openat, AT_FDCWD, ".", O_PATH);
+    int folder = sys_own(SYS_openat, AT_FDCWD, ".", O_PATH);
     int result = size > sizeof command ? -1 : send_message(socket, command, size, &folder, 1);
     sys(SYS_close, folder);
     return result;
@@ -167,7 +169,7 @@ static void send_settings(int socket) {
 
 static void send_descriptors(int socket) {
     char entries[4096] __attribute__((aligned(8)));
-    int folder = sys(SYS_openat, AT_FDCWD, "/proc/self/fd", O_RDONLY | O_DIRECTORY);
+    int folder = sys_own(SYS_openat, AT_FDCWD, "/proc/self/fd", O_RDONLY | O_DIRECTORY);
     for (long size; (size = sys(SYS_getdents64, folder, entries, sizeof entries)) > 0;) {
         for (char *place = entries; place < entries + size; place += ((struct entry *)place)->size) {
             const char *name = ((struct entry *)place)->name;

@@ -32,7 +32,7 @@ int timerfd_create(int clock, int flags) {
         note("missing", "timerfd_create in a thread that the C library has started");
         return fail(ENOSYS);
     }
-    if (sys(SYS_pipe2, ends, flags)) return -1;
+    if (!can_open_file() || sys_own(SYS_pipe2, ends, flags)) return -1;
     sys(SYS_fchmod, ends[0], TIMER_MODE);
     shared->has_timers = 1;
     struct message message = describe_call(has_wall ? CREATE_WALL : CREATE, find_timer(ends[0]));

@@ -1,0 +1,42 @@
+"""A Go program reads the variables that it inherits from Killpoint's caller."""
+
+import os
+import shutil
+import subprocess
+import sys
+
+import pytest
+
+from killpoint import Scenario, Session, app
+
+pytestmark = pytest.mark.skipif(sys.platform != "linux" or not shutil.which("cc"), reason="process hosts need Linux and a C compiler")
+
+SOURCE = """package main
+import "os"
+func main() { os.Stdout.WriteString(os.Getenv("KILLPOINT_MODE") + " " + os.Getenv("LD_LIBRARY_PATH") + " " + os.Getenv(os.Args[1]) + "\\n") }
+"""
+
+
+def run(program, **settings):
+    session = Session(type("Service", (Scenario,), {"hosts": {"web": program}, **settings}))
+    session.advance_to(2)
+    return session.finish()
+
+
+@pytest.fixture
+def tool(tmp_path):
+    if not shutil.which("go") or os.uname().machine != "x86_64":
+        pytest.skip("Go programs need a Go compiler and x86-64")
+    (tmp_path / "main.go").write_text(SOURCE)
+    env = {"GOCACHE": str(tmp_path / "cache"), **os.environ, "GO111MODULE": "off"}
+    subprocess.run(["go", "build", "-o", "tool", "main.go"], cwd=tmp_path, env=env, check=True)
+    return tmp_path / "tool"
+
+
+def test_inherited_variables_are_visible(tool, monkeypatch):
+    libraries = os.environ.get("LD_LIBRARY_PATH") or "/opt/plugins"
+    monkeypatch.setenv("KILLPOINT_MODE", "fast")
+    monkeypatch.setenv("LD_LIBRARY_PATH", libraries)
+    record = run(app(tool, args=["PYTHONPATH"], process=True, preload=False))
+    assert record.status == "valid"
+    assert record.logs[0].text.startswith(f"fast {libraries} /")
