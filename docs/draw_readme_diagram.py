@@ -2,7 +2,7 @@
 
     python docs/draw_readme_diagram.py
 
-It needs pytest and Chromium.
+It needs Chromium.
 """
 
 from __future__ import annotations
@@ -16,20 +16,19 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
 PICTURE = ROOT / "docs" / "space-time-diagram.png"
+SCHEDULE = ROOT / "docs" / "schedules" / "TestRegisterInvariants.json"
 
 
 def main() -> int:
-    """Find the failure, replay it as a page, and take a screenshot."""
+    """Replay the README's schedule as a page, and take a screenshot."""
     browser = next(filter(None, map(shutil.which, ("chromium", "chromium-browser", "google-chrome"))), None)
     if browser is None:
         sys.exit("Chromium is not on the PATH; install it and try again")
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
-        shutil.copy(ROOT / "examples" / "test_register_invariants.py", folder)
-        python = [sys.executable, "-m"]
-        subprocess.run([*python, "pytest", "-q", "--killpoint-seed=1"], cwd=folder, check=False)
-        (schedule,) = folder.glob(".killpoint/*.json")
-        subprocess.run([*python, "killpoint", "replay", str(schedule), "--html", "run.html"], cwd=folder, check=False)
+        subprocess.run(
+            [sys.executable, "-m", "killpoint", "replay", str(SCHEDULE), "--html", str(folder / "run.html")], cwd=ROOT, check=False
+        )
         # The sidebar repeats the verdict, so hide it as the key `s` does.
         with (folder / "run.html").open("a", encoding="utf-8") as page:
             page.write('<script>document.body.classList.add("bare")</script>')

@@ -1,6 +1,5 @@
-"""The commands of docs/how-to/find-races.md print what the page shows."""
+"""The commands of docs/how-to/find-races.md find the page's bugs.  test_transcripts.py compares their reports."""
 
-import doctest
 import re
 import shlex
 import subprocess
@@ -20,15 +19,19 @@ def blocks(language):
 
 
 TRANSCRIPTS = [block for block in blocks("console") if block.startswith("$ ")]
+FAILURES = {"threads": r"^E +assert 1 == 2", "tasks": r"^E +assert not True", "hang": "NoCrash fails: the program of test can never return"}
 
 
-@pytest.mark.smoke
+@pytest.mark.smoke("threads")
 @pytest.mark.slow
-@pytest.mark.parametrize(("source", "transcript"), list(zip(blocks("python"), TRANSCRIPTS, strict=True)), ids=["threads", "tasks", "hang"])
-def test_a_command_prints_what_the_page_shows(source, transcript, folder):
-    command, _, shown = transcript.removeprefix("$ ").partition("\n")
+@pytest.mark.parametrize(
+    ("source", "transcript", "failure"), list(zip(blocks("python"), TRANSCRIPTS, FAILURES.values(), strict=True)), ids=list(FAILURES)
+)
+def test_a_command_finds_the_failure_that_the_page_shows(source, transcript, failure, folder, monkeypatch):
+    monkeypatch.setenv("KILLPOINT_SHRINKING", "0")
+    command = transcript.removeprefix("$ ").partition("\n")[0]
     words = shlex.split(command)
     (folder / words[1]).write_text(source)
     ended = subprocess.run([sys.executable, "-m", *words], capture_output=True, text=True, check=False)
     assert ended.returncode == 1, ended.stdout + ended.stderr
-    assert doctest.OutputChecker().check_output(shown, ended.stdout, doctest.ELLIPSIS), ended.stdout + ended.stderr
+    assert re.search(failure, ended.stdout, re.MULTILINE), ended.stdout + ended.stderr

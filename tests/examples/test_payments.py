@@ -13,7 +13,11 @@ ROOT = Path(__file__).resolve().parents[2]
 EXAMPLE = ROOT / "examples/payments.py"
 GUIDE = (ROOT / "docs/how-to/test-a-payment.md").read_text(encoding="utf-8")
 SHOWN = dict(re.findall(r"payments\.py:(\w+)[^\n]*\n(.*?)```", GUIDE, re.DOTALL))
-SHOWN |= {"GivesUp": "...Durable(buy) fails...", "TrustsWebhooks": "...NoDuplicates(shipments) fails..."}
+SHOWN |= {
+    "NewKeys": "...NoDuplicates(charges) fails...",
+    "GivesUp": "...Durable(buy) fails...",
+    "TrustsWebhooks": "...NoDuplicates(shipments) fails...",
+}
 
 
 def test_the_guide_quotes_the_example():
@@ -23,10 +27,11 @@ def test_the_guide_quotes_the_example():
 
 
 @pytest.mark.slow
-@pytest.mark.smoke("NewKeys-20", "Payments-2")
+@pytest.mark.smoke("Payments-2")
 @pytest.mark.parametrize(("name", "examples"), [*((name, 20) for name in SHOWN), ("Payments", 2)])
 def test_only_the_corrected_shop_passes(tmp_path, name, examples):
     command = [sys.executable, "-m", "killpoint", "explore", f"{EXAMPLE}:{name}", f"--examples={examples}", "--jobs=1"]
-    environment = {**os.environ, "KILLPOINT_SHRINKING": "2"}
+    environment = {**os.environ, "KILLPOINT_SHRINKING": "0"}
     done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False)
+    assert done.returncode == int(name != "Payments"), done.stdout + done.stderr
     assert doctest.OutputChecker().check_output(SHOWN[name], done.stdout, doctest.ELLIPSIS), done.stdout

@@ -37,7 +37,6 @@ def test_the_page_quotes_the_example():
     assert all(any(block in source for source in sources) for block in blocks)
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_kill_between_the_two_commits_duplicates_an_order(folder):
     scenario = runpy.run_path(str(folder / "scenario.py"))["Orders"]

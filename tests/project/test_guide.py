@@ -61,7 +61,6 @@ def pasted(folder: Path, monkeypatch: pytest.MonkeyPatch, text: str) -> type[Sce
     return find_scenario(f"{path}:Store")
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_bug_of_the_example_is_found_and_comes_out_small(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     store = pasted(tmp_path, monkeypatch, EXAMPLE)

@@ -1,4 +1,7 @@
-"""The examples of the first tutorial and of the pages on pytest, nemeses, key compromise and crash reports work."""
+"""The examples of the first tutorial and of the pages on pytest, nemeses, key compromise and crash reports work.
+
+A search must only fail the right property.  test_transcripts.py compares the reports that the pages show.
+"""
 
 import doctest
 import json
@@ -34,12 +37,22 @@ def paste(tmp_path):
 
 @pytest.fixture
 def shell(tmp_path):
-    def run(line):
+    def run(line, *, shrink=False):
         environment = {name: value for name, value in os.environ.items() if name != "PYTEST_ADDOPTS"}
+        environment["KILLPOINT_SHRINKING"] = "600" if shrink else "0"
         command = [sys.executable, "-m", *shlex.split(line)]
         return subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False)
 
     return run
+
+
+def check_search(shell, transcript, *properties, options=""):
+    """Run the command of a transcript, demand that one of the properties fails, and return the output."""
+    command = transcript.removeprefix("$ ").partition("\n")[0]
+    done = shell(f"{command} {options}")
+    assert done.returncode == 1, done.stdout + done.stderr
+    assert any(f"{name} fails" in done.stdout for name in properties), done.stdout
+    return done.stdout
 
 
 def test_the_first_tutorial_starts_with_less_than_40_lines():
@@ -51,13 +64,13 @@ def test_the_first_tutorial_starts_with_less_than_40_lines():
 def test_the_first_tutorial_fails_and_then_passes_as_it_shows(paste, shell):
     page = "docs/tutorial/first-bug.md"
     (fix,) = blocks(page, "py")
-    edits = [("", ""), (fix.splitlines(keepends=True)[0], fix)]
-    for session, edit, code in zip(blocks(page, "console"), edits, (1, 0), strict=True):
-        paste(page, *edit)
-        command, _, shown = session.removeprefix("$ ").partition("\n")
-        done = shell(command)
-        assert done.returncode == code
-        assert doctest.OutputChecker().check_output(shown, done.stdout, doctest.ELLIPSIS), done.stdout
+    failure, success = blocks(page, "console")
+    paste(page)
+    output = check_search(shell, failure, "Durable(add)", options="--jobs 1")
+    for row in re.findall(r"^(?:Replay|Look): .*", failure, re.MULTILINE):  # a replay does not print these rows
+        assert re.sub(r"-\w+\.json", "", row) in re.sub(r"-\w+\.json", "", output)
+    paste(page, fix.splitlines(keepends=True)[0], fix)
+    check_transcript(shell, success, 0, "--jobs 1")
     assert " 1 passed" in shell("pytest --killpoint-seed=1 --killpoint-examples=20").stdout
 
 
@@ -66,9 +79,7 @@ def test_the_first_tutorial_fails_and_then_passes_as_it_shows(paste, shell):
 def test_the_log_fails_as_its_tutorial_shows(paste, shell):
     page = "docs/tutorial/write-ahead-log.md"
     paste(page)
-    command, _, shown = blocks(page, "console")[0].removeprefix("$ ").partition("\n")
-    output = shell(command).stdout
-    assert doctest.OutputChecker().check_output(shown, output, doctest.ELLIPSIS), output
+    check_search(shell, blocks(page, "console")[0], "Linearizable(KeyValue)", "Durable(put)", options="--jobs 1")
 
 
 @pytest.mark.smoke
@@ -76,24 +87,19 @@ def test_the_log_fails_as_its_tutorial_shows(paste, shell):
 def test_the_token_service_fails_as_the_tutorial_shows_and_passes_with_the_fix(paste, shell):
     page = "docs/tutorial/key-compromise.md"
     paste(page)
-    command, *shown = blocks(page, "console")[0].splitlines()
-    found = shell(command.removeprefix("$ "))
-    assert found.returncode == 1
-    assert [line for line in shown if not line.startswith(("Shrunk", "...")) and line not in found.stdout] == []
+    check_search(shell, blocks(page, "console")[0], "RevocationEnforced")
     paste(page, *blocks(page, "py"))
     fixed = shell("pytest --killpoint-seed=1 --killpoint-examples=60")
     assert fixed.returncode == 0, fixed.stdout
     assert "unknown" not in fixed.stdout
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_stale_key_cache_fails_as_the_page_shows_and_passes_with_the_fix(paste, shell):
     page = "docs/how-to/test-key-rotation.md"
     paste(page)
-    command, _, shown = blocks(page, "console")[0].removeprefix("$ ").partition("\n")
-    found = shell(command)
-    assert doctest.OutputChecker().check_output(shown, found.stdout, doctest.ELLIPSIS), found.stdout
+    command = blocks(page, "console")[0].removeprefix("$ ").partition("\n")[0]
+    check_search(shell, command, "RevocationEnforced")
     paste(page, *blocks(page, "py"))
     fixed = shell(command)
     assert fixed.returncode == 0, fixed.stdout
@@ -106,11 +112,11 @@ def test_the_crash_report_is_as_the_page_shows_and_its_fix_works(paste, shell):
     paste(page)
     command, *shown = blocks(page, "console")[-1].splitlines()
     report = "\n".join(line for line in shown if line != "...")
-    found = shell(command.removeprefix("$ ")).stdout
+    found = shell(command.removeprefix("$ "), shrink=True).stdout
     assert report in found
     replay = re.search(r"^Replay: +(.*)$", found, re.MULTILINE)[1]
-    assert report in shell(replay).stdout
-    (suggestion,) = json.loads(shell(f"{replay} --json").stdout)["crash_report"]["suggestions"]
+    assert report in shell(replay, shrink=True).stdout
+    (suggestion,) = json.loads(shell(f"{replay} --json", shrink=True).stdout)["crash_report"]["suggestions"]
     assert suggestion["source"] == {"file": "store.py", "line": 9, "function": "main", "caller": None}
     fix = blocks(page, "py")[-1]
     paste(page, fix.splitlines(keepends=True)[0], fix)
@@ -132,8 +138,9 @@ def test_the_four_ways_to_test_pass_on_the_corrected_store(paste, shell):
 def test_the_asyncio_service_of_the_readme_loses_a_request_in_a_power_loss(tmp_path, shell):
     source = blocks("README.md", "py")[0]
     (tmp_path / "test_counter_invariants.py").write_text(source, encoding="utf-8")
-    found = shell("pytest -k invariants --killpoint-seed=1")
+    found = shell("pytest -k invariants --killpoint-seed=1", shrink=True)
     assert "Linearizable(Counter) fails" in found.stdout
+    assert found.returncode == 1
     assert "power-loss" in found.stdout
 
 
@@ -156,7 +163,6 @@ def test_the_database_of_the_sqlite_page_loses_a_table_in_a_power_loss(paste, sh
     assert shell("killpoint crashes items.py").returncode == 0
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_questions_of_the_guide_lead_to_the_line_whose_fix_works(paste, shell, tmp_path, monkeypatch):
     if "KILLPOINT_OLD_PACKAGES" not in os.environ:
@@ -168,12 +174,12 @@ def test_the_questions_of_the_guide_lead_to_the_line_whose_fix_works(paste, shel
         shutil.copytree(Path(os.environ["KILLPOINT_OLD_PACKAGES"], package), tmp_path / "site-packages" / package)
     monkeypatch.setenv("PYTHONPATH", str(tmp_path / "site-packages"))
     red, *questions = blocks(page, "console")
-    check_transcript(shell, red, 1)
+    check_search(shell, red, "Linearizable(Register)")
     (saved,) = tmp_path.glob(".killpoint/*.json")
-    for question in questions:
-        command, _, shown = question.removeprefix("$ ").partition("\n")
-        answer = shell(command.replace("FILE", shlex.quote(str(saved)))).stdout
-        assert doctest.OutputChecker().check_output(shown, answer, doctest.ELLIPSIS | doctest.NORMALIZE_WHITESPACE), answer
+    traffic, errors, call = (text.splitlines()[0].removeprefix("$ ").replace("FILE", shlex.quote(str(saved))) for text in questions)
+    assert "redis > c1" in shell(traffic).stdout
+    number = re.search(r"raised again at connection.py:851 read_response #(\d+)", shell(errors).stdout)[1]
+    assert re.search(r"854 +raise", shell(re.sub(r"\d+$", number, call)).stdout)
     module = tmp_path / "site-packages/redis/asyncio/connection.py"
     lines = module.read_text(encoding="utf-8").splitlines(keepends=True)
     lines.insert(853, "            await self.disconnect(nowait=True)\n")
@@ -199,7 +205,7 @@ def test_the_controller_repeats_a_term_only_if_it_can_be_killed(paste, shell):
     paste(PROTOCOL)
     passed = shell("killpoint explore group.py:Group --examples 40")
     assert passed.returncode == 0, passed.stdout + passed.stderr
-    found = shell("killpoint explore group.py:WholeGroup --examples 200").stdout
+    found = shell("killpoint explore group.py:WholeGroup --examples 200", shrink=True).stdout
     assert "Agreement(primary) fails" in found
     assert "kill ctl" in found
 
@@ -256,49 +262,45 @@ def test_the_wrapper_reports_the_role_of_an_unmodified_app(paste, shell, tmp_pat
 
 
 def check_transcript(shell, transcript, code, options=""):
-    """Run each command of a transcript, and compare its exit code and its output."""
+    """Run each command of a transcript, and compare its exit code and its output.  The transcript must show no failure."""
     for session in transcript.split("$ ")[1:]:
         command, _, shown = session.partition("\n")
         done = shell(f"{command} {options}")
         assert done.returncode == code, done.stdout + done.stderr
-        assert doctest.OutputChecker().check_output(shown, done.stdout, doctest.ELLIPSIS), done.stdout
+        # The lines wrap according to the width of their counts.
+        assert doctest.OutputChecker().check_output(shown, done.stdout, doctest.ELLIPSIS | doctest.NORMALIZE_WHITESPACE), done.stdout
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
-def test_the_lease_needs_a_margin_for_two_clocks(paste, shell, monkeypatch):
+def test_the_lease_needs_a_margin_for_two_clocks(paste, shell):
     page = "docs/how-to/test-a-lease.md"
     failure, success = blocks(page, "console")
     paste(page)
-    check_transcript(shell, failure, 1, "--jobs 1")
+    check_search(shell, failure, "Linearizable(Register)", options="--jobs 1")
     paste(page, "MARGIN = 0.0", "MARGIN = 0.5")
     check_transcript(shell, success, 0, "--jobs 1")
-    monkeypatch.setenv("KILLPOINT_SHRINKING", "0")
     paste(page, "MARGIN = 0.0", "MARGIN = 0.2")
     assert "Linearizable(Register) fails" in shell("killpoint explore cached.py:Cached --examples 30 --jobs 1").stdout
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
-def test_the_subscription_has_a_gap_unless_it_resumes_from_the_last_id(shell, tmp_path, monkeypatch):
+def test_the_subscription_has_a_gap_unless_it_resumes_from_the_last_id(shell, tmp_path):
     pytest.importorskip("aiohttp")
     page, example = "docs/how-to/test-a-subscription.md", ROOT / "examples/event_feed.py"
     assert all(block in example.read_text(encoding="utf-8") for block in blocks(page, "py"))
     (tmp_path / "examples").mkdir()
     shutil.copy(example, tmp_path / "examples")
-    monkeypatch.setenv("KILLPOINT_SHRINKING", "0")
     failure, success = blocks(page, "console")
-    check_transcript(shell, failure, 1, "--jobs 1")
+    check_search(shell, failure, "Monotonic", options="--jobs 1")
     check_transcript(shell, success, 0, "--jobs 1 --examples 6")
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_upgrade_loses_an_item_unless_it_is_split(paste, shell):
     page = "docs/how-to/test-a-rolling-upgrade.md"
     failure, success = blocks(page, "console")
     paste(page)
-    check_transcript(shell, failure, 1, "--jobs 1")
+    check_search(shell, failure, "Durable(add)", options="--jobs 1")
     check_transcript(shell, success, 0, "--jobs 1")
 
 

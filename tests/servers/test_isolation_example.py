@@ -41,7 +41,6 @@ def test_the_page_quotes_the_example():
     assert [quote in EXAMPLE.read_text() for quote in find_blocks("py")] == [True, True]
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_search_shrinks_write_skew_to_two_transactions_of_two_micro_operations(folder):
     done = run_command(find_blocks("console")[0], folder)

@@ -20,19 +20,13 @@ def find_blocks(language):
     return re.findall(rf"^```{language}\n(.*?)^```$", PAGE, re.DOTALL | re.MULTILINE)
 
 
-def hide_numbers(text):
-    """Remove the times, amounts and host numbers, which depend on the schedule that fails first, and the padding around them."""
-    return re.sub(" +", " ", re.sub(r"\d+", "N", text))
-
-
-def check_transcript(transcript, folder, exit_code):
-    command, _, shown = transcript.removeprefix("$ ").partition("\n")
+def run_command(transcript, folder, exit_code, *, shrink=False):
+    command = transcript.removeprefix("$ ").partition("\n")[0]
     # The limit is in real seconds, so on a busy machine it would change the result.
-    environment = os.environ | {"KILLPOINT_SHRINKING": "600"}
-    arguments = [sys.executable, "-m", *shlex.split(command)]
+    environment = os.environ | {"KILLPOINT_SHRINKING": "600" if shrink else "0"}
+    arguments = [sys.executable, "-m", *shlex.split(command), "--jobs", "1"]
     done = subprocess.run(arguments, cwd=folder, env=environment, capture_output=True, text=True, check=False)
     assert done.returncode == exit_code, done.stdout + done.stderr
-    assert doctest.OutputChecker().check_output(hide_numbers(shown), hide_numbers(done.stdout), doctest.ELLIPSIS), done.stdout
     return done.stdout
 
 
@@ -57,8 +51,14 @@ def test_the_example_has_at_most_150_lines():
 
 @pytest.mark.smoke
 @pytest.mark.slow
+def test_the_search_finds_the_lost_update(folder):
+    assert "Linearizable(Counter) fails" in run_command(find_blocks("console")[0], folder, 1)
+
+
+@pytest.mark.slow
 def test_the_lost_update_shrinks_to_two_interleaved_transactions(folder):
-    output = check_transcript(find_blocks("console")[0], folder, 1)
+    output = run_command(find_blocks("console")[0], folder, 1, shrink=True)
+    assert "Linearizable(Counter) fails" in output
     assert re.search(r"^Shrunk from \d+ actions to 2 ", output, re.MULTILINE)
 
 
@@ -69,5 +69,7 @@ def test_the_fix_holds_under_faults(folder):
     views = folder / "shop" / "urls.py"
     assert views.read_text().count(bug) == 1
     views.write_text(views.read_text().replace(bug, fix))
-    output = check_transcript(find_blocks("console")[1], folder, 0)
+    transcript = find_blocks("console")[1]
+    output = run_command(transcript, folder, 0)
+    assert doctest.OutputChecker().check_output(transcript.partition("\n")[2], output, doctest.ELLIPSIS), output
     assert re.search(r"^[1-9]\d* faults injected", output, re.MULTILINE)
