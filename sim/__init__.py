@@ -44,7 +44,7 @@ A real run must treat a scenario as a simulated run does, so `real/` also shares
 - For hosts: `base.exit_status`, `interpose.process.times`, `recording.payload`, `recording.results`, `threaded.waiter`,
   `threaded.wrappers`.
 - For the files of apps: `apps.imports`, `cpython.objects`, `fs.filesystem`, `fs.paths`, `interpose.filesystem.files`,
-  `interpose.filesystem.project_files`, `sqlite.library`.
+  `sqlite.library`.
 
 Other packages change a world, its machines and their engines only by calling methods.
 

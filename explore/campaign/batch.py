@@ -152,7 +152,7 @@ def _load_scenario(reference: str, faults: str | None, persistence: str | None =
 
 @cache
 def _code_digest(reference: str, faults: str | None, mutant: str | None) -> str:
-    return _load_scenario(reference, faults).mutant(mutant).code_digest()
+    return _load_scenario(reference, faults).mutant(mutant)._kp_private_hooks().digest_shared_code()
 
 
 @cache

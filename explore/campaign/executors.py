@@ -99,7 +99,7 @@ def cluster(address: str, campaign: Campaign, timeout: float = 5.0) -> Iterator[
     except ImportError:
         raise PoolError("a cluster needs dask.distributed, which is not installed: pip install 'killpoint[dask]'") from None
     scenario = find_scenario(campaign.scenario).mutant(campaign.mutant)
-    check = partial(_require_same_code, LocalSources(), campaign.scenario, scenario.code_digest())
+    check = partial(_require_same_code, LocalSources(), campaign.scenario, scenario._kp_private_hooks().digest_shared_code())
     try:
         client = distributed.Client(address, timeout=timeout, set_as_default=False)
     except (OSError, ValueError) as error:

@@ -91,7 +91,7 @@ class _Evaluation:
             mutant=schedule.mutant,
             seed=schedule.seed,
             versions=dict(codec.versions()),
-            code=self.kind.code_digest(),
+            code=self.kind._kp_private_hooks().digest_shared_code(),
             digest=self.record.digest,
             real=real,
             hosts=self.system,

@@ -122,7 +122,7 @@ class Job:
             apply_edits(self.files, edits_path)
         campaign, loaded = self.campaign, LoadedSources()
         scenario = with_persistence(with_faults(find_scenario(campaign.scenario), campaign.faults), campaign.persistence)
-        code = scenario.mutant(campaign.mutant).code_digest()
+        code = scenario.mutant(campaign.mutant)._kp_private_hooks().digest_shared_code()
         known = loaded.update()
         parent.send(Batch(0, sources=known, code=code))
 

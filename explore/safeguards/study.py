@@ -82,7 +82,8 @@ class Study:
         self._name = f"{sanitize_name(scenario.label())}-{options.hexdigest()[:8]}"
         self._is_kept = results is not None
         self._path = results or self.folder / f"{self._name}.progress"
-        code = sha256(f"{killpoint_digest()} {scenario.code_digest()}".encode() + b"\0".join(each.data for each in program.sources))
+        shared = scenario._kp_private_hooks().digest_shared_code()
+        code = sha256(f"{killpoint_digest()} {shared}".encode() + b"\0".join(each.data for each in program.sources))
         self._progress = Progress.load(self._path, options.hexdigest(), code.hexdigest(), may_discard=results is None)
         if results is not None:
             self._progress.save(results)  # a wrong path must not cost a whole search

@@ -120,7 +120,7 @@ def encode_run(record: Record, scenario: type[Scenario], notes: Mapping[str, str
         note_run_secrets(record)
         failure = codec.Failure(*record.failure.signature, shorten_reason(record.failure.reason), record.digest)
     schedule = record.schedule.replace(scenario=shorten_reference(record.schedule.scenario, path))
-    code = scenario.mutant(record.schedule.mutant).code_digest()
+    code = scenario.mutant(record.schedule.mutant)._kp_private_hooks().digest_shared_code()
     return codec.encode(schedule, failure=failure, code=code, notes={**strike_notes(record), **note_import_path(), **notes})
 
 

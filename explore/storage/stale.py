@@ -62,7 +62,7 @@ def has_code_changed(filed: Filed, scenario: type[Scenario]) -> bool:
     """Return True if the file has the digest of other code.  Up to release 0.7.0, that digest also covered the env files."""
     if filed.code in ("", scenario.code_digest()):
         return False
-    return filed.code != scenario._kp_private_hooks().digest_code(frozenset())
+    return filed.code != scenario._kp_private_hooks().digest_shared_code()
 
 
 def list_server_changes(filed: Filed, record: Record) -> list[str]:

@@ -128,7 +128,7 @@ class _Sweep:
         self.path: Path = options.out / f"{self.name}.crashes.json"
         self.asked: dict[str, str | int | bool | None] = {
             **{name: getattr(options, name) for name in ASKED},
-            "code": self.scenario.mutant(options.mutant).code_digest(),
+            "code": self.scenario.mutant(options.mutant)._kp_private_hooks().digest_shared_code(),
         }
         if options.resume:
             self.tally = load_sweep_state(self.path, self.asked)

@@ -78,7 +78,7 @@ def run_into_results(options: Namespace, scenario: type[Scenario], limit: float)
     def stop() -> bool:
         return interrupt() or (options.examples is None and time.monotonic() - began >= limit)
 
-    with Results.of(options.results, campaign, scenario.mutant(options.mutant).code_digest()) as results:
+    with Results.of(options.results, campaign, scenario.mutant(options.mutant)._kp_private_hooks().digest_shared_code()) as results:
         missing = results.missing(options.seed, options.start, options.examples or 2**62, BATCH_SIZE)
         with interrupt, progress_bar(quiet=options.json) as progress, pool_for(options, campaign) as pool:
             total = None if options.examples is None else options.examples - options.start

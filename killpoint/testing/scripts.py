@@ -37,7 +37,8 @@ def save_script(path: Path, run: Record | Schedule, scenario: type[Scenario], no
         write_atomically(path, [encode_run(run, scenario, {**(notes or {}), **note_inputs(run, scenario)}, path).encode()])
     else:
         run = run.replace(scenario=shorten_reference(run.scenario, path))
-        codec.write(path, run, code=scenario.mutant(run.mutant).code_digest(), notes={**note_import_path(), **(notes or {})})
+        code = scenario.mutant(run.mutant)._kp_private_hooks().digest_shared_code()
+        codec.write(path, run, code=code, notes={**note_import_path(), **(notes or {})})
 
 
 def is_final_attempt() -> bool:

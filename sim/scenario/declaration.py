@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from ...properties.history import Value
 from ...properties.verdict import Property
-from ..base.opened_files import OPENED
 from ..engines.host_errors import NETWORK_ERRORS
 from ..fault import Cast, FaultMix
 from ..fs.models import POSIX
@@ -254,7 +253,7 @@ class Scenario:
     @classmethod
     def code_digest(cls) -> str:
         """Return a digest of the scenario's source: the modules of the class and its bases, or their whole packages, and its apps."""
-        return cls._kp_private_hooks().digest_code(OPENED.env_files)
+        return cls._kp_private_hooks().digest_code(frozenset())
 
     @classmethod
     def _kp_list_programs(cls) -> list[tuple[str, Callable[..., object]]]:

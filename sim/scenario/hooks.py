@@ -11,6 +11,8 @@ from collections.abc import Set as AbstractSet
 from pathlib import Path
 from typing import TYPE_CHECKING, Generic, TypeVar
 
+from ..base.opened_files import OPENED
+
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
@@ -67,6 +69,14 @@ class ScenarioHooks(Generic[_Scenario]):
         for path in sorted(files - omitted):
             digest.update(path.name.encode() + b"\0" + path.read_bytes())
         return digest.hexdigest()[:16]
+
+    def digest_shared_code(self) -> str:
+        """Return the digest for files that users share.  It is `code_digest`, unless that covers an env file."""
+        if OPENED.env_files:
+            digest = self.digest_code(OPENED.env_files)
+            if digest != self.digest_code(frozenset()):
+                return digest
+        return self.scenario.code_digest()
 
     def own_reference(self) -> str | None:
         """Return the reference by which commands find the scenario, or None if it follows from the class."""

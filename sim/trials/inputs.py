@@ -32,6 +32,8 @@ _SYSTEM += tuple(f"{prefix}/{name}/" for prefix in _PREFIXES for name in ("bin",
 _OURS = (f"{Path(__file__).parents[2]}/", f"{Path(__file__).resolve().parents[1]}/")
 _GENERATED = re.compile(r"^/(proc|sys|dev)/|/(__pycache__|\.killpoint|\.git|\.cache/killpoint)/|\.pyc$")
 _QUOTED_PATH = re.compile(r"""["']([\w./-]{1,200})(?=["'])""")
+_LAUNCHERS = ("killpoint", "pytest")
+"""The commands, which look like the user's files if they are linked from outside their environment."""
 _TEST_MODULE = re.compile(r"/(test_[^/]*|[^/]*_test)\.py$")
 
 
@@ -68,6 +70,8 @@ def list_inputs(kind: type[Scenario]) -> set[str]:
     for name, path in list_module_files():
         if _TEST_MODULE.search(path) and path not in sources and path != str(getattr(kind, "file", "")):
             continue  # pytest has collected it for other tests
+        if Path(path).name in _LAUNCHERS:
+            continue
         files.add(path)
         is_watched = OPENED.unwatched is not None and name not in OPENED.unwatched
         if not is_watched and is_user_module(name) and is_program_file(path):

@@ -155,7 +155,7 @@ def test_a_short_repr_does_not_hide_the_state_of_a_server():
 
 
 APP = """
-import base64, gzip, json, os, pickle, socket, time, urllib.parse
+import base64, json, os, pickle, socket, time
 from wrappers import WRAP
 
 def use(value):
@@ -172,7 +172,8 @@ def send(data):
 def main():
     for number, wrap in enumerate(WRAP):
         use(wrap(os.environ[f"WORD{number}"]))
-    use(WRAP[0](os.environ["WORD0"]).get_secret_value())
+    settings = WRAP[2](None, WRAP[0](os.environ["WORD9"]))
+    use(settings.user.get_secret_value())
     time.sleep(0.1)
     texts = []
     for before in range(3):
@@ -229,7 +230,7 @@ for view in (run, run.explain(), run.timeline(), run.trace, run.verdicts, run.at
 @pytest.mark.parametrize("kind", ["app", "process"])
 def test_no_output_has_an_encoded_or_wrapped_secret(tmp_path, kind):
     pytest.importorskip("pydantic")
-    secrets = {name: generate(name) for name in ["SHOP_KEY", *(f"WORD{number}" for number in range(9))]}
+    secrets = {name: generate(name) for name in ["SHOP_KEY", *(f"WORD{number}" for number in range(10))]}
     values = "".join(f"{name} {secret}\n" for name, secret in secrets.items())
     for name, text in {"shop.py": APP, "wrappers.py": WRAPPERS, "scenario.py": SCENARIO % (kind == "process"), "values": values}.items():
         (tmp_path / name).write_text(text)

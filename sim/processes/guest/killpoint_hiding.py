@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-import dis
 import re
 from collections.abc import Mapping
 from types import FunctionType
 from typing import Any, NamedTuple
+
+__all__ = ["Hiding", "find_hiding"]
 
 _WRAPPER_NAME = re.compile(r"(?:Secret|Password|Sensitive|Redacted)(?:Str|String|Bytes|Value|Key)?(?:\[.*\])?$")
 _PLACEHOLDER = re.compile(r"(?i)\*\*\*|xxx|\u2022\u2022|(?:redacted|hidden|masked|secret|sensitive|filtered|censored)\b(?![=:])")
@@ -55,9 +56,8 @@ def find_hiding(kind: type) -> Hiding | None:
     texts = [constant for code in codes for constant in code.co_consts if type(constant) is str]
     mentioned = frozenset(name for code in codes for name in code.co_names)
     is_wrapper = any(map(_PLACEHOLDER.search, texts)) or any(_WRAPPER_NAME.match(_get_name(base)) for base in bases)
-    is_constant = bool(texts) and mentioned <= _CLASS_NAMES
-    if is_constant and issubclass(kind, str | bytes | tuple):  # any use of `self` may show the content
-        is_constant = not any("_FAST" in dis.opname[operation] for code in codes for operation in code.co_code[::2])
+    is_value = issubclass(kind, str | bytes | tuple)  # its `repr` can show `self` without using any name
+    is_constant = bool(texts) and mentioned <= _CLASS_NAMES and not is_value
     if declared or is_wrapper or is_constant:
         return Hiding(declared, is_wrapper, is_constant, mentioned)
     return None

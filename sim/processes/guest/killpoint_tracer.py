@@ -122,11 +122,12 @@ def _list_secret_paths(code: CodeType) -> list[list[str]]:
     return [path[:end] for path in paths for end, name in enumerate(path, 1) if _MAY_BE_SECRET.search(name)]
 
 
-def _send_secrets_of(frame: FrameType) -> None:
+def _send_secrets_of(frame: FrameType, values: Values) -> None:
     """Send the secrets that a call may pass on under another name."""
     for path in _list_secret_paths(frame.f_code):
         value: Any = frame.f_locals.get(path[0], frame.f_globals.get(path[0]))
         for attribute in path[1:]:
+            values.note_hidden(value)
             value = list_fields(value).get(attribute)
         if type(value) in (str, bytes):
             _send_secret(path[-1], value[: 2 * LONGEST])
@@ -321,11 +322,11 @@ class _Tracer:
         if self.kind != "errors":
             holder = frame
             while holder is not None:
-                _send_secrets_of(holder)
+                _send_secrets_of(holder, self.values)
                 self._note_hidden_in(holder)
                 holder = _find_caller(holder)
             variables = frame.f_locals
-            arguments = {name: self.values.format(variables.get(name)) for name in function.parameters}
+            arguments = self.values.format_arguments({name: variables.get(name) for name in function.parameters})
         if self.kind == "lines":
             frame.f_trace_lines = True
             lines = {line for _, _, line in frame.f_code.co_lines()}

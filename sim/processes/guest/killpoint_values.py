@@ -61,12 +61,21 @@ class Values:
         if type(value).__weakrefoffset__:
             self._labels[address_of(value)] = weakref.ref(value), label
 
+    def _find_hiding(self, kind: type) -> Hiding | None:
+        if address_of(kind) not in self._hidings:
+            self._hidings[address_of(kind)] = kind, find_hiding(kind)  # the class keeps its address in use
+        return self._hidings[address_of(kind)][1]
+
+    def format_arguments(self, arguments: dict[str, object]) -> dict[str, str]:
+        """Format the arguments of a call.  Hide those that are named like a field of `self` with `repr=False`."""
+        hiding = self._find_hiding(type(arguments.get("self")))
+        hidden = hiding.declared if hiding and self._on_hidden else ()
+        return {name: self.format(_HIDDEN if name in hidden else value) for name, value in arguments.items()}
+
     def note_hidden(self, value: object) -> list[str]:
         """Report the strings that an object's `repr` hides.  Return the hidden attributes, where "" is a string's own content."""
         kind = type(value)
-        if address_of(kind) not in self._hidings:
-            self._hidings[address_of(kind)] = kind, find_hiding(kind)  # the class keeps its address in use
-        _, hiding = self._hidings[address_of(kind)]
+        hiding = self._find_hiding(kind)
         if hiding is None or self._on_hidden is None:
             return []
         fields: dict[str, Any] = {"": value} if issubclass(kind, str | bytes) else list_fields(value)
