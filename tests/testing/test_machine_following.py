@@ -5,10 +5,11 @@ from contextlib import suppress
 import pytest
 from hypothesis import Phase, settings
 from hypothesis.stateful import invariant, rule
-from small_systems import Correct
+from small_systems import Correct, replica
 
-from killpoint import Cluster, ClusterMachine, Scenario, ScenarioError, Unknown, operation
+from killpoint import Cluster, ClusterMachine, Inject, Scenario, ScenarioError, Unknown, faults, operation
 from killpoint.explore.campaign import search
+from killpoint.explore.generate import list_single_faults
 from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.properties import Available
 from killpoint.sim.session import run
@@ -156,3 +157,30 @@ def test_the_check_of_availability_does_not_call_an_operation_whose_rule_is_remo
 
     explore(Reading, 13)
     assert {each.function for record in records for each in record.history.operations} == {"read"}
+
+
+@pytest.mark.parametrize(("at", "pauses"), [(2.3, 1), (4.5, 2)])
+def test_a_followed_fault_is_left_out_only_if_it_would_add_to_the_fault_of_a_rule(at, pauses):
+    class Limited(ClusterMachine):
+        scenario = type("Brief", (Correct,), {"faults": faults.pauses(longest=2.0)})
+
+    state = Limited()
+    state.start(schedule=(1, 0))
+    state.pause("n2")
+    state.follow_schedule([Inject(at, faults.Pause(target="n2", duration=2.0))])
+    assert len(state.cluster.schedule.actions) == pauses
+    state.teardown()
+
+
+@pytest.mark.parametrize(
+    "body", [{}, {"run_long": None}, {"run_long": lambda _self, _variant: None}], ids=["kept", "removed", "overridden"]
+)
+def test_single_faults_have_long_outages_only_with_the_standard_run_long(body):
+    class Lonely(Correct):
+        hosts = {"n1": replica}  # noqa: RUF012
+        faults = faults.kills() | faults.pauses()
+
+    drawn = type("Steps", (ClusterMachine,), {"scenario": Lonely, **body})._kp_find_drawn_scenario()
+    names = list_single_faults(drawn, 1)
+    assert "kill n1" in names
+    assert any("120 s" in name for name in names) == (not body)

@@ -70,7 +70,6 @@ class Watched(machine(Correct)):
 
 class StaleSteps(ClusterMachine):
     scenario = StaleReads
-    follow_schedule = None
 
 
 class InterruptedTestError(BaseException):
@@ -93,9 +92,12 @@ def test_a_violation_is_saved_before_hypothesis_shrinks_it_and_the_next_test_rep
 
 @pytest.mark.medium
 def test_the_shrinker_of_hypothesis_stops_at_the_default_limit_and_the_first_file_is_removed(monkeypatch, capsys):
+    class Free(StaleSteps):
+        follow_schedule = None  # Killpoint's own shrinker takes a followed schedule
+
     monkeypatch.delenv("KILLPOINT_SHRINKING")
     monkeypatch.setattr("killpoint.explore.findings.finding.LIMIT", 1e-9)
-    failure(StaleSteps, seed=1, examples=100)
+    failure(Free, seed=1, examples=100)
     assert "Set KILLPOINT_SHRINKING" in capsys.readouterr().out
     assert list(Path(".killpoint").glob("*.json"))
     assert not list(Path(".killpoint").glob("*.unshrunk.json"))
