@@ -159,6 +159,10 @@ def test_the_nemesis_of_the_page_finds_the_bug_of_the_readme(paste, shell):
 def test_the_database_of_the_sqlite_page_loses_a_table_in_a_power_loss(paste, shell):
     paste("docs/reference/sqlite.md")
     assert "the table is lost" in shell("killpoint crashes items.py").stdout
+
+
+@pytest.mark.slow
+def test_the_database_of_the_sqlite_page_survives_with_full_syncs(paste, shell):
     paste("docs/reference/sqlite.md", "synchronous = normal", "synchronous = full")
     assert shell("killpoint crashes items.py").returncode == 0
 
