@@ -79,8 +79,25 @@ def _list_flags(function: ast.FunctionDef | ast.AsyncFunctionDef, line: int) -> 
             inside = [name for statement in guarded for name in _list_changed(statement)]
             everywhere = list(_list_changed(function))
             for name in _list_read(test):
+                if _uses_other_keys(name, test, guarded):
+                    continue
                 if name in inside and inside.count(name) == everywhere.count(name):  # otherwise the function resets its flag
                     yield name.partition(".")[0]
+
+
+def _uses_other_keys(name: str, test: ast.expr, guarded: Sequence[ast.stmt]) -> bool:
+    """Return True if a condition tests only literal keys of a dictionary that its branch does not mention."""
+    keys = []
+    for node in ast.walk(test):
+        match node:
+            case ast.Subscript(owner, key) | ast.Call(ast.Attribute(owner, "get"), [key, *_]) if ast.unparse(owner) == name:
+                if not isinstance(key, ast.Constant):
+                    return False
+                keys.append(str(key.value))
+    if len(keys) < list(_list_read(test)).count(name):  # another use, such as `"loaded" in state`
+        return False
+    branch = "\n".join(map(ast.unparse, guarded))
+    return not any(key in branch for key in keys)
 
 
 def _list_branches(function: ast.AST) -> Iterator[tuple[ast.expr, Sequence[ast.stmt]]]:
