@@ -209,6 +209,8 @@ class Machine:
         return self.handle is not None
 
     coming_up = False  # only in a real run does a host take time to load its program
+    earlier_sends = 0
+    """The value of `sends` at the latest `install`."""
 
     def boot(self) -> None:
         """Create a new incarnation of the program.  It starts running in the machine's next slice."""
@@ -317,6 +319,7 @@ class Machine:
     def install(self, program: Callable[[SimHost], object], version: str) -> None:
         """Set the program that the next incarnation runs."""
         self.program, self.version = program, version
+        self.earlier_sends = self.sends
 
     def forbid_restart(self) -> None:
         """Keep the program from starting again, even in the recovery phase."""

@@ -20,7 +20,7 @@ import msgspec
 from ...properties._support.interruption import Interrupted
 from ...properties.history import EVENTS, Event, Incident, Observe, Value
 from ...properties.verdict import Monitor, Property, Verdict, kinds_of, observations_of
-from ..base.doubts import Doubt
+from ..base.doubts import Doubt, Severity
 from .certificates import CertificateDates
 from .digest import Digest, Tag, encode_detail
 from .key_watch import KeyWatch
@@ -113,8 +113,9 @@ class EventLog:
         self.monitors = [start_monitor(prop) for prop in properties]
 
     def add_doubt(self, doubt: Doubt) -> None:
-        """Keep the first doubt of each code for the record.  Doubts do not enter the digest."""
-        self.doubts.setdefault(doubt.code, doubt)
+        """Keep the first doubt of each code for the record, unless it is only advice.  Doubts do not enter the digest."""
+        if self.doubts.setdefault(doubt.code, doubt).severity is Severity.ADVICE:
+            self.doubts[doubt.code] = doubt
 
     def trace_to(self, trace: list[TraceEvent]) -> None:
         """Copy the trace so far to `trace`, and call its `append` with each further event."""

@@ -11,7 +11,9 @@ from functools import partial
 from inspect import isfunction, ismethod
 
 from ..base.doubts import Doubt, Severity
+from ..base.frames import is_program
 from ..cpython.bytecode import can_return
+from ..engines.waits import has_signal_handlers
 from ..machine import Machine
 from ..workload.duration import awaits_requests
 from ..world import World
@@ -39,13 +41,29 @@ def await_release(world: World, seconds: float, *, is_disturbed: bool = False) -
         machine = world.machines[roster.deploying]
         if world.stopped or not _keeps_serving(world, machine, seconds / 2):
             return False
-        if not roster.accept_service(machine):
+        if _is_like_job(machine) or not roster.accept_service(machine):
             return False
         severity = Severity.ADVICE if awaits_requests(machine) and not is_disturbed else Severity.WARNING
         message = f"The first program of {machine.name} returned, but its new one kept working, so it was taken for a new service."
         remedy = "If it is a job, let it return.  If it is a service, keep its placeholder running."
         world.event_log.add_doubt(Doubt("host-exited", severity, message, remedy))
     return True
+
+
+def _is_like_job(machine: Machine) -> bool:
+    """Return True if a live program seems to wait for the end of its own work, as when it retries a request."""
+    if machine.earlier_sends:  # a placeholder does no work
+        return True
+    has_port = machine.stack is not None and bool(machine.stack.listeners or machine.stack.datagrams)
+    if has_port or not machine.sends:
+        return False
+    if machine.processes is not None:  # its code cannot be inspected
+        return False
+    if has_signal_handlers(machine):  # a worker's loop may end at SIGTERM
+        return False
+    assert machine.engine is not None
+    codes = [frame.f_code for wait in machine.engine.list_waits() for frame in wait.frames]
+    return all(can_return(code) for code in codes if is_program(code.co_filename))
 
 
 def _keeps_serving(world: World, machine: Machine, seconds: float) -> bool:

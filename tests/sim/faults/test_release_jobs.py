@@ -206,3 +206,41 @@ def test_a_script_warns_if_a_new_service_may_be_a_job_that_retries():
 def test_one_release_can_have_a_job_and_a_new_service():
     scenario = declare(hosts={"new": prepare, "job": prepare}, versions={"v2": {"new": serve, "job": migrate}})
     assert generate(scenario, 0, 0).jobs == ("job",)
+
+
+async def await_lock(host):
+    while "unlocked" not in await host.request("db", "list", timeout=1.0):  # noqa: ASYNC110  # it polls another host
+        await trio.sleep(1)
+
+
+async def await_confirmation(host):
+    await host.request("db", "begun", timeout=1.0)
+    await host.receive()
+
+
+async def listen(_host):
+    await trio.serve_tcp(trio.aclose_forcefully, 9100)
+
+
+async def start_worker(host):
+    await retry_forever(host)
+
+
+@pytest.mark.parametrize(
+    ("first", "program", "status"),
+    [
+        (prepare, await_lock, Status.UNKNOWN),
+        (prepare, await_confirmation, Status.UNKNOWN),
+        (mark_twice, listen, Status.UNKNOWN),
+        (mark_twice, retry_forever, Status.UNKNOWN),
+        (prepare, start_worker, Status.VALID),
+    ],
+)
+def test_a_job_that_hangs_is_not_taken_for_a_service(first, program, status):
+    assert play(declare(program, first, properties=(), recovery_time=10), DEPLOY).status is status
+
+
+def test_advice_about_one_service_does_not_hide_the_warning_about_another():
+    programs = {"server": listen, "job": retry_forever}
+    scenario = declare(hosts=dict.fromkeys(programs, prepare), versions={"v2": programs}, properties=(), recovery_time=10)
+    assert [doubt.severity for doubt in play(scenario, DEPLOY).doubts] == ["warning"]
