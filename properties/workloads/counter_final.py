@@ -79,8 +79,8 @@ class CounterFinal(Workload):
             return findings.verdict()
         if undecided is not None:
             return self._kp_unknown_verdict(f"the changes of unknown outcome have too many sums to check {describe_completion(undecided)}")
-        if not stale and not self._kp_lacks_final_read(operations):
-            final = final or early
+        if not final and not stale and not self._kp_lacks_final_read(operations):
+            final = [read for read in early if read.invoked > self._kp_last_fault]  # a later fault could have lost the sum
         if final:
             return self._kp_valid_verdict(f"{count_noun(len(final), 'read')} of the correct sum")
         if self._kp_recovery_began >= 0:

@@ -48,6 +48,7 @@ class Workload(ABC):
     _kp_needs_writes: ClassVar[bool] = True
     _kp_checker_kind = "workload"  # see `registry.Checker.kind`
     _kp_recovery_began = -1  # the index of that event, if the history has one
+    _kp_last_fault = -1  # the index of the last incident before it that is not a repair
 
     @property
     def name(self) -> str:
@@ -98,11 +99,16 @@ class Workload(ABC):
         """Return the verdict on this workload's operations, which are non-empty and in invocation order."""
 
     def _kp_learn_recovery(self, history: Iterable[Event]) -> Self:
-        """Return a copy that knows when the recovery phase began.  `judge` cannot take that as an argument, because users override it."""
-        for event in filter(_begins_recovery, history):
-            informed = copy(self)
-            object.__setattr__(informed, "_kp_recovery_began", event.index)
-            return informed
+        """Return a copy that knows when the faults ended.  `judge` cannot take that as an argument, because users override it."""
+        last_fault = -1
+        for event in history:
+            if _begins_recovery(event):
+                informed = copy(self)
+                object.__setattr__(informed, "_kp_recovery_began", event.index)
+                object.__setattr__(informed, "_kp_last_fault", last_fault)
+                return informed
+            if _is_fault(event):
+                last_fault = event.index
         return self
 
     def _kp_lacks_final_read(self, operations: Iterable[Operation]) -> bool:
@@ -131,16 +137,23 @@ class WorkloadMonitor(BatchMonitor):
 
     kinds = (Incident, Invoke, Complete)
     _property: Workload
+    _last_fault: tuple[Event, ...] = ()
 
     def feed(self, event: Event) -> Verdict | None:
         """Collect the event, and return the verdict if a check finds a permanent violation."""
         if _begins_recovery(event):
-            self._property = self._property._kp_learn_recovery([event])
+            self._property = self._property._kp_learn_recovery([*self._last_fault, event])
+        elif _is_fault(event):
+            self._last_fault = (event,)
         return super().feed(event)
 
 
 def _begins_recovery(event: Event) -> bool:
     return isinstance(event, Incident) and event.kind == "calm"
+
+
+def _is_fault(event: Event) -> bool:
+    return isinstance(event, Incident) and event.kind not in ("restart", "resume", "heal")
 
 
 def events(operations: Sequence[Operation]) -> Iterator[tuple[bool, Operation]]:
