@@ -64,11 +64,18 @@ class CertificateDates:
     def _is_real(self, period: Period, now: float) -> bool:
         if period in self._signed or now >= period.end:
             return False
-        if period.start < EPOCH - _DAY:  # a backdated start fits both clocks, and `prepare` commands run a day early
+        if period.start < EPOCH and not _is_from_process(period):  # a backdated start fits both clocks
             return now >= period.start and not _is_round(period.end)
         if now >= period.start:
             return False
         return period.start >= _REAL_FROM or not _is_round(period.start)
+
+
+def _is_from_process(period: Period) -> bool:
+    """Return True if a backdated period fits the first hour of a `prepare` command, which runs a day early, or of a process host."""
+    if period.start < EPOCH - _DAY:
+        return False
+    return any(date % _DAY <= _HOUR for date in period)
 
 
 def _is_round(date: int) -> bool:

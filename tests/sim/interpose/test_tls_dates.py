@@ -69,3 +69,9 @@ def test_a_malformed_answer_is_refused_with_its_line():
     text = codec.encode(QUIET.replace(certificates=((1, 2, "good"),)))
     with pytest.raises(codec.ScheduleError, match=r'line \d+: "certificates"'):
         codec.decode(text.encode(), "saved")
+
+
+@pytest.mark.parametrize(("start", "end", "passes"), [("13:14", "13:14", False), ("00:02", "12:02", True), ("23:57", "00:02", True)])
+def test_a_start_on_the_day_before_the_runs_is_backdated_unless_it_fits_a_process(run_on, start, end, passes):
+    scenario = declare(datetime.fromisoformat(f"2025-12-31T{start}Z"), datetime.fromisoformat(f"2026-12-31T{end}Z"))
+    assert (run_on(TODAY, QUIET, scenario).failure is None) == passes
