@@ -1,7 +1,7 @@
 """Recognize a call that a program makes once for all hosts and runs, because state that they share remembers it.
 
-Such a call is in a cached function, or under an `if` that tests a variable which the guarded statements change.  No other process repeats
-the call, so its effect has to be shared as well.
+Such a call is in a cached function, or under an `if` that tests a variable which the guarded statements or their callees change.
+No other process repeats the call, so its effect has to be shared as well.
 """
 
 from __future__ import annotations
@@ -15,28 +15,35 @@ from types import CodeType, FrameType
 from ...base.frames import is_installed, is_program, walk_host_frames
 from ...threaded.context import as_real_thread
 from .. import current as running
+from .holders import is_only_holder
 
 __all__ = ["runs_once"]
 
 _CACHES = ("cache", "lru_cache", "cached_property", "cached")
 _MUTATORS = ("add", "append", "extend", "update", "set", "setdefault")
 
+_Scalar = bool | int | float | str | bytes | None
+_Function = ast.FunctionDef | ast.AsyncFunctionDef
 
-def runs_once(caller: FrameType, *, is_app: bool) -> bool:
-    """Return True if shared state keeps other processes from repeating a call.  The modules of an app are not shared."""
+
+def runs_once(caller: FrameType, subject: object, *, is_app: bool) -> bool:
+    """Return True if shared state keeps other processes from repeating a call on `subject`.  The modules of an app are not shared."""
     frames = [frame for frame in walk_host_frames(caller) if is_program(frame.f_code.co_filename)]
-    for frame in frames:
+    for depth, frame in enumerate(frames):
         code = frame.f_code
         if is_app and not is_installed(code.co_filename):
             continue
         if code.co_name == "<module>" and not is_app and frame is not frames[-1]:  # the host imports a shared module
             return True
-        if any(_is_shared(name, frame, frames) for name in _list_guards(code.co_filename, code, frame.f_lineno)):
+        guards = [*_list_guards(code.co_filename, code, frame.f_lineno)]
+        for callee in frames[:depth]:
+            guards += _list_callee_flags(frame, callee)
+        if any(_is_shared(name, frame, frames, subject) for name in guards):
             return True
     return False
 
 
-def _is_shared(name: str, frame: FrameType, frames: Sequence[FrameType]) -> bool:
+def _is_shared(name: str, frame: FrameType, frames: Sequence[FrameType], subject: object) -> bool:
     """Return True unless a variable of `frame` belongs to the running process."""
     code = frame.f_code
     if name in code.co_freevars or name == code.co_name:
@@ -45,27 +52,40 @@ def _is_shared(name: str, frame: FrameType, frames: Sequence[FrameType]) -> bool
     if name not in (*code.co_varnames, *code.co_cellvars):
         return True
     value = frame.f_locals.get(name)
-    if isinstance(value, bool | int | float | str | bytes | None):
+    if isinstance(value, _Scalar):
         return False
-    return isinstance(value, type) or any(value is other for each in frames for other in each.f_globals.values())
+    shared = [other for each in frames for other in each.f_globals.values()]
+    if isinstance(value, type) or any(value is other for other in shared):
+        return True
+    return is_only_holder(value, subject, [*shared, *_list_captured(frames)])
+
+
+def _list_captured(frames: Sequence[FrameType]) -> list[object]:
+    return [frame.f_locals.get(name) for frame in frames for name in frame.f_code.co_freevars]
 
 
 @cache
 def _list_guards(filename: str, code: CodeType, line: int) -> tuple[str, ...]:
     """Return the variables that remember that a line has run.  A cached function is such a variable itself."""
+    function = _find_function(filename, code, line)
+    return () if function is None else (*_list_caches(function), *_list_flags(function, line))
+
+
+@cache
+def _find_function(filename: str, code: CodeType, line: int) -> _Function | None:
     with as_real_thread(), running.outside():
         source = "".join(linecache.getlines(filename))
     try:
         tree = ast.parse(source)
     except (SyntaxError, ValueError):  # the file has changed since its import
-        return ()
+        return None
     for node in ast.walk(tree):
-        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and node.name == code.co_name and _contains([node], line):
-            return (*_list_caches(node), *_list_flags(node, line))
-    return ()
+        if isinstance(node, _Function) and node.name == code.co_name and _contains([node], line):
+            return node
+    return None
 
 
-def _list_caches(function: ast.FunctionDef | ast.AsyncFunctionDef) -> Iterator[str]:
+def _list_caches(function: _Function) -> Iterator[str]:
     for decorator in function.decorator_list:
         called = decorator.func if isinstance(decorator, ast.Call) else decorator
         if ast.unparse(called).rpartition(".")[2] in _CACHES:
@@ -73,7 +93,7 @@ def _list_caches(function: ast.FunctionDef | ast.AsyncFunctionDef) -> Iterator[s
             yield "self" if is_method else function.name
 
 
-def _list_flags(function: ast.FunctionDef | ast.AsyncFunctionDef, line: int) -> Iterator[str]:
+def _list_flags(function: _Function, line: int) -> Iterator[str]:
     for test, guarded in _list_branches(function):
         if _contains(guarded, line):
             inside = [name for statement in guarded for name in _list_changed(statement)]
@@ -83,6 +103,41 @@ def _list_flags(function: ast.FunctionDef | ast.AsyncFunctionDef, line: int) -> 
                     continue
                 if name in inside and inside.count(name) == everywhere.count(name):  # otherwise the function resets its flag
                     yield name.partition(".")[0]
+
+
+def _list_callee_flags(frame: FrameType, callee: FrameType) -> Iterator[str]:
+    """Yield the variables that a frame has tested before its running call, and that a function inside that call sets."""
+    outer, inner = (_find_function(each.f_code.co_filename, each.f_code, each.f_lineno) for each in (frame, callee))
+    if outer is None or inner is None:
+        return
+    for name, changed in _pair_flags(outer, frame.f_lineno, inner):
+        if _is_same_variable(name, frame, changed, callee):
+            yield name
+
+
+@cache
+def _pair_flags(outer: _Function, line: int, inner: _Function) -> list[tuple[str, str]]:
+    """Return each variable that `outer` tests before a line, with each that `inner` changes once at the same attribute."""
+    changes = list(_list_changed(inner))
+    flags = [each.partition(".") for each in changes if changes.count(each) == 1 and each != "self"]
+    tests = [test for test, guarded in _list_branches(outer) if _contains(guarded, line)]
+    pairs = []
+    for test in tests:
+        for name in _list_read(test):
+            if name in _list_changed(outer) or _uses_other_keys(name, test, inner.body):
+                continue
+            variable, _, attribute = name.partition(".")
+            pairs += [(variable, owner) for owner, _, changed in flags if changed == attribute]
+    return pairs
+
+
+def _is_same_variable(name: str, frame: FrameType, other: str, callee: FrameType) -> bool:
+    value = frame.f_locals.get(name, frame.f_globals.get(name))
+    if value is not callee.f_locals.get(other, callee.f_globals.get(other)):
+        return False
+    if isinstance(value, _Scalar):  # unrelated variables can have the same one
+        return name == other and other not in (*callee.f_code.co_varnames, *callee.f_code.co_cellvars)
+    return True
 
 
 def _uses_other_keys(name: str, test: ast.expr, guarded: Sequence[ast.stmt]) -> bool:

@@ -17,7 +17,7 @@ from ...engines.patches import Patch, Real, for_hosts_with_real, patch_each
 from ...kernel.tcp import note_http_secrets
 from ...recording.outcomes import Handling
 from ...recording.plaintext import TlsStream
-from .tls_contexts import apply_context
+from .tls_contexts import apply_context, find_missed_load
 from .tls_dates import CALLBACK, DATE_ERRORS, NOT_YET_VALID
 
 if TYPE_CHECKING:
@@ -26,6 +26,8 @@ if TYPE_CHECKING:
 __all__ = ["PATCHES"]
 
 _TAP = "_killpoint_tap"
+_CHAIN_ERRORS = ("NO_SHARED_CIPHER", "NO_SUITABLE_SIGNATURE", "CERTIFICATE", "UNKNOWN_CA", "HANDSHAKE_FAILURE")
+"""Parts of OpenSSL's reasons if this end has no certificate or a wrong one."""
 _HIDDEN = "TLS uses the real date, and hosts share the contexts from import, because this build of Python hides OpenSSL's functions"
 
 
@@ -87,6 +89,8 @@ def _advance(machine: Machine, real: Real, connection: ssl.SSLObject, *args: Any
     try:
         return real(connection, *args)
     except ssl.SSLError as error:
+        if advice := _describe_missed_load(machine, connection, error):
+            machine.world.errors.counts[Handling.REJECTED, advice, locate_own_code(sys._getframe())] += 1
         if text := _describe_rejection(machine, connection, error):
             machine.world.errors.counts[Handling.REJECTED, text, locate_own_code(sys._getframe())] += 1
             if tap.received is not None:
@@ -99,6 +103,20 @@ def _advance(machine: Machine, real: Real, connection: ssl.SSLObject, *args: Any
             tap.sent, tap.received = log.plaintext.find_streams(hello)
         if tap.sent is not None:
             tap.sent.has_writer = True
+
+
+def _describe_missed_load(machine: Machine, connection: ssl.SSLObject, error: ssl.SSLError) -> str:
+    """Return advice if a handshake may have failed for lack of another process's load, and "" otherwise."""
+    place = ""
+    if isinstance(error, ssl.SSLCertVerificationError):
+        if error.verify_code not in DATE_ERRORS:
+            place = find_missed_load(machine, connection.context, "trust")
+    elif any(part in str(getattr(error, "reason", "")) for part in _CHAIN_ERRORS):
+        place = find_missed_load(machine, connection.context, "chain")
+    if not place:
+        return ""
+    problem = f"{machine.name} lacks the certificates that another host, start or run loaded at {place}"
+    return f"{problem} (that load is not shared, so load them at import or at each start)"
 
 
 def _describe_rejection(machine: Machine, connection: ssl.SSLObject, error: ssl.SSLError) -> str:

@@ -18,9 +18,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal
 from weakref import WeakKeyDictionary, WeakSet
 
+from ...base.frames import locate_own_code
 from ...cpython import openssl
 from ...engines.patches import Real, for_hosts_with_real, patch_each
 from ...engines.process_state import state_of
@@ -36,7 +37,7 @@ from .once_guards import runs_once
 if TYPE_CHECKING:
     from ...machine import Machine
 
-__all__ = ["PATCHES", "apply_context"]
+__all__ = ["PATCHES", "apply_context", "find_missed_load"]
 
 _CONTEXT = ssl.SSLContext
 _REAL: Any = _ssl._SSLContext
@@ -46,6 +47,10 @@ _HASHED_NAME = re.compile(r"[0-9a-f]{8}\.r?\d+")
 _extended: WeakSet[ssl.SSLContext] = WeakSet()
 """The shared contexts that may have gained trust since an overlay copied it."""
 
+_Kind = Literal["chain", "trust"]
+_private_loads: WeakKeyDictionary[ssl.SSLContext, set[tuple[_Kind, str]]] = WeakKeyDictionary()
+"""The places at which any process has loaded only into its overlay.  They span runs, so only reports may use them."""
+
 
 @dataclass
 class _Loaded:
@@ -54,6 +59,7 @@ class _Loaded:
     overlay: ssl.SSLContext | None = None
     is_shared: bool = False
     folders: dict[str, set[str]] = field(default_factory=dict)
+    private_loads: set[tuple[_Kind, str]] = field(default_factory=set)
 
 
 def _list_contexts(machine: Machine) -> WeakKeyDictionary[ssl.SSLContext, _Loaded]:
@@ -143,9 +149,23 @@ def _find_loaded(machine: Machine, context: ssl.SSLContext) -> _Loaded:
     return contexts.setdefault(context, loaded)
 
 
-def _is_for_all(machine: Machine, loaded: _Loaded) -> bool:
-    """Return True if the running load into a shared context is one that no other process will repeat."""
-    return loaded.is_shared and runs_once(sys._getframe(), is_app=files_of(machine).is_app)
+def _decide_sharing(machine: Machine, context: ssl.SSLContext, loaded: _Loaded, kind: _Kind) -> bool:
+    """Return True if the running load into a shared context is one that no other process will repeat.  Otherwise note its place."""
+    if not loaded.is_shared:
+        return False
+    if runs_once(sys._getframe(), context, is_app=files_of(machine).is_app):
+        return True
+    load = kind, locate_own_code(sys._getframe())
+    loaded.private_loads.add(load)
+    _private_loads.setdefault(context, set()).add(load)
+    return False
+
+
+def find_missed_load(machine: Machine, context: ssl.SSLContext, kind: _Kind) -> str:
+    """Return the place of a load into a shared context that only other processes have made, or ""."""
+    own = _list_contexts(machine).get(context, _Loaded()).private_loads
+    missed = _private_loads.get(context, set()) - own
+    return min((place for each, place in missed if each == kind), default="")
 
 
 def _load_if_readable(machine: Machine, target: ssl.SSLContext, path: str) -> bool:
@@ -199,7 +219,7 @@ def _find_default(machine: Machine, variable: str, built_in: str) -> str:
 
 def _set_default_verify_paths(machine: Machine, real: Real, context: ssl.SSLContext) -> None:
     loaded = _find_loaded(machine, context)
-    if _is_for_all(machine, loaded):
+    if _decide_sharing(machine, context, loaded, "trust"):
         real(context)
         _extended.add(context)
     if loaded.overlay is not None or not openssl.AVAILABLE:
@@ -224,7 +244,7 @@ def _load_verify_locations(
     targets = [loaded.overlay or context]
     if loaded.overlay is not None and not loaded.is_shared:  # another host may get the context from a cache
         targets.append(context)
-    elif _is_for_all(machine, loaded):
+    elif _decide_sharing(machine, context, loaded, "trust"):
         targets.append(context)
         _extended.add(context)
     if cafile is not None or cadata is not None or not capath:
@@ -243,7 +263,7 @@ def _load_cert_chain(
     targets = [context]
     if loaded.overlay is not None and loaded.is_shared:
         openssl.copy_security_level(context, loaded.overlay)
-        targets = [loaded.overlay, context] if _is_for_all(machine, loaded) else [loaded.overlay]
+        targets = [loaded.overlay, context] if _decide_sharing(machine, context, loaded, "chain") else [loaded.overlay]
     with _expose(machine, certfile) as chain, _expose(machine, certfile if keyfile is None else keyfile) as key:
         for target in targets:
             real(target, chain, key, password)

@@ -1,0 +1,82 @@
+"""A lazy load into a shared context serves later runs, or the report says that it does not."""
+
+import ssl
+from contextlib import suppress
+
+import pytest
+import trustme
+
+from killpoint import Scenario, Schedule
+from killpoint.report.failures.notes import note_lines
+from killpoint.sim.cpython import openssl
+from killpoint.sim.session import run
+
+pytestmark = pytest.mark.skipif(not openssl.AVAILABLE, reason="this Python hides OpenSSL's functions")
+
+CA = trustme.CA()
+LEAF = CA.issue_cert("api")
+
+
+class Lazy:
+    def __init__(self, context):
+        self.context, self.done = context, False
+
+    def load(self):
+        if self.context.protocol == ssl.PROTOCOL_TLS_SERVER:
+            LEAF.configure_cert(self.context)
+        else:
+            CA.configure_trust(self.context)
+
+    def set_up(self):
+        self.load()
+        self.done = True
+
+    def return_early(self):
+        if self.done:
+            return
+        self.load()
+        self.done = True
+
+    def call_helper(self):
+        if not self.done:
+            self.set_up()
+
+
+def create_ends():
+    return [Lazy(ssl.SSLContext(protocol)) for protocol in (ssl.PROTOCOL_TLS_CLIENT, ssl.PROTOCOL_TLS_SERVER)]
+
+
+def play(ends, prepare):
+    def program(host):
+        for end in ends:
+            prepare(end)
+        up, down = ssl.MemoryBIO(), ssl.MemoryBIO()
+        for side in [ends[0].context.wrap_bio(down, up, server_hostname="api"), ends[1].context.wrap_bio(up, down, server_side=True)] * 2:
+            with suppress(ssl.SSLWantReadError):
+                side.do_handshake()
+
+    return run(Schedule("tls", 0), type("Tls", (Scenario,), {"hosts": {"a": program}}))
+
+
+@pytest.mark.parametrize("prepare", [Lazy.return_early, Lazy.call_helper])
+def test_a_flag_in_the_holder_of_the_context_shares_the_load(prepare):
+    ends = create_ends()
+    assert [play(ends, prepare).failure for _ in range(2)] == [None, None]
+
+
+@pytest.mark.parametrize("loaded", [0, 1])
+def test_the_load_of_a_registered_object_stays_private_and_is_reported(loaded):
+    ends, registry = create_ends(), []
+    ends[loaded].load()
+
+    def prepare(end):
+        registry.append(Lazy(end.context))
+        registry[-1].call_helper()
+
+    before = play(ends, bool)
+    assert play(ends, prepare).failure is None
+    after = play(ends, bool)
+    assert after.failure is not None
+    assert after.digest == before.digest
+    assert "not shared" in "".join(note_lines(after))
+    assert "not shared" not in "".join(note_lines(before))
