@@ -211,6 +211,8 @@ class Machine:
     coming_up = False  # only in a real run does a host take time to load its program
     earlier_sends = 0
     """The value of `sends` at the latest `install`."""
+    earlier_disk_operations = 0
+    """The value of `disk_operations` at the latest `install`."""
 
     def boot(self) -> None:
         """Create a new incarnation of the program.  It starts running in the machine's next slice."""
@@ -320,6 +322,7 @@ class Machine:
         """Set the program that the next incarnation runs."""
         self.program, self.version = program, version
         self.earlier_sends = self.sends
+        self.earlier_disk_operations = self.disk_operations
 
     def forbid_restart(self) -> None:
         """Keep the program from starting again, even in the recovery phase."""

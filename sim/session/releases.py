@@ -9,16 +9,19 @@ from __future__ import annotations
 
 from functools import partial
 from inspect import isfunction, ismethod
+from types import CodeType
 
 from ..base.doubts import Doubt, Severity
-from ..base.frames import is_program
+from ..base.frames import is_installed, is_program
 from ..cpython.bytecode import can_return
-from ..engines.waits import has_signal_handlers
+from ..engines.waits import Wait, has_signal_handlers
 from ..machine import Machine
 from ..workload.duration import awaits_requests
 from ..world import World
 
 __all__ = ["await_release", "is_endless_server"]
+
+_EXITS = frozenset({"exit", "_exit", "quit", "SystemExit"})
 
 
 def is_endless_server(machine: Machine) -> bool:
@@ -67,7 +70,30 @@ def _is_like_job(machine: Machine) -> bool:
 
 
 def _keeps_serving(world: World, machine: Machine, seconds: float) -> bool:
-    """Return True if a program has run for `seconds`, and waits for requests or has sent one in that time, as a worker does."""
+    """Return True if a program has run for `seconds`, and waits for requests, has sent one in that time, or cannot end."""
     if not machine.alive or machine.clock.timestamp() - machine.began < seconds:
         return False
-    return awaits_requests(machine) or world.now - machine.asked_at < seconds
+    if awaits_requests(machine) or world.now - machine.asked_at < seconds:
+        return True
+    return _is_endless_worker(machine)
+
+
+def _is_endless_worker(machine: Machine) -> bool:
+    """Return True if a program is in a function that cannot end, after a placeholder without disk operations."""
+    if machine.earlier_disk_operations or machine.processes is not None:
+        return False
+    assert machine.engine is not None
+    waits = [wait for wait in machine.engine.list_waits() if _list_own_code(wait) and not wait.blockers]
+    if not waits:
+        return False
+    # Each task must be endless, because a job that hangs may have a heartbeat.
+    return all(any(map(_is_endless, _list_own_code(wait))) for wait in waits)
+
+
+def _list_own_code(wait: Wait) -> list[CodeType]:
+    codes = [frame.f_code for frame in wait.frames]
+    return [code for code in codes if is_program(code.co_filename) and not is_installed(code.co_filename)]
+
+
+def _is_endless(code: CodeType) -> bool:
+    return not can_return(code) and _EXITS.isdisjoint(code.co_names)

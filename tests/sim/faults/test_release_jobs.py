@@ -244,3 +244,52 @@ def test_advice_about_one_service_does_not_hide_the_warning_about_another():
     programs = {"server": listen, "job": retry_forever}
     scenario = declare(hosts=dict.fromkeys(programs, prepare), versions={"v2": programs}, properties=(), recovery_time=10)
     assert [doubt.severity for doubt in play(scenario, DEPLOY).doubts] == ["warning"]
+
+
+async def write_report(host):
+    await host.disk.write("report", b"x")
+
+
+async def report_forever(host):
+    while True:
+        await trio.sleep(50)
+        await write_report(host)
+
+
+async def start_reporter(host):
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(report_forever, host)
+
+
+async def hang_with_heartbeat(host):
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(report_forever, host)
+        await trio.Event().wait()
+        nursery.cancel_scope.cancel()
+
+
+async def exit_when_unlocked(host):
+    while True:
+        await trio.sleep(50)
+        if await host.disk.exists("unlocked"):
+            sys.exit(0)
+
+
+@pytest.mark.parametrize(
+    ("first", "program", "status"),
+    [
+        (prepare, report_forever, Status.VALID),
+        (prepare, start_reporter, Status.VALID),
+        (write_report, report_forever, Status.UNKNOWN),
+        (prepare, hang_with_heartbeat, Status.UNKNOWN),
+        (prepare, exit_when_unlocked, Status.UNKNOWN),
+    ],
+)
+def test_only_an_endless_worker_is_a_service_without_traffic(first, program, status):
+    assert play(declare(program, first, properties=(), recovery_time=10), DEPLOY).status is status
+
+
+@pytest.mark.parametrize("source", ["while True: time.sleep(50)", "async def f():\n while True: await asyncio.sleep(50)\nasyncio.run(f())"])
+def test_an_app_can_be_a_worker_without_traffic(tmp_path, source):
+    (tmp_path / "worker.py").write_text(f"import asyncio, time\n{source}")
+    assert play(declare(app(tmp_path / "worker.py"), properties=(), recovery_time=10), DEPLOY).status is Status.VALID
