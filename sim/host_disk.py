@@ -218,6 +218,11 @@ class SimDisk:
         if inode.damaged:
             self._machine.affected["damaged-read"] += 1
 
+    def _note_size_read(self, node: object) -> None:
+        """Count a query of a file's size as a read if a fault has changed that size."""
+        if isinstance(node, Inode) and node.shortened:
+            self._note_read(node)
+
     @_run_by_engine
     async def write(self, path: str, data: bytes, offset: int | None = None) -> None:
         """Write `data` at `offset`, by default 0.  The rest of the file stays."""

@@ -277,6 +277,7 @@ class DiskImage(FileSystem):
         inode = self.file(path)
         inode.data, inode.durable_data = _cut(inode.data, size), _cut(inode.durable_data, size)
         inode.pending.clear()
+        inode.shortened = True
         self._damaged(inode)
 
     def flip(self, place: int) -> tuple[str, int] | None:

@@ -76,6 +76,8 @@ class Inode(Node):
     """Whether the file was truncated to nothing since it was last closed."""
     damaged = False
     """Whether a fault has damaged the file."""
+    shortened = False
+    """Whether that damage has changed its size."""
 
     def __init__(self, number: int, mode: int = 0o644, now: float = EPOCH) -> None:
         super().__init__(number, mode, now)

@@ -70,7 +70,7 @@ class _Entry:
         follow = follow and self.is_symlink()
         if follow not in self._found:
             node = self._files.find(self.path, self._dir_fd, follow=follow)[0]
-            self._found[follow] = node, status(node)
+            self._found[follow] = node, status(self._files, node)
         return self._found[follow]
 
     def _is(self, kind: type[Node], follow: bool) -> bool:
@@ -96,7 +96,7 @@ class _Entry:
 
     def inode(self) -> int:
         assert self._node is not None
-        return status(self._node).st_ino
+        return status(self._files, self._node).st_ino
 
     def __fspath__(self) -> Any:
         return self.path

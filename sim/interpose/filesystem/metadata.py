@@ -20,7 +20,7 @@ from ...fs.nodes import BLOCK, Directory, Inode, Node, Symlink
 from ...fs.paths import NAME_MAX, PATH_MAX, decode, fail
 from .descriptors import file_of
 from .files import is_real
-from .host_files import files_of
+from .host_files import HostFiles, files_of
 
 if TYPE_CHECKING:
     from ...machine import Machine
@@ -35,8 +35,9 @@ _LIMITS |= {"PC_NO_TRUNC": 1, "PC_CHOWN_RESTRICTED": 1, "PC_MAX_CANON": 255, "PC
 _LIMITS |= dict.fromkeys(("PC_ALLOC_SIZE_MIN", "PC_REC_MIN_XFER_SIZE", "PC_REC_XFER_ALIGN"), BLOCK)
 
 
-def status(node: Node) -> os.stat_result:
+def status(files: HostFiles, node: Node) -> os.stat_result:
     """Return what `os.stat` returns for a node."""
+    files.disk._note_size_read(node)
     links, blocks = node.links, 0
     if isinstance(node, Inode):
         kind, size = stat.S_IFREG, len(node.data)
@@ -77,7 +78,7 @@ def _changing(machine: Machine, path: Any, dir_fd: int | None, follow_symlinks: 
 
 def _fstat(machine: Machine, real: Real, fd: int) -> Any:
     file = file_of(machine, fd)
-    return real(fd) if file is None else status(file.node)
+    return real(fd) if file is None else status(file.files, file.node)
 
 
 def _stat(machine: Machine, real: Real, path: Any, *, dir_fd: int | None = None, follow_symlinks: bool = True) -> Any:
@@ -85,7 +86,8 @@ def _stat(machine: Machine, real: Real, path: Any, *, dir_fd: int | None = None,
         return _fstat(machine, real, path)
     if dir_fd is None and is_real(machine, path):
         return real(path)
-    return status(files_of(machine).find(path, dir_fd, follow=follow_symlinks)[0])
+    files = files_of(machine)
+    return status(files, files.find(path, dir_fd, follow=follow_symlinks)[0])
 
 
 def _lstat(machine: Machine, real: Real, path: Any, *, dir_fd: int | None = None) -> Any:

@@ -114,6 +114,8 @@ class OpenFile:
         if whence in (_SEEK_DATA, _SEEK_HOLE):
             self.position = self._find_extent(index(offset), hole=whence == _SEEK_HOLE)
             return self.position
+        if whence == os.SEEK_END and self.readable:  # a writer only seeks there to append
+            self.files.disk._note_size_read(self.node)
         start = {os.SEEK_SET: 0, os.SEEK_CUR: self.position, os.SEEK_END: self.size}.get(whence)
         if start is None or start + index(offset) < 0:
             fail(errno.EINVAL)
