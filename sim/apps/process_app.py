@@ -14,7 +14,7 @@ import time
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import replace
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -23,7 +23,7 @@ import msgspec
 from ..base.decisions import CodeUse
 from ..base.opened_files import note_host_file
 from ..base.read_log import active_read_log
-from ..interpose.filesystem.project_files import is_hidden
+from ..interpose.filesystem.project_files import ProjectFiles, is_hidden
 from ..processes import ProcessProgram
 from ..processes.engine import LockstepEngine
 from ..processes.errors import ServerError
@@ -231,6 +231,11 @@ class ProcessApp(ProcessProgram):
         if not is_hidden(path, self.command.hide):
             for real in self.command.list_real_paths(path):
                 note_host_file(real)
+                self._project.note_secrets(real)
+
+    @cached_property
+    def _project(self) -> ProjectFiles:
+        return self.command.create_project()
 
     def _install(self, folder: DataFolder) -> None:
         install_files(self.command, folder)

@@ -12,6 +12,7 @@ from urllib.parse import quote, quote_plus
 
 import pytest
 
+from killpoint import Cluster, Scenario, app
 from killpoint.explore.explain.changes.places import Layouts
 from killpoint.explore.explain.changes.snapshots import Copier, describe_change, format_snapshot
 from killpoint.properties._secrets import masking
@@ -19,6 +20,7 @@ from killpoint.properties._secrets.masking import mask, mask_fragment, note_file
 from killpoint.report.formatting import clean, short
 from killpoint.sim.processes.guest.killpoint_values import Values
 
+AS_PROCESS = pytest.param(True, marks=[pytest.mark.slow, pytest.mark.skipif(sys.platform != "linux", reason="needs process hosts")])
 ENCODINGS = {
     "base64": lambda data: base64.b64encode(data).decode(),
     "base64url": lambda data: "id-" + base64.urlsafe_b64encode(data).decode().rstrip("="),
@@ -244,3 +246,17 @@ def test_no_output_has_an_encoded_or_wrapped_secret(tmp_path, kind):
         f"{name} in {text[:40]!r}: {leak!r}" for name, secret in secrets.items() for text in outputs for leak in find_leaks(text, secret)
     ]
     assert not leaks, "\n".join(leaks)
+
+
+@pytest.mark.parametrize("folder", ["Path()", "Path(__file__).parent"])
+@pytest.mark.parametrize("process", [False, AS_PROCESS])
+def test_a_secret_file_of_the_project_is_masked(tmp_path, folder, process):
+    project = tmp_path / "secrets" / "shop"
+    (project / "secrets").mkdir(parents=True)
+    files = {name: generate(name) for name in ("secrets/db", "db_password", "build")}
+    for name, content in files.items():
+        (project / name).write_text(content)
+    (project / "shop.py").write_text(f"from pathlib import Path\nfor name in {list(files)}: ({folder} / name).read_text()")
+    with Cluster(type("Shop", (Scenario,), {"hosts": {"a": app(project / "shop.py", process=process)}})) as cluster:
+        cluster.advance(1)
+    assert [name for name, content in files.items() if content in mask(content)] == ["build"]

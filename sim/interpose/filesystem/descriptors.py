@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 from ...engines.patches import Real, for_hosts_with_real, patch_each
 from ...fs.paths import fail
 from .. import escapes
-from .files import as_bytes, is_real
+from .files import as_bytes, is_real, note_real_read
 from .host_files import FIRST_DESCRIPTOR, files_of
 from .open_file import OpenFile
 from .real_files import report_change
@@ -70,6 +70,7 @@ def _changing(operation: Callable[..., Any]) -> Callable[..., Any]:
 
 def _open(machine: Machine, real: Real, path: Any, flags: int, mode: int = 0o777, *, dir_fd: int | None = None) -> int:
     if not flags & (os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC) and dir_fd is None and is_real(machine, path):
+        note_real_read(machine, path)
         return int(real(path, flags, mode))
     return files_of(machine).open_path(path, flags, mode, dir_fd)
 

@@ -50,7 +50,7 @@ __all__ = [
     "is_real",
     "name_of",
 ]
-__all__ += ["open_file", "temporary_folder", "temporary_names"]
+__all__ += ["note_real_read", "open_file", "temporary_folder", "temporary_names"]
 
 TEMPORARY = "tmp"
 _NAME_CHARACTERS, _NAME_LENGTH = "abcdefghijklmnopqrstuvwxyz0123456789_", 8
@@ -95,6 +95,13 @@ def is_real(machine: Machine, path: Any) -> bool:
     except OSError:
         return True
     return files.project is None or not files.project.is_linked(os.fsdecode(path))
+
+
+def note_real_read(machine: Machine, path: Any) -> None:
+    """Remember the secrets in a file of the project that a host opens by its real path."""
+    project = files_of(machine).project
+    if project is not None:
+        project.note_secrets(os.fsdecode(path))
 
 
 def name_of(path: Any) -> str:
@@ -254,6 +261,7 @@ def open_raw(machine: Machine, real: Real, file: Any, mode: str = "r", closefd: 
     if flags is None:
         raise ValueError(f"invalid mode: {mode}")
     if flags == os.O_RDONLY and is_real(machine, file):
+        note_real_read(machine, file)
         return real(file, mode, closefd, opener)
     return HostFile(machine, file, flags, closefd=closefd, opener=opener)
 
@@ -275,6 +283,7 @@ def open_file(
     if flags is None:
         raise ValueError(f"invalid mode: {mode!r}")
     if flags == os.O_RDONLY and is_real(machine, file):
+        note_real_read(machine, file)
         return real(file, mode, buffering, encoding, errors, newline, closefd, opener)
     binary = "b" in mode
     if binary and (encoding, errors, newline) != (None, None, None):

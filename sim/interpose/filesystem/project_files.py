@@ -20,6 +20,7 @@ from posix import listdir, stat
 from stat import S_ISDIR, S_ISREG
 from typing import NamedTuple
 
+from ....properties._secrets.masking import LONGEST_SECRET, note_file
 from ...base.frames import is_installed
 from ...base.read_log import active_read_log
 from ...fs.filesystem import PRESENT, TEMPORARY
@@ -160,6 +161,17 @@ class ProjectFiles:
         if self.used is not None and self.covers(real):
             self.used[real, False] = None
         return self.covers(real) and S_ISREG(read_mode(real)) and self._is_visible(real)
+
+    def note_secrets(self, path: str) -> None:
+        """Remember the secrets in a real data file of the project.  The names of the folders above the project do not count."""
+        real = posixpath.normpath(path)
+        if not self.covers(real) or real.endswith((*_SOURCES, ".pyc")):
+            return
+        if not S_ISREG(read_mode(real)):
+            return
+        root = next(root for root in self._roots if f"{real}/".startswith(root))
+        with as_real_thread(), running.outside(), suppress(OSError), open(real, "rb") as file:  # noqa: PTH123
+            note_file(real.removeprefix(root), file.read(LONGEST_SECRET + 1))
 
     def list_along(self, path: str, *, is_relative: bool) -> Iterator[ProjectEntry]:
         """Yield the visible entries on the way to the host's absolute `path`, outermost first.

@@ -67,6 +67,8 @@ def _mirror_path(machine: Machine, project: ProjectFiles, path: str, *, is_relat
         is_removed = entry.path in disk.mirrored and name not in directory.implied
         if node is None and not is_removed and (copy or entry.is_folder):
             node = _create(machine, directory, name, entry)
+            if not entry.is_folder:
+                project.note_secrets(entry.real)
         if not isinstance(node, Directory):
             return
         directory = node
