@@ -19,6 +19,6 @@ real_time_tests() {
 
 # Prints all warnings, including those about retried and skipped tests.
 print_warnings() {
-    python "$root/.ci/outcomes.py" "$scratch"/outcomes-* >>"$scratch/warnings"
+    find "$scratch" -maxdepth 1 -name 'outcomes-*' -exec python3 "$root/.ci/outcomes.py" {} + >>"$scratch/warnings"
     cat "$scratch/warnings" >&2
 }

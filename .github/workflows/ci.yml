@@ -5,15 +5,36 @@ on:
     branches: [main]
   pull_request:
   schedule:
-    - cron: "17 4 * * 1"  # weekly, to notice a new release of a dependency that breaks Killpoint
+    - cron: "17 2 * * *"
+  workflow_dispatch:
 
 permissions:
   contents: read
 
+env:
+  NIGHTLY: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '1' || '' }}
+
 jobs:
-  check:
+  # A change gets one job with all regular parts.  At night, each part is its own job.
+  plan:
     runs-on: ubuntu-latest
-    timeout-minutes: 180
+    outputs:
+      parts: ${{ steps.list.outputs.parts || '[""]' }}
+    steps:
+      - uses: actions/checkout@v4
+      - id: list
+        if: env.NIGHTLY
+        run: echo "parts=$(.ci/run --list | jq --raw-input --null-input --compact-output '[inputs]')" >>"$GITHUB_OUTPUT"
+
+  check:
+    needs: plan
+    strategy:
+      fail-fast: false
+      matrix:
+        part: ${{ fromJSON(needs.plan.outputs.parts) }}
+    name: ${{ matrix.part || 'check' }}
+    runs-on: ubuntu-latest
+    timeout-minutes: ${{ matrix.part && 180 || 60 }}
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
@@ -25,10 +46,12 @@ jobs:
             3.12
             3.11
       - uses: mamba-org/setup-micromamba@v2
-      - run: >-
-          sudo apt-get update && sudo apt-get install --yes --no-install-recommends postgresql redis-server pgbouncer musl-tools golang-go
+      - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends postgresql redis-server pgbouncer musl-tools golang-go
+      - if: env.NIGHTLY
+        run: >-
+          sudo apt-get install --yes --no-install-recommends
           mariadb-server zookeeper mosquitto nginx-light memcached haproxy nodejs etcd-server nats-server rabbitmq-server iproute2 qemu-user
-      - run: NIGHTLY=1 .ci/run
+      - run: .ci/run ${{ matrix.part }}
 
   platforms:
     strategy:

@@ -1,6 +1,6 @@
 """Test Killpoint beside libraries that patch clocks, sockets, tracing and signals.
 
-They are installed aside, or every pytest process of this suite would load them.  `.ci/run` shows how.
+They are installed aside, or every pytest process of this suite would load them.  `.ci/environments.sh` shows how.
 """
 
 import os

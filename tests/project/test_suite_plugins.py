@@ -25,3 +25,26 @@ def test_a_test_that_is_selected_by_a_computed_id_shows_its_values(tmp_path):
     output = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False).stdout
     assert "assert 3 == 1" in output
     assert "1 failed, 1 deselected" in output
+
+
+EARLIER_TESTS = """
+import pytest
+
+class TestSome:
+    @pytest.mark.parametrize("path", ["a/b.py::c", "a.b.c"])
+    def test_it(self, path):
+        assert "/" in path
+
+    def test_it_with_an_extra(self):
+        pytest.skip("needs an extra")
+"""
+
+
+@pytest.mark.medium
+def test_only_the_tests_that_passed_earlier_are_left_out(tmp_path):
+    (tmp_path / "test_some.py").write_text(EARLIER_TESTS)
+    environment = os.environ | {"PYTHONPATH": str(ROOT / "tests"), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    for option in ("--junitxml=first.xml", "--passed-in=first.xml"):
+        command = [sys.executable, "-m", "pytest", "-p", "passed_tests", option]
+        output = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False).stdout
+    assert "1 failed, 1 skipped, 1 deselected" in output

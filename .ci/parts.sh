@@ -1,0 +1,196 @@
+# The parts of .ci/run.  `check PART` runs one.
+
+read -ra pythons <<<"$(python3 .ci/declared.py pythons)"
+
+# Each of these folders of tests/ has its own pytest process, and `tests-other` has the rest.  The simulator searches the loaded modules
+# and objects, so one process with all tests would be slower.
+test_folders=(sim explore model project processes cli testing servers plugin report properties)
+
+# Two workers take these parts in order.  The tests come after `readme`, whose tests they leave out, and the long ones come first.
+one_core_parts=(readme static "${pythons[@]/#/python-}" lowest notebooks tests-other "${test_folders[@]/#/tests-}" sanitizers distribution manual)
+two_core_parts=(real-time)
+
+usual='not nightly'
+if [ -n "${NIGHTLY:-}" ]; then
+    usual='slow or not slow'
+    one_core_parts+=(arm)
+fi
+parts=("${one_core_parts[@]}" "${two_core_parts[@]}")
+
+# The extras that the simulator's tests need.  They skip the third-party servers that are not installed.
+sim_extras=test,sqlite,statehouse,shardex
+
+is_among() {
+    local each
+    for each in "${@:2}"; do
+        [ "$each" != "$1" ] || return 0
+    done
+    return 1
+}
+
+check() {
+    case $1 in
+        python-* | tests-*) "check_${1%%-*}" "${1#*-}" ;;
+        *) "check_${1//-/_}" ;;
+    esac
+}
+
+# Runs a command and demands an exit code.
+expect() {
+    local wanted=$1 got=0
+    shift
+    "$@" || got=$?
+    if [ "$got" -ne "$wanted" ]; then
+        printf 'exit code %d instead of %d from: %s\n' "$got" "$wanted" "$*" >&2
+        exit 1
+    fi
+}
+
+# Demands that an environment has one end of the supported range of trio.  Another package could have changed the installer's choice.
+expect_trio() {
+    "$scratch/$1/bin/python" -c "
+import trio
+from killpoint.sim.base.trio_versions import $2 as end
+assert trio.__version__.startswith('%d.%d.' % end), f'trio {trio.__version__} is installed, so $2 is not tested'"
+}
+
+# Runs the README's commands in a copy of the checkout, because they create `.venv` and save a failure.
+check_readme() {
+    local commands
+    need tools
+    mapfile -t commands < <(grep '^python3 -m venv' README.md)
+    [ "${#commands[@]}" -eq 2 ]
+    mkdir "$scratch/clone"
+    git ls-files -z --cached --others --exclude-standard | tar --null --files-from=- --ignore-failed-read --create | tar --extract -C "$scratch/clone"
+    cd "$scratch/clone"
+    export PATH=$scratch/tools/bin:$PATH PIP_COMPILE=0
+    printf '$ %s\n' "${commands[0]}"
+    expect 1 bash -c "${commands[0]}" | tee "$scratch/example.log"
+    grep -q '^Linearizable(Register) fails' "$scratch/example.log"
+    PATH=$PWD/.venv/bin:$PATH pytest -k invariants --junitxml="$scratch/outcomes-readme-invariants" | tee "$scratch/invariants.log"
+    expect 1 grep '^warning \[' "$scratch/invariants.log"
+    printf '$ %s\n' "${commands[1]}"
+    bash -c "${commands[1]} --junitxml='$scratch/outcomes-readme-quick'"
+    touch "$scratch/readme.passed"
+}
+
+check_static() {
+    use_dev
+    ruff check --no-cache .
+    ruff format --no-cache --check .
+    mypy --cache-dir "$scratch/mypy" -p killpoint -m _killpoint_pytest
+    echo "For macOS:"
+    mypy --cache-dir "$scratch/mypy-macos" --config-file .ci/mypy-macos.ini --platform darwin
+}
+
+# Runs the tests of one folder in the main environment.
+check_tests() {
+    local options=("tests/$1")
+    use_everything
+    if [ "$1" = other ]; then
+        expect_trio dev NEWEST_TRIO
+        options=(tests "${test_folders[@]/#/--ignore=tests/}")
+    fi
+    if [ -z "${NIGHTLY:-}" ] && [ -e "$scratch/readme.passed" ]; then
+        options+=(-o pythonpath=tests -p passed_tests "--passed-in=$scratch/outcomes-readme-"{invariants,quick})
+    fi
+    recorded pytest -q --durations=5 -m "($usual) and not real_time" "${options[@]}"
+}
+
+check_real_time() {
+    use_everything
+    real_time_tests "$usual"
+}
+
+# Runs the tests that depend on the interpreter's internals or its standard library, with another version of Python.
+check_python() {
+    local interpreter packages=() newest_tests=() pytest=$scratch/$1/bin/pytest
+    need tools
+    if [ "$1" = "$("$scratch/tools/bin/python" -c 'import sys; print("%d.%d" % sys.version_info[:2])')" ]; then
+        echo "The main environment has Python $1, so the parts tests-* cover it."
+        return
+    fi
+    if ! interpreter=$(find_python "$1"); then
+        warn "Python $1 is missing, so it was not tested"
+        return
+    fi
+    if [ "$1" = "${pythons[-1]}" ]; then
+        packages=('httpx[http2]' 'hypercorn[trio]' trio-websocket websockets aiohttp fastapi uvicorn flask requests waitress sqlalchemy aiosqlite psutil)
+        newest_tests=(tests/conformance tests/thirdparty tests/cli/test_cli_debug{,_threads}.py)
+    fi
+    make_environment "$1" "$interpreter" -e ".[$sim_extras]" trustme "${packages[@]}"
+    use_programs
+    if [ -n "${NIGHTLY:-}" ]; then
+        recorded "$pytest" -q -m 'medium or not slow' tests/sim "${newest_tests[@]}"
+        recorded "$pytest" -q tests/fingerprints tests/processes/test_process_trees.py
+    else
+        recorded "$pytest" -q -m 'not slow' tests/sim/{engines,interpose,threaded,test_shared_state.py} "${newest_tests[@]}"
+        recorded "$pytest" -q -m "$usual" tests/fingerprints tests/processes/test_process_trees.py tests/sim/test_python_versions.py
+    fi
+}
+
+# Runs the tests that depend on trio, Hypothesis, pytest or cryptography, with the lowest allowed dependencies.
+check_lowest() {
+    local interpreter pytest=$scratch/lowest/bin/pytest
+    need tools
+    if ! interpreter=$(find_python "${pythons[0]}"); then  # old releases have no wheels for new Pythons
+        warn "Python ${pythons[0]} is missing, so the lowest allowed dependencies were not tested"
+        return
+    fi
+    python3 .ci/declared.py lowest "$sim_extras" >"$scratch/lowest.txt"
+    make_environment lowest "$interpreter" -e ".[$sim_extras]" trustme --constraint "$scratch/lowest.txt"
+    expect_trio lowest OLDEST_TRIO
+    if [ -n "${NIGHTLY:-}" ]; then
+        recorded "$pytest" -q -m 'medium or not slow' tests/sim tests/testing tests/plugin
+    else
+        recorded "$pytest" -q -m 'not slow' tests/sim/{trio_engine,interpose,kernel,test_sim_codec.py,test_http_client.py} tests/testing tests/plugin
+    fi
+    # The fingerprints of Statehouse differ with its own oldest dependencies.
+    recorded "$pytest" -q -m "$usual" tests/fingerprints tests/testing/test_hypothesis_adapter.py -k 'not statehouse'
+}
+
+# Compiles the preloaded library with warnings as errors, and runs it under the sanitizers.
+check_sanitizers() {
+    use_everything
+    KILLPOINT_CFLAGS='-Wall -Wextra -Werror -fsanitize=undefined,bounds-strict -fsanitize-undefined-trap-on-error -fstack-protector-all' \
+        recorded pytest -q -m "($usual) and not real_time" tests/processes/test_process_{trees,sockets,files,guards}.py \
+        tests/processes/test_{go_programs,trapped_calls}.py tests/conformance/test_process_conformance.py tests/servers/test_redis_host.py
+}
+
+# Uses a wheel in another environment, from an empty folder.
+check_distribution() {
+    local killpoint=$scratch/user/bin/killpoint
+    use_dev
+    python -m build --outdir "$scratch/dist" .
+    make_environment user "$scratch/tools/bin/python3" "$scratch"/dist/*.whl
+    mkdir "$scratch/empty"
+    cd "$scratch/empty"
+    "$killpoint" scenarios
+    "$killpoint" mutants civictrust
+    expect 0 "$killpoint" explore civictrust --examples 20
+    expect 1 "$killpoint" explore civictrust --mutant ack-before-fsync --examples 1000
+    expect 1 "$killpoint" replay .killpoint/civictrust-ack-before-fsync-*.json --html run.html
+    test -s run.html
+    expect 0 "$killpoint" determinism civictrust --seeds 5
+}
+
+check_manual() {
+    use_dev
+    sphinx-build --quiet -W -c docs . "$scratch/manual/html"
+}
+
+check_notebooks() {
+    use_dev
+    python notebooks/execute.py "$scratch/notebooks"
+}
+
+# Replays the failure of the README on an emulated ARM64 processor.
+check_arm() {
+    use_dev
+    need nightly_programs
+    if command -v micromamba; then
+        .ci/arm-digest
+    else
+        warn "micromamba is missing, so ARM64 was not tested"
+    fi
+}

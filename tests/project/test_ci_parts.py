@@ -1,0 +1,54 @@
+"""`.ci/run` runs each chosen part once, and fails if any command of any part fails."""
+
+import os
+import shutil
+import subprocess
+
+import pytest
+from project_files import ROOT
+
+pytestmark = pytest.mark.medium
+
+PARTS = """
+install_ahead() { :; }
+install_broken() { false; echo "went on"; }
+check() {
+    echo "ran $1"
+    if [ "$1" = "$BROKEN" ]; then
+        need broken
+        echo "went on"
+    fi
+}
+"""
+
+
+@pytest.fixture
+def run(tmp_path):
+    shutil.copytree(ROOT / ".ci", tmp_path / ".ci")
+    shutil.copy(ROOT / "pyproject.toml", tmp_path)
+    with (tmp_path / ".ci/parts.sh").open("a") as file:
+        file.write(PARTS)
+    subprocess.run(["git", "init", "-q"], cwd=tmp_path, check=True)
+
+    def run(*arguments, broken=""):
+        environment = os.environ | {"BROKEN": broken}
+        return subprocess.run(["bash", tmp_path / ".ci/run", *arguments], env=environment, capture_output=True, text=True, check=False)
+
+    return run
+
+
+def list_runs(done):
+    return sorted(line.removeprefix("ran ") for line in done.stdout.splitlines() if line.startswith("ran "))
+
+
+@pytest.mark.parametrize(("broken", "code"), [("", 0), ("static", 1), ("real-time", 1)])
+def test_every_part_runs_once_and_stops_at_its_first_error(run, broken, code):
+    done = run(broken=broken)
+    assert done.returncode == code, done.stderr
+    assert list_runs(done) == sorted(run("--list").stdout.split())
+    assert "went on" not in done.stdout
+
+
+def test_a_part_runs_alone_and_a_wrong_name_is_refused(run):
+    assert list_runs(run("manual")) == ["manual"]
+    assert run("manual", "manul").returncode == 2
