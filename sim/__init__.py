@@ -30,7 +30,7 @@ Other packages import only the following modules, and from each only the names t
 - To reach a host's data: `disk`, `disk.digest`, `disk.states`, `interpose.filesystem.host_files`, `servers.contents`, `state`.
 - To follow its threads and tasks: `engines`, `engines.debugging`, `engines.stacks`, `trio_engine`, `threaded`, `base.thread_observer`,
   `base.trio_versions`, `interpose.current`, `interpose.inspection`, `interpose.process.signals`.
-- To find its source files: `apps.sources`, `base.opened_files`, `state.packages`, `trials.inputs`.
+- To find its source files: `apps.sources`, `base.hypothesis_constants`, `base.opened_files`, `state.packages`, `trials.inputs`.
 - To keep private data out of shared files: `base.c_library`, `interpose.filesystem.project_files`, `processes.guest.killpoint_hiding`.
 - To read its bytecode and frames: `cpython.bytecode`, `cpython.line_accesses`, `cpython.opcodes`, `cpython.operands`,
   `cpython.switch_points`.

@@ -75,6 +75,9 @@ def hypothesis_has_run() -> None:
     """Let Hypothesis register its generator before any test freezes objects.  It warns if the collector cannot see the owner."""
     from hypothesis import given, settings, strategies
 
+    from killpoint.sim.base.hypothesis_constants import exclude_own_constants
+
+    exclude_own_constants()  # also for the tests that use Hypothesis directly
     settings(max_examples=1, database=None, deadline=None)(given(strategies.none())(lambda _value: None))()
 
 

@@ -1,7 +1,7 @@
 """Every use of Hypothesis's private names, data formats and message texts.
 
 Hypothesis has no upper bound in `pyproject.toml`, because it is released every few days.  Instead, importing this module checks that the
-installed version has the parts that are used here.  `tests/project/test_tidy.py` lists the two other modules that need one.
+installed version has the parts that are used here.  `tests/project/test_tidy.py` lists the other modules that need one.
 """
 
 from __future__ import annotations
@@ -18,6 +18,8 @@ from hypothesis import settings
 from hypothesis.errors import DidNotReproduce, InvalidArgument
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 from hypothesis.strategies import SearchStrategy, sampled_from
+
+from ..sim.base.hypothesis_constants import exclude_own_constants
 
 if TYPE_CHECKING:
     from hypothesis.internal.conjecture.data import ConjectureData
@@ -327,3 +329,4 @@ class _PreferredRules(WeightedStrategy[Any]):
 
 
 _check_state_machines()
+exclude_own_constants()

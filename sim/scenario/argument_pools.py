@@ -12,6 +12,7 @@ from functools import lru_cache
 from typing import TYPE_CHECKING
 
 from ...properties.history import Value
+from ..base.hypothesis_constants import exclude_own_constants
 from . import ScenarioError
 
 if TYPE_CHECKING:
@@ -56,6 +57,7 @@ def _cached_pool(strategy: SearchStrategy[Value], seed: int) -> list[Value]:
 def _collect(strategy: SearchStrategy[Value], pool_seed: int) -> list[Value]:
     from hypothesis import HealthCheck, Phase, Verbosity, given, seed, settings  # noqa: PLC0415
 
+    exclude_own_constants()
     values: list[Value] = []
 
     # The parent is given so that the user's profile cannot change the pool.

@@ -69,7 +69,7 @@ def find_colliding(kind):
                 names.append(name)
             case ast.Call(function, [_, ast.Constant(str(name)), _]) if "setattr" in ast.unparse(function):
                 names.append(name)
-    return select_colliding(names)
+    return select_colliding(names) - set(inspect.get_annotations(RuleBasedStateMachine))  # Hypothesis stores these in subclasses
 
 
 def test_no_base_class_has_a_private_name_without_the_prefix():
