@@ -98,8 +98,11 @@ check_tests() {
 }
 
 check_real_time() {
+    local paths
     use_everything
-    real_time_tests "$usual"
+    # Collecting all tests would take a third of this part's time.  tests/releases gets its markers from its conftest.py.
+    mapfile -t paths < <(grep -rl --include='test_*.py' real_time tests | sort)
+    real_time_tests "$usual" "${paths[@]}" tests/releases
 }
 
 # Runs the tests that depend on the interpreter's internals or its standard library, with another version of Python.
@@ -153,7 +156,7 @@ check_lowest() {
 check_sanitizers() {
     use_everything
     KILLPOINT_CFLAGS='-Wall -Wextra -Werror -fsanitize=undefined,bounds-strict -fsanitize-undefined-trap-on-error -fstack-protector-all' \
-        recorded pytest -q -m "($usual) and not real_time" tests/processes/test_process_{trees,sockets,files,guards}.py \
+        recorded pytest -q -m "($usual) and not real_time" tests/processes/test_process_{trees,sockets,files,guards,descriptors,ipc}.py \
         tests/processes/test_{go_programs,trapped_calls}.py tests/conformance/test_process_conformance.py tests/servers/test_redis_host.py
 }
 
@@ -180,8 +183,12 @@ check_manual() {
 }
 
 check_notebooks() {
+    local names=()
     use_dev
-    python notebooks/execute.py "$scratch/notebooks"
+    if [ -z "${NIGHTLY:-}" ]; then  # the 400 runs of this notebook take longer than all others together
+        mapfile -t names < <(find notebooks -maxdepth 1 -name '*.ipynb' ! -name analyse_runs.ipynb -printf '%f\n')
+    fi
+    python notebooks/execute.py "$scratch/notebooks" "${names[@]}"
 }
 
 # Replays the failure of the README on an emulated ARM64 processor.

@@ -6,9 +6,10 @@ warn() { printf 'WARNING: %s\n' "$1" | tee -a "$scratch/warnings" >&2; }
 # Runs a pytest command, and keeps the outcome of each test.
 recorded() { "$@" --junitxml="$(mktemp "$scratch/outcomes-XXXXXX")"; }
 
-# Runs the tests marked `real_time` that match a marker expression.  They can be late on a busy machine, so failures get one more try, alone.
+# Runs the tests marked `real_time` that match a marker expression, in the paths that follow it.
+# They can be late on a busy machine, so failures get one more try, alone.
 real_time_tests() {
-    local options=(-m "real_time and ($1)" -o "cache_dir=$scratch/real-time-cache") status=0
+    local options=(-m "real_time and ($1)" -o "cache_dir=$scratch/real-time-cache" "${@:2}") status=0
     recorded pytest -n 2 "${options[@]}" || status=$?
     if [ "$status" -ne 1 ]; then  # after an interruption or an internal error, some tests have not run at all
         return "$status"

@@ -1,5 +1,6 @@
-"""Execute the notebooks beside this file: `python notebooks/execute.py OUT` writes them, with their output, to the folder OUT.
+"""Execute the notebooks beside this file: `python notebooks/execute.py OUT [NAME.ipynb ...]` writes them, with their output, to the folder OUT.
 
+Without names it executes all.
 With `notebooks` as OUT it updates the stored copies.  It exits with 1 if a cell raises.  Each notebook runs in a temporary folder.
 """
 
@@ -46,13 +47,15 @@ def execute(path: Path, out: Path) -> bool:
 
 
 def main() -> int:
-    """Execute every notebook and return the exit code."""
-    if len(sys.argv) != 2 or sys.argv[1].startswith("-"):
-        print(f"usage: {sys.argv[0]} OUT", file=sys.stderr)
+    """Execute the chosen notebooks and return the exit code."""
+    known = sorted(path.name for path in NOTEBOOKS.glob("*.ipynb"))
+    names = sys.argv[2:] or known
+    if len(sys.argv) < 2 or sys.argv[1].startswith("-") or not set(names) <= set(known):
+        print(f"usage: {sys.argv[0]} OUT [{' | '.join(known)} ...]", file=sys.stderr)
         return 3
     out = Path(sys.argv[1])
     out.mkdir(parents=True, exist_ok=True)
-    worked = [execute(path, out) for path in sorted(NOTEBOOKS.glob("*.ipynb"))]
+    worked = [execute(NOTEBOOKS / name, out) for name in names]
     return 0 if all(worked) else 1
 
 

@@ -150,7 +150,6 @@ def test_load_refuses_another_database(tmp_path):
         load(tmp_path / "other.db")
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_load_opens_the_results_of_a_search(tmp_path):
     words = "explore civictrust --mutant no-request-dedup --seed 1 --examples 20 --jobs 1 --results results.db"

@@ -8,7 +8,6 @@ import pytest
 from benchmarks import ROOT
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_every_probe_passes_its_validation() -> None:
     done = subprocess.run(

@@ -8,7 +8,6 @@ import pytest
 from benchmarks import ROOT
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="process hosts need Linux")
 def test_a_bug_is_found_and_its_correction_passes():

@@ -111,7 +111,6 @@ def fail_as_test(scenario, **options):
     return str(caught.value)
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_all_ways_to_meet_a_failure_give_the_same_causes(killpoint):
     first = killpoint("explore", "systems.py:Shared", "--out", "my out").out

@@ -27,7 +27,6 @@ def test_the_guide_quotes_the_example():
 
 
 @pytest.mark.slow
-@pytest.mark.smoke("Payments-2")
 @pytest.mark.parametrize(("name", "examples"), [*((name, 20) for name in SHOWN), ("Payments", 2)])
 def test_only_the_corrected_shop_passes(tmp_path, name, examples):
     command = [sys.executable, "-m", "killpoint", "explore", f"{EXAMPLE}:{name}", f"--examples={examples}", "--jobs=1"]

@@ -102,7 +102,6 @@ def _broken_value(random: Random, text: str) -> bytes:
     return json.dumps(document).encode()
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_any_input_gives_a_schedule_or_a_one_sentence_error(monkeypatch: pytest.MonkeyPatch) -> None:
     for name, kind in list(Fault.registry.items()):

@@ -136,7 +136,6 @@ def test_a_cluster_takes_the_model_from_its_argument_or_its_scenario():
         Cluster(type("OnXfs", (Replacer,), {"persistence": "xfs"}))
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_explore_reports_the_check_and_searches_under_the_chosen_model(tmp_path, capsys):
     command = ["explore", f"{__file__}:Replacer", "--out", str(tmp_path), "--json"]

@@ -104,7 +104,6 @@ LIMITS = st.tuples(st.lists(st.sampled_from(NODES), min_size=1, unique=True), st
 DECLARATIONS = st.dictionaries(st.sampled_from(list(MIXES)), LIMITS, min_size=1)
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 @seed(1)
 @settings(REPEATABLE, max_examples=6)

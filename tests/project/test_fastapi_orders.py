@@ -45,7 +45,6 @@ def test_a_kill_between_the_two_commits_duplicates_an_order(folder):
     assert [record.digest for record in kill_at_each_sync(scenario)] == [record.digest for record in records]
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_fix_survives_those_kills(folder):
     ((bug, fix),) = re.findall(r"```diff\n-(.*)\n\+(.*)\n```", PAGE)

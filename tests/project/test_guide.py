@@ -75,7 +75,6 @@ def test_the_bug_of_the_example_is_found_and_comes_out_small(tmp_path: Path, mon
     assert any(isinstance(action, Inject) and isinstance(action.fault, PowerLoss) for action in actions)
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_fix_of_the_example_removes_it(corrected: type[Scenario]) -> None:
     assert search(corrected, seed=0, examples=100) is None

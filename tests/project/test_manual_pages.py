@@ -82,7 +82,6 @@ def test_the_log_fails_as_its_tutorial_shows(paste, shell):
     check_search(shell, blocks(page, "console")[0], "Linearizable(KeyValue)", "Durable(put)", options="--jobs 1")
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_token_service_fails_as_the_tutorial_shows_and_passes_with_the_fix(paste, shell):
     page = "docs/tutorial/key-compromise.md"
@@ -105,7 +104,6 @@ def test_the_stale_key_cache_fails_as_the_page_shows_and_passes_with_the_fix(pas
     assert fixed.returncode == 0, fixed.stdout
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_crash_report_is_as_the_page_shows_and_its_fix_works(paste, shell):
     page = "docs/how-to/crash-sweep.md"
@@ -123,7 +121,6 @@ def test_the_crash_report_is_as_the_page_shows_and_its_fix_works(paste, shell):
     assert shell(command.removeprefix("$ ")).returncode == 0
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_four_ways_to_test_pass_on_the_corrected_store(paste, shell):
     paste("docs/tutorial/write-ahead-log.md", *blocks("docs/tutorial/write-ahead-log.md", "python")[1:3])
@@ -154,7 +151,6 @@ def test_the_nemesis_of_the_page_finds_the_bug_of_the_readme(paste, shell):
     assert re.search(r"isolate-then-read \d", found.stdout)
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_database_of_the_sqlite_page_loses_a_table_in_a_power_loss(paste, shell):
     paste("docs/reference/sqlite.md")
@@ -203,7 +199,6 @@ def test_the_index_links_to_every_page():
 PROTOCOL = "docs/how-to/test-a-protocol.md"
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_controller_repeats_a_term_only_if_it_can_be_killed(paste, shell):
     paste(PROTOCOL)
@@ -214,7 +209,6 @@ def test_the_controller_repeats_a_term_only_if_it_can_be_killed(paste, shell):
     assert "kill ctl" in found
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_counter_needs_its_comparison(paste, shell):
     command = "killpoint explore counter.py:CasCounter --examples 60"
@@ -323,7 +317,6 @@ def test_one_doubt_of_the_scenario_is_removed_and_one_waived(paste, shell, tmp_p
     check_transcript(shell, success, 0)
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_doubt_of_the_marked_test_can_be_removed_or_waived(paste, shell):
     options = "--killpoint-seed=1 --killpoint-examples=20"

@@ -21,7 +21,6 @@ for name in names:
 """
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_no_module_depends_on_the_import_order() -> None:
     result = subprocess.run([sys.executable, "-c", PROGRAM], capture_output=True, text=True, check=False)

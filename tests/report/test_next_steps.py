@@ -121,7 +121,7 @@ class Broken(Scenario):
 
 
 @pytest.mark.slow
-@pytest.mark.smoke
+@pytest.mark.smoke("divide-expected0", "app('false', process=True)-expected2")
 @pytest.mark.parametrize(
     ("program", "expected"),
     [

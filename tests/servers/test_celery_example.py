@@ -36,7 +36,6 @@ for scenario, actions in [(EarlyAck, running), (LateAck, running), (SentJobs, po
 """
 
 
-@pytest.mark.smoke
 def test_late_acknowledgement_saves_only_a_job_that_has_started():
     pytest.importorskip("celery", minversion="5.7")
     pytest.importorskip("redis")

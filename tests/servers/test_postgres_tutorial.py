@@ -62,7 +62,6 @@ def test_the_lost_update_shrinks_to_two_interleaved_transactions(folder):
     assert re.search(r"^Shrunk from \d+ actions to 2 ", output, re.MULTILINE)
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_fix_holds_under_faults(folder):
     ((bug, fix),) = re.findall(r"```diff\n-(.*)\n\+(.*)\n```", PAGE)

@@ -20,7 +20,6 @@ def alone(seed, seconds):
         return world.event_log.digest.hexdigest()
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_interleaved_worlds_are_independent():
     expected = [alone(seed, 1.0) for seed in (1, 2, 3)]

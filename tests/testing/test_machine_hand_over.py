@@ -66,7 +66,6 @@ def test_a_hand_over_without_any_call_or_fault_is_refused(removed):
         state.hand_over(phases=1, variant=0)
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_machine_finds_a_deep_bug_whose_schedule_passes_without_it():
     class Planted(ClusterMachine):

@@ -64,7 +64,6 @@ def test_runs_count_up_and_share_their_steps_between_the_user_and_the_nemeses():
     assert [state.counts["steps"] for state in runs[1:3]] == [15, 50]
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_first_long_run_has_the_same_number_as_in_a_search():
     assert [number for number, state in enumerate(watch(Correct, 33)) if "long-runs" in state._kp_nemeses] == [32]

@@ -70,7 +70,6 @@ def test_a_saved_schedule_belongs_only_to_its_own_two_functions(written: Written
     assert not refers_to("both.py", other, near)
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_example_of_the_page_passes_kills_and_fails_power_losses(written: Written, capsys: pytest.CaptureFixture[str]) -> None:
     (example,) = re.findall(r"^```python\n(# test_settings.py\n.*?)^```$", PAGE, re.DOTALL | re.MULTILINE)

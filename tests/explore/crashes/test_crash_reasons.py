@@ -63,7 +63,6 @@ def test_two_lines_that_raise_are_two_reasons() -> None:
     assert reason_pattern("AssertionError: 1", "at a.py:3") != reason_pattern("AssertionError: 1", "at a.py:4")
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_both_reasons_are_reported_and_saved(written: Written, capsys: pytest.CaptureFixture[str]) -> None:
     written("two", TWO_BUGS)

@@ -166,7 +166,6 @@ def test_the_shrinker_tries_bridges_for_a_failure_that_had_none():
     assert 5 < sum(has_bridge(generate_contention_prefix(record, Paxos, (), Random(number))) for number in range(40)) < 30
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_an_acceptor_that_forgets_its_promises_is_found_and_shrinks_to_a_few_actions():
     records = (run(schedule, ForgetsPromises) for schedule in bridged(ForgetsPromises, 2000))

@@ -37,7 +37,6 @@ def test_a_resumed_search_makes_the_same_runs():
     assert list_digests(2, 3) == list_digests(0, 3)[2:]
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_workers_make_the_same_runs(capsys, tmp_path):
     tallies = []

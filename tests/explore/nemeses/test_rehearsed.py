@@ -40,7 +40,6 @@ def test_a_few_schedules_find_the_bug_and_the_correction_survives_the_failing_on
     assert run(record.schedule, correct).failure is None
 
 
-@pytest.mark.smoke("RequeuesOnce-acknowledged items are not in")
 @pytest.mark.slow
 @pytest.mark.parametrize(("planted", "symptom"), [(planted, symptom) for _, planted, _, symptom in BUGS[:2]])
 def test_the_default_search_finds_the_bug_and_it_shrinks(planted, symptom):

@@ -77,7 +77,6 @@ def judge_by_hand(path):
     return "noticed" if any(failures) else "unnoticed"
 
 
-@pytest.mark.smoke("1")
 @pytest.mark.parametrize("seed", range(6))
 def test_outcomes_agree_with_deleting_the_line(tmp_path, monkeypatch, seed):
     monkeypatch.chdir(tmp_path)

@@ -10,7 +10,6 @@ from killpoint.model.wal import file
 from killpoint.real.disk import RealDisk
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_no_schedule_breaks_a_property(monkeypatch):
     monkeypatch.setattr(file, "SEGMENT_SIZE", 1500)

@@ -125,7 +125,6 @@ def test_every_mutant_documents_its_bug_and_minimal_trigger() -> None:
         assert len(mutant.__doc__.strip().splitlines()) > 3, f"{name} has no story"
 
 
-@pytest.mark.smoke("LostFiles")
 @pytest.mark.slow
 @pytest.mark.parametrize("scenario", [LostFiles, SharedConnection])
 def test_exploring_the_variants_finds_nothing(scenario: type[StatehouseScenario]) -> None:
