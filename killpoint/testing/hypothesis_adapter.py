@@ -117,12 +117,12 @@ def list_rule_signatures(kind: type[RuleBasedStateMachine]) -> list[tuple[str, l
     return sorted((each.function.__name__, sorted(each.arguments)) for each in (*setup.rules, *setup.initializers))
 
 
-def wrap_rules(machine: RuleBasedStateMachine, wrap: Callable[[Function], Function]) -> list[Function]:
+def wrap_rules(state: RuleBasedStateMachine, wrap: Callable[[Function], Function]) -> list[Function]:
     """Pass each rule and invariant through `wrap`, and return the results.  Machines share their rules, so `wrap` must be idempotent."""
-    for each in machine.rules:
+    for each in state.rules:
         each.function = wrap(each.function)
-    machine.invariants = [dataclasses.replace(each, function=wrap(each.function)) for each in machine.invariants]
-    return [each.function for each in machine.rules] + [each.function for each in machine.invariants]
+    state.invariants = [dataclasses.replace(each, function=wrap(each.function)) for each in state.invariants]
+    return [each.function for each in state.rules] + [each.function for each in state.invariants]
 
 
 def postpone_initializers(machine: RuleBasedStateMachine, first: str) -> Callable[[], None]:
@@ -133,12 +133,12 @@ def postpone_initializers(machine: RuleBasedStateMachine, first: str) -> Callabl
     return lambda: pending.extend(later)
 
 
-def prefer_rules(machine: RuleBasedStateMachine, groups: Sequence[Sequence[str]], find_shares: Callable[[], Sequence[float]]) -> None:
+def prefer_rules(state: RuleBasedStateMachine, groups: Sequence[Sequence[str]], find_shares: Callable[[], Sequence[float]]) -> None:
     """Give each group of rules a share of the steps that the groups before it leave.  Hypothesis picks the other steps among all rules.
 
     Hypothesis alone disables half of the rules in an average example, and gives the rest equal shares.
     """
-    machine._rules_strategy = _PreferredRules(machine._rules_strategy, groups, find_shares)  # type: ignore[assignment]
+    state._rules_strategy = _PreferredRules(state._rules_strategy, groups, find_shares)  # type: ignore[assignment]
 
 
 def run_invariants(machine: RuleBasedStateMachine) -> None:
