@@ -18,6 +18,7 @@ from ..explore.nemeses.base import NemesisLike
 from ..explore.nemeses.default import LONG
 from ..explore.support.catch_up import repeat_with_catch_up
 from ..report.campaigns.stats import Tally
+from ..sim.base.hypothesis_constants import exclude_own_constants
 from ..sim.record import Record
 from ..sim.scenario import Failed, Scenario, ScenarioError, Unknown
 from ..sim.scenario.validation import first_scenario_problem
@@ -33,6 +34,8 @@ from .progress import events_of
 from .stateful import MachineRun, RunPlan, UnshrunkFailure
 
 __all__ = ["BaseMachine"]
+
+exclude_own_constants()
 
 __tracebackhide__ = True  # pytest shows the user's frames only
 

@@ -19,8 +19,6 @@ from hypothesis.errors import DidNotReproduce, InvalidArgument
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 from hypothesis.strategies import SearchStrategy, sampled_from
 
-from ..sim.base.hypothesis_constants import exclude_own_constants
-
 if TYPE_CHECKING:
     from hypothesis.internal.conjecture.data import ConjectureData
 
@@ -117,12 +115,12 @@ def list_rule_signatures(kind: type[RuleBasedStateMachine]) -> list[tuple[str, l
     return sorted((each.function.__name__, sorted(each.arguments)) for each in (*setup.rules, *setup.initializers))
 
 
-def wrap_rules(state: RuleBasedStateMachine, wrap: Callable[[Function], Function]) -> list[Function]:
+def wrap_rules(machine: RuleBasedStateMachine, wrap: Callable[[Function], Function]) -> list[Function]:
     """Pass each rule and invariant through `wrap`, and return the results.  Machines share their rules, so `wrap` must be idempotent."""
-    for each in state.rules:
+    for each in machine.rules:
         each.function = wrap(each.function)
-    state.invariants = [dataclasses.replace(each, function=wrap(each.function)) for each in state.invariants]
-    return [each.function for each in state.rules] + [each.function for each in state.invariants]
+    machine.invariants = [dataclasses.replace(each, function=wrap(each.function)) for each in machine.invariants]
+    return [each.function for each in machine.rules] + [each.function for each in machine.invariants]
 
 
 def postpone_initializers(machine: RuleBasedStateMachine, first: str) -> Callable[[], None]:
@@ -133,12 +131,12 @@ def postpone_initializers(machine: RuleBasedStateMachine, first: str) -> Callabl
     return lambda: pending.extend(later)
 
 
-def prefer_rules(state: RuleBasedStateMachine, groups: Sequence[Sequence[str]], find_shares: Callable[[], Sequence[float]]) -> None:
+def prefer_rules(machine: RuleBasedStateMachine, groups: Sequence[Sequence[str]], find_shares: Callable[[], Sequence[float]]) -> None:
     """Give each group of rules a share of the steps that the groups before it leave.  Hypothesis picks the other steps among all rules.
 
     Hypothesis alone disables half of the rules in an average example, and gives the rest equal shares.
     """
-    state._rules_strategy = _PreferredRules(state._rules_strategy, groups, find_shares)  # type: ignore[assignment]
+    machine._rules_strategy = _PreferredRules(machine._rules_strategy, groups, find_shares)  # type: ignore[assignment]
 
 
 def run_invariants(machine: RuleBasedStateMachine) -> None:
@@ -329,4 +327,3 @@ class _PreferredRules(WeightedStrategy[Any]):
 
 
 _check_state_machines()
-exclude_own_constants()

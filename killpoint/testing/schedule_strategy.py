@@ -12,11 +12,14 @@ from ..explore.generate import Generated, generate_named
 from ..explore.inspection.arguments import draw_argument
 from ..explore.nemeses.base import NemesisLike
 from ..properties.history import Value
+from ..sim.base.hypothesis_constants import exclude_own_constants
 from ..sim.scenario import Scenario
 from ..sim.schedule import Noise, drop_needless_keys, pin_choices
 from .hypothesis_adapter import WeightedStrategy
 
 __all__ = ["KEEP", "GeneratedSchedules", "uniform_integers"]
+
+exclude_own_constants()
 
 _T = TypeVar("_T")
 
