@@ -13,6 +13,7 @@ import ctypes
 from typing import TYPE_CHECKING, Any
 from weakref import WeakValueDictionary
 
+from ..cpython.objects import keep_forever
 from ..cpython.thread_state import clear_error
 
 if TYPE_CHECKING:
@@ -153,4 +154,5 @@ def _copy(original: _Methods) -> tuple[_Methods, _Memories, dict[int, SharedMemo
     ctypes.memmove(ctypes.addressof(methods), ctypes.addressof(original), _Methods.map.offset)
     methods.version = 2
     methods.map, methods.lock, methods.barrier, methods.unmap = _Map(map_), _Lock(lock), _Barrier(barrier), _Unmap(unmap)
+    keep_forever(methods)  # apsw closes the remaining connections during interpreter shutdown
     return methods, memories, used
