@@ -33,6 +33,7 @@ PUBLIC_TESTS = re.compile(
 )
 USES_EXAMPLES = re.compile(r'examples/|/ "examples"')
 PASSED = "passed"
+CRASHED = "failed: pytest exited with"
 
 
 def list_modules(tree: Path, paths: list[str]) -> list[str]:
@@ -61,6 +62,18 @@ def extract_commit(commit: str, tree: Path) -> None:
     """Write the files of a commit to a new folder."""
     tree.mkdir()
     subprocess.run(["tar", "-x", "-C", tree], input=run_git("archive", commit), check=True)
+
+
+def declare_entry_points(tree: Path) -> None:
+    """Let a tree's own entry points hide the installed ones, because the module of the pytest plugin differs between releases."""
+    project = tomllib.loads((tree / "pyproject.toml").read_text(encoding="utf-8"))["project"]
+    lines = []
+    for group, entries in project["entry-points"].items():
+        lines += [f"[{group}]", *(f"{name} = {target}" for name, target in entries.items())]
+    folder = tree / "killpoint-0.dist-info"
+    folder.mkdir()
+    (folder / "METADATA").write_text("Metadata-Version: 2.1\nName: killpoint\nVersion: 0\n", encoding="utf-8")
+    (folder / "entry_points.txt").write_text("\n".join(lines), encoding="utf-8")
 
 
 def replace_source(tree: Path) -> str:
@@ -102,7 +115,7 @@ def run_module(tree: Path, module: str, options: list[str], results: Path) -> di
         with report.with_suffix(".log").open("wb") as log:
             done = subprocess.run(command, cwd=tree, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log, check=False)
         if done.returncode not in (0, 1, 5) or not draft.exists():
-            return {module: f"failed: pytest exited with {done.returncode}"}
+            return {module: f"{CRASHED} {done.returncode}"}
         draft.replace(report)
     return read_outcomes(report, module)
 
@@ -133,6 +146,8 @@ def compare_module(scratch: Path, module: str, markers: str, results: Path) -> t
         return now, {}
     if module in suspects:
         before = run_module(scratch / "release", module, ["-m", markers], results)
+        if before.get(module, "").startswith(CRASHED):  # no test has an outcome, so the checkout's crash must not be excused
+            return now, {}
         return dict.fromkeys(before, now[module]), before
     functions = sorted({name.partition("[")[0].rpartition("::")[2] for name in suspects})
     return now, run_module(scratch / "release", module, ["-m", markers, "-k", " or ".join(functions)], results)
@@ -176,6 +191,7 @@ def check_release(arguments: argparse.Namespace, scratch: Path) -> int:
     commit = run_git("rev-parse", "--verify", "--end-of-options", f"{arguments.commit}^{{commit}}").decode().strip()
     reasons = read_reasons(commit)
     extract_commit(commit, scratch / "release")
+    declare_entry_points(scratch / "release")
     extract_commit(commit, scratch / "checkout")
     inputs = replace_source(scratch / "checkout") + describe_environment() + arguments.markers
     results = ROOT / "build/release-check" / f"{commit[:8]}-{hashlib.sha256(inputs.encode()).hexdigest()[:12]}"

@@ -11,6 +11,13 @@ from project_files import ROOT
 pytestmark = pytest.mark.medium
 
 RELEASE = {
+    "pyproject.toml": "[project.entry-points.pytest11]\nkillpoint = 'old_plugin'\n",
+    "tests/sim/test_plugin.py": """
+from importlib.metadata import entry_points
+
+def test_module():
+    assert entry_points(group="pytest11")["killpoint"].value == "old_plugin"
+""",
     "killpoint/__init__.py": "LIMIT = 1\n",
     "examples/limit.py": "from killpoint import LIMIT\nassert LIMIT == 1\n",
     "tests/servers/test_limit.py": """
@@ -79,6 +86,10 @@ def test_a_module_that_no_longer_runs_differs_in_each_test(tmp_path, commit, sou
     code, output = check(tmp_path, commit)
     assert code == 1
     assert "2 unexplained" in output
+
+
+def test_the_release_runs_with_its_own_entry_points(tmp_path, commit):
+    assert "1 unexplained, 0 not compared" in check(tmp_path, commit, "tests/sim/test_plugin.py")[1]
 
 
 def test_an_upgrade_step_is_not_a_reason(tmp_path, commit):
