@@ -51,6 +51,8 @@ class RealDisk:
         """Create the directories above a new file, and return the file.  `path` is the program's spelling."""
         if _names_directory(decode(path)):
             fail(errno.EISDIR, path)
+        if os.path.isdir(os.path.dirname(file)):  # noqa: PTH112, PTH120  # much faster than a failing `mkdir`
+            return file
         try:
             file.parent.mkdir(parents=True, exist_ok=True)
         except FileExistsError:

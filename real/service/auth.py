@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import hmac
 import secrets
+from functools import lru_cache
 from hashlib import blake2b
 
 import msgspec
@@ -81,7 +82,12 @@ class Signer(msgspec.Struct, frozen=True):
 
     def sign(self, greeting: Greeting, number: int, body: bytes) -> bytes:
         """Return the signature of a request on the connection that began with `greeting`."""
-        return Ed25519PrivateKey.from_private_bytes(self.secret).sign(_signed_payload(greeting, number, body))
+        return _load_private_key(self.secret).sign(_signed_payload(greeting, number, body))
+
+
+@lru_cache(maxsize=4)  # loading a key takes as long as signing
+def _load_private_key(secret: bytes) -> Ed25519PrivateKey:
+    return Ed25519PrivateKey.from_private_bytes(secret)
 
 
 def is_signed_by(public: bytes, signature: bytes, greeting: Greeting, number: int, body: bytes) -> bool:
