@@ -120,6 +120,7 @@ check_python() {
     if [ "$1" = "${pythons[-1]}" ]; then
         packages=('httpx[http2]' 'hypercorn[trio]' trio-websocket websockets aiohttp fastapi uvicorn flask requests waitress sqlalchemy aiosqlite psutil)
         newest_tests=(tests/conformance tests/thirdparty tests/cli/test_cli_debug{,_threads}.py)
+        newest_tests+=(tests/sim/disk/test_sim_file_system.py)  # `mmap.flush` has flags only there
     fi
     make_environment "$1" "$interpreter" -e ".[$sim_extras]" trustme "${packages[@]}"
     use_programs
