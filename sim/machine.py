@@ -156,6 +156,8 @@ class Machine:
         self._threads: ThreadEngine | None = None
         """The thread engine of this incarnation, while it runs or waits for the end of `trio.run`."""
         self._app_state: AppState | None = None
+        self.read_output: Callable[[str], None] | None = None
+        """Receives each line that this incarnation of an in-process app prints or logs."""
         self.stack: NetworkStack | None = None
         self.instance: ProcessHostInstance | None = None
         self.processes: ProcessHostEngine | None = None
@@ -217,7 +219,7 @@ class Machine:
     def boot(self) -> None:
         """Create a new incarnation of the program.  It starts running in the machine's next slice."""
         self.incarnation += 1
-        self._threads = self._app_state = self.processes = None
+        self._threads = self._app_state = self.processes = self.read_output = None
         self.delays = create_delay_source(self.world, self.name, self.role, self.incarnation)
         self.batches = 0
         self.bound = -inf
@@ -301,7 +303,7 @@ class Machine:
         if self.instance is not None:
             self.instance.close()
         self.handle = self.files = self.loggers = self.signals = self.stack = self.processes = None
-        self.stopping = self._threads = self._app_state = self.delays = self.cancellations = None
+        self.stopping = self._threads = self._app_state = self.delays = self.cancellations = self.read_output = None
         self.held.clear()
         self.armed.clear()
 

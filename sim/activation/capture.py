@@ -34,6 +34,13 @@ _UNAWAITED = "_warn_unawaited_coroutine"
 """The hook in `warnings` that CPython calls when a coroutine is freed without having started."""
 
 
+def _record_output(world: MachineWorld, level: str, text: str) -> None:
+    world.event_log.log(level, text)
+    machine = running.machine()
+    if machine is not None and machine.read_output is not None:
+        machine.read_output(text)
+
+
 class HostOutput(io.TextIOBase):
     """A replacement for a standard stream.  Output from outside hosts goes to `real`."""
 
@@ -55,7 +62,7 @@ class HostOutput(io.TextIOBase):
         *lines, rest = text.split("\n")
         self._unfinished[machine.name] = (machine.incarnation, rest)
         for line in lines:
-            self._world.event_log.log(self._level, line)
+            _record_output(self._world, self._level, line)
         return len(text)
 
     @property
@@ -130,7 +137,7 @@ class HostLogs(logging.Handler):
             text = f"{record.msg!s:.200} ({type(error).__name__} in its arguments)" if isinstance(record.msg, str) else repr(error)
         if record.exc_info and record.exc_info[1] is not None:
             text += "\n" + "".join(traceback.format_exception_only(record.exc_info[1])).rstrip()
-        self._world.event_log.log(record.levelname.lower(), f"{record.name}: {text}")
+        _record_output(self._world, record.levelname.lower(), f"{record.name}: {text}")
 
 
 class HostWarnings:

@@ -11,7 +11,7 @@ import runpy
 import sys
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
-from functools import reduce
+from functools import partial, reduce
 from pathlib import Path, PurePosixPath
 from typing import Any, Literal, NamedTuple, Protocol
 from weakref import WeakKeyDictionary
@@ -29,7 +29,7 @@ from ..threaded.engine import ThreadEngine
 from .command import COMMAND_NAME, Command
 from .env_file import read_env_files
 from .interpreter_state import InterpreterState
-from .output_roles import compile_roles
+from .output_roles import compile_roles, observe_role
 from .process_app import ProcessApp
 from .sources import find_sources
 
@@ -86,7 +86,7 @@ def app(
             A failed assertion and a crash loop still fail the run.
         prepare: With `process`, a command that creates more initial files, such as an empty database.  It is a string for `sh -e`, or a
             list of a target and its arguments.  It runs once, with the app's `env` and `files`, and its result is cached.
-        roles: With `process`, a regular expression for each role, the leader first.  The host has a role from when a line of its output
+        roles: A regular expression for each role, the leader first.  The host has a role from when a line of its output
             matches.  A group named `term` gives the term.
 
     Returns:
@@ -118,8 +118,6 @@ def app(
         raise ScenarioError('app(): preload="all" needs process=True, because in-process hosts would share the globals of your modules')
     if prepare is not None and not process:
         raise ScenarioError("app(): `prepare` needs process=True; without it, give the content in `files`")
-    if roles is not None and not process:
-        raise ScenarioError("app(): `roles` needs process=True; without it, let the app observe its role")
     patterns = () if roles is None else compile_roles(roles)
     resolved, checked = _resolve_target(target, folder, process=process), _check_files(files or {})
     policy = parse_restart_policy(restart)
@@ -136,7 +134,7 @@ def app(
         OPENED.env_files.update(env_files)
     command = Command(resolved, tuple(args), variables, checked, frozenset(reload), folder, tuple(hide), preload, policy, env_files)
     if not process:
-        return App(command)
+        return App(replace(command, roles=patterns))
     if any("/" in pattern.rstrip("/") for pattern in hide):
         raise ScenarioError("app(): with process=True, `hide` applies only to names in the working directory, so it cannot have a '/'")
     return ProcessApp(replace(command, prepare=_resolve_prepare(prepare, folder), roles=patterns))
@@ -310,6 +308,11 @@ class App:
         """True if the app has a restart policy."""
         return self._command.restart.on_failure
 
+    @property
+    def roles(self) -> tuple[str, ...]:
+        """The roles that the app's output shows."""
+        return tuple(role for role, _ in self._command.roles)
+
     def to_command(self) -> Command:
         """Return the command that runs this app as a process host, without its initial files."""
         return replace(self._command, files={})
@@ -345,6 +348,8 @@ class App:
         _started.setdefault(machine, machine.world.now)
         engine.may_be_trio = False
         machine.world.supervisor.watch(machine, self._command.restart)
+        if self._command.roles:
+            machine.read_output = partial(observe_role, machine, self._command.roles)
         installed = _installed.setdefault(machine, set())
         if launch.digest not in installed:
             installed.add(launch.digest)

@@ -1,4 +1,4 @@
-"""Learn the role of a process host from its output, so that faults can aim at the leader."""
+"""Learn the role of an app from its output, so that faults can aim at the leader."""
 
 from __future__ import annotations
 

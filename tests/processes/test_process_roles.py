@@ -45,7 +45,6 @@ def test_the_roles_become_those_of_a_scenario_that_names_none(script):
         ({"process": True, "roles": ["leader"]}, "must map names to patterns"),
         ({"process": True, "roles": {"leader": ""}}, "must map names to patterns"),
         ({"process": True, "roles": {"leader": "(leader"}}, "'leader' is no regular expression"),
-        ({"roles": ROLES}, "needs process=True"),
     ],
 )
 def test_malformed_roles_are_refused(options, message):

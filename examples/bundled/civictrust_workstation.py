@@ -1,0 +1,54 @@
+"""The operators' machine.  It creates the cluster's folder, and stands in for ssh and scp.
+
+A POST runs `civictrust` with the parts of its path as arguments.  A GET returns the configuration of one process.
+"""
+
+import io
+import json
+import sys
+import threading
+from contextlib import suppress
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+
+from killpoint.model.civictrust.command import main as civictrust
+
+
+class Terminal(threading.local):
+    """A stream that keeps the output of each thread apart, because commands overlap."""
+
+    def __init__(self) -> None:
+        self.text = io.StringIO()
+
+    def __getattr__(self, name: str) -> object:
+        return getattr(self.text, name)
+
+
+class Shell(BaseHTTPRequestHandler):
+    def do_POST(self) -> None:
+        code = civictrust(self.path.split("/")[1:])
+        self.reply(json.dumps([code, sys.stdout.getvalue(), sys.stderr.getvalue()]).encode())
+
+    def do_GET(self) -> None:
+        name = self.path.strip("/")
+        if not Path("/trust", name).exists():
+            assert civictrust(["address", f"{name}={name}:7100"]) == 0, sys.stderr.getvalue()
+        self.reply(Path("/trust", name, "node.json").read_bytes())
+
+    def reply(self, body: bytes) -> None:
+        self.wfile.write(b"HTTP/1.0 200 OK\r\nContent-Length: %d\r\n\r\n%b" % (len(body), body))
+
+    def handle(self) -> None:
+        with suppress(OSError):
+            super().handle()
+
+
+class Server(ThreadingHTTPServer):
+    def handle_error(self, *_: object) -> None:
+        raise  # noqa: PLE0704  # a command's traceback must fail the run
+
+
+assert civictrust(["init", "/trust", "--issuers", ",".join(sys.argv[1:])]) == 0
+assert civictrust(["address", *(f"{name}={name}:7100" for name in ("log", "n1", "n2", "n3"))]) == 0
+sys.stdout, sys.stderr = Terminal(), Terminal()
+Server(("", 80), Shell).serve_forever(poll_interval=None)
