@@ -21,7 +21,7 @@ from __future__ import annotations
 import errno
 import os
 from collections.abc import Iterable
-from contextlib import closing, suppress
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from types import TracebackType
@@ -31,19 +31,17 @@ import msgspec
 import numpy as np
 from numpy.typing import ArrayLike, NDArray
 
-from ..wal.end_mark import LogEnd
 from ..wal.examining import read_log
-from ..wal.ordinary import make_directory
-from ..wal.reading import find_segments
 from ..wal.report import DamageError as LogDamageError
 from ..wal.report import Report
 from ..wal.segmented import SegmentedLog
 from .changes import Changes
+from .creation import SHARD_FILE, write_new_index
 from .errors import DamageError, DirectoryError, InputError, ShardexError, StorageError, UnknownOutcomeError
 from .flushing import Flush
 from .lock import Lock
 from .log_checks import build_refusal, find_damage, find_losses, open_mark
-from .manifest import FILES, Lost, Manifest, is_written, read_manifest, write_manifest
+from .manifest import Lost, Manifest, is_written, read_manifest, write_manifest
 from .postings import Posting, Rows, Transaction, as_documents, as_vectors
 from .replay import LOG, SHARDS, Progress, Replay
 from .search import Found, View, search_view
@@ -125,19 +123,7 @@ class Shardex:
         """
         directory = Path(directory)
         try:
-            make_directory(directory / SHARDS)
-            lock = Lock(directory, "writing to")
-            try:
-                if any((directory / name).exists() for name in FILES):
-                    raise DirectoryError(f"there is an index in {directory} already: open it, or choose another directory")
-                if any((directory / SHARDS).glob("*.shard")):
-                    raise DirectoryError(f"{directory} has the shards of an index that lost its manifest: restore that, or remove them")
-                if not find_segments(directory / LOG):  # so that a crash before the first segment does not look like its loss
-                    with closing(open_mark(directory)) as mark:
-                        mark.save(LogEnd())
-                write_manifest(directory, Manifest(config or Config()))
-            finally:
-                lock.release()
+            write_new_index(directory, config or Config())
         except OSError as error:
             raise explain_os_error(directory, error) from error
         return cls.open(directory, progress=progress)
@@ -476,7 +462,7 @@ class Shardex:
             self._require_writable_log().truncate_before(self.manifest.sequence)
             used = {entry.file for entry in self.manifest.shards}
             for path in sorted((self.directory / SHARDS).iterdir()):
-                if path.name not in used:
+                if SHARD_FILE.fullmatch(path.name) and path.name not in used:
                     path.unlink()
 
     # ---- closing

@@ -12,6 +12,7 @@ from ..wal.examining import read_log
 from ..wal.reading import find_segments
 from ..wal.report import DamageError as LogDamageError
 from .changes import Changes
+from .creation import has_used_shards
 from .errors import BusyError, DamageError, DirectoryError, ShardexError
 from .filters import may_hold
 from .index import explain_os_error
@@ -19,7 +20,7 @@ from .log_checks import LOG, describe_missing_mark, find_damage, open_mark
 from .manifest import FILES, Lost, Manifest, check_manifests
 from .placement import centroid
 from .postings import Rows
-from .replay import SHARDS, Progress, Replay
+from .replay import Progress, Replay
 from .search import Part, View
 from .settings import Config
 
@@ -73,7 +74,7 @@ class Verifier:
             except DamageError as error:
                 return Verification((str(error),), _WITHOUT_MANIFEST)
             except DirectoryError:
-                remains = find_segments(self.directory / LOG) or any((self.directory / SHARDS).glob("*.shard"))
+                remains = find_segments(self.directory / LOG) or has_used_shards(self.directory)
                 if not remains or any((self.directory / name).exists() for name in FILES):
                     raise
                 return Verification(tuple(f"{self.directory / name} is missing" for name in FILES), _WITHOUT_MANIFEST)

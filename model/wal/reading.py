@@ -17,8 +17,9 @@ from .ordinary import Directory, read_file
 from .report import Damage, DamageError
 from .segment import FIRST_FRAME, VERSION, Ending, Header, Stretch, Survey, compute_epoch_seed, read_stretch, survey
 
-__all__ = ["Segment", "find_segments", "judge", "parse_segment_names", "read_records", "scan"]
+__all__ = ["SPARE", "Segment", "find_segments", "judge", "parse_segment_names", "read_records", "scan"]
 
+SPARE = re.compile(r"[0-9]{10,20}\.spare")
 _SEGMENT = re.compile(r"(\d{10,20})-(\d{20})\.kwl")
 
 

@@ -33,7 +33,7 @@ from typing import Self
 from .end_mark import EndMark, LogEnd
 from .examining import LogFindings, check_segments
 from .ordinary import Directory
-from .reading import Segment, parse_segment_names
+from .reading import SPARE, Segment, parse_segment_names
 from .report import DamageError, Report
 from .segment import FIRST_FRAME, FRAME_SIZE, Ending, Header, Stretch, Survey, closing_mark, encode_frames, frames_size, survey
 
@@ -125,7 +125,7 @@ class SegmentedLog:
         self._next = self._durable = self.report.next
         if accept is not None:
             accept(self)
-        self._spares = sorted(name for name in names if name.endswith(".spare"))
+        self._spares = sorted(name for name in names if SPARE.fullmatch(name))
         if self._segments:
             self._resume_appending(findings.data, findings.last, findings.in_place)
             return

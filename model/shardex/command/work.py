@@ -10,9 +10,10 @@ from pathlib import Path
 
 import msgspec
 
+from ..creation import write_new_index
 from ..errors import DirectoryError, InputError
 from ..importing import document_id, read_vectors, stream_postings
-from ..index import Shardex
+from ..index import Shardex, explain_os_error
 from ..names import escape, quote_name, unquote_name
 from ..postings import Rows, Vectors, as_vectors
 from ..recovery import CrashRecovery
@@ -55,9 +56,11 @@ def _run_build(options: Namespace) -> int:
             raise DirectoryError(f"there is an index in {options.index} already: use `shardex add`, or choose another directory")
         rows = _read_all_postings(options.files, None, options.first, tell)
         config = Config(vector_size=rows.vectors.shape[1], shard_size=options.shard_size, slop=options.slop)
-        with Shardex.create(options.index, config, progress=tell) as index:
-            index.add_postings(rows)
-            index.flush()
+        try:
+            write_new_index(options.index, config, rows, tell)
+        except OSError as error:
+            raise explain_os_error(options.index, error) from error
+        with Shardex.open(options.index, progress=tell) as index:
             shards = len(index.view.parts)
     show(
         options,

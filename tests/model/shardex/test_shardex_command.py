@@ -120,3 +120,50 @@ def test_a_bad_file_gets_one_printable_sentence(shardex, name):
     Path(name).write_bytes(BAD_FILES[name])
     code, _, complaint = shardex("build", "index", name)
     assert (code, complaint[:-1].isprintable()) == (3, True)
+
+
+@pytest.mark.medium
+def test_no_command_touches_the_users_files_in_the_index(shardex):
+    names = ["notes", "shards/a.jsonl", "shards/a.partial", "shards/0/deep", "log/tyre.spare", "log/a.kwl", "damaged/notes"]
+    paths = [Path("index", name) for name in names]
+    for path in paths:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        save(path, {path.name: [1, 0]})
+    before = [path.read_bytes() for path in paths]
+    for command, *rest in (["build", "index/shards/a.jsonl"], ["add", "index/log/a.kwl"], ["remove", "a.kwl"], ["recover"], ["verify"]):
+        assert shardex(command, "index", *rest)[0] == 0
+        assert [path.read_bytes() for path in paths] == before
+
+
+@pytest.mark.parametrize("is_link", [False, True])
+@pytest.mark.parametrize(
+    "name",
+    [
+        "lock",
+        "log",
+        "log.end",
+        "manifest.copy",
+        "manifest.partial",
+        "log/new.partial",
+        "log/0000000001.spare",
+        "shards/00000001-00000.shard",
+    ],
+)
+def test_build_refuses_a_file_whose_name_it_needs(shardex, name, is_link):
+    path = Path("index", name)
+    path.parent.mkdir(parents=True)
+    if is_link:
+        path.symlink_to(Path("elsewhere").absolute())
+    path.write_bytes(b"[1, 0]")
+    assert shardex("build", "index", str(path))[0] == 3
+    assert path.read_bytes() == b"[1, 0]"
+    assert not Path("index/manifest").exists()
+
+
+@pytest.mark.parametrize("lost", ["log/*", "shards/*"])
+def test_build_keeps_the_remains_of_an_index(shardex, lost):
+    save("a.jsonl", {"a": [1, 0]})
+    shardex("build", "index", "a.jsonl")
+    for path in [*Path("index").glob("manifest*"), *Path("index").glob(lost)]:
+        path.unlink()
+    assert "that lost its manifest" in shardex("build", "index", "a.jsonl")[2]
