@@ -80,6 +80,13 @@ async def live(
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the command and return its exit code."""
+    try:
+        return _run_command(arguments)
+    finally:
+        _drop_unwritten_lines()
+
+
+def _run_command(arguments: Sequence[str] | None) -> int:
     parser = argparse.ArgumentParser(
         prog="statehoused",
         description="A transactional state daemon.",
@@ -172,12 +179,23 @@ def _notify_systemd(_: str) -> None:
     """Notify systemd that clients can connect (`Type=notify`)."""
     path = os.environ.get("NOTIFY_SOCKET", "")
     if path.startswith(("/", "@")):
-        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notified, suppress(OSError):
+        with suppress(OSError), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notified:
             notified.sendto(b"READY=1", f"\0{path[1:]}" if path[0] == "@" else path)
 
 
 def _log(line: str) -> None:
-    print(f"statehoused: {line}", file=sys.stderr, flush=True)  # noqa: T201  # the daemon's log, to which systemd adds timestamps
+    with suppress(OSError):  # a full disk or a closed pipe must not end the service
+        print(f"statehoused: {line}", file=sys.stderr, flush=True)  # noqa: T201  # the daemon's log, to which systemd adds timestamps
+
+
+def _drop_unwritten_lines() -> None:
+    """Close standard error if it cannot be flushed.  Python would otherwise replace the exit code with 120."""
+    try:
+        if sys.stderr:
+            sys.stderr.flush()
+    except OSError:
+        with suppress(OSError):
+            sys.stderr.close()
 
 
 def _parse_seconds(text: str) -> float:

@@ -110,6 +110,8 @@ class Channel:
                 continue
             elif type(event) is Data:
                 self._split_messages(event.data, messages)
+                if event.ended:
+                    raise LostError("the response ends without a status")
             elif type(event) is Reset:
                 raise LostError(f"the server reset the call with HTTP/2 error code {event.code}")
             elif type(event) is Fields and event.ended:
@@ -119,6 +121,8 @@ class Channel:
                 error = read_status(event.fields)
                 if error is not None:
                     raise error
+                if self._body:
+                    raise LostError("the response ends within a message")
         if self._http.over and not self._ended:
             raise LostError(f"the server violated the HTTP/2 protocol: {self._http.over}")
         return messages

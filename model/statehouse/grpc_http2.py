@@ -12,6 +12,7 @@ back to the peer without waiting for the caller.  The caller must limit its own 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from struct import Struct
@@ -64,6 +65,11 @@ _unpack_frame_header = Struct("!HBBBL").unpack_from
 _pack = Struct("!HBBBL").pack
 _setting = Struct("!HL")
 _pair = Struct("!LL")
+
+_PSEUDO_FIELDS = (b":method", b":scheme", b":path", b":authority")
+_CONNECTION_FIELDS = (b"connection", b"keep-alive", b"proxy-connection", b"transfer-encoding", b"upgrade")
+_FIELD_NAME = re.compile(rb"[!-9;-@\[-~]+")
+_FORBIDDEN_IN_VALUE = re.compile(rb"[\0\r\n]")
 
 
 @dataclass(slots=True)
@@ -156,6 +162,23 @@ def _encode_length(size: int) -> bytes:
 def _encode_frame(kind: int, flags: int, stream: int, payload: bytes | bytearray = b"") -> bytes:
     size = len(payload)
     return _pack(size >> 8, size & 255, kind, flags, stream) + payload
+
+
+def _is_malformed(pairs: Iterable[tuple[bytes, bytes]]) -> bool:
+    """Return whether a field of a request breaks RFC 9113 section 8.2 or 8.3.  Spaces around a value pass, since gRPC allows them."""
+    allowed_pseudo_fields = list(_PSEUDO_FIELDS)
+    for name, value in pairs:
+        if _FORBIDDEN_IN_VALUE.search(value):
+            return True
+        if name in allowed_pseudo_fields:
+            allowed_pseudo_fields.remove(name)
+            continue
+        allowed_pseudo_fields.clear()
+        if name in _CONNECTION_FIELDS or not _FIELD_NAME.fullmatch(name):
+            return True
+        if name == b"te" and value.lower() != b"trailers":
+            return True
+    return False
 
 
 class Http2:
@@ -365,12 +388,14 @@ class Http2:
                 high, low, kind, flags, stream = _unpack_frame_header(data, at)
                 start = at + 9
                 stop = start + (high << 8 | low)
-                if stop > end and stop - start <= FRAME:
+                if stop - start > FRAME:
+                    raise _ProtocolViolation(FRAME_SIZE_ERROR, f"a frame has more than {FRAME} bytes")  # noqa: TRY301
+                if stop > end:
                     break
                 at = stop
                 stream &= LARGEST
                 payload = data[start:stop]
-                if kind <= HEADERS and self._block is None and not flags & _UNUSUAL and stop - start <= FRAME:
+                if kind <= HEADERS and self._block is None and not flags & _UNUSUAL:
                     if kind == DATA:
                         self._handle_data(flags, stream, payload, stop - start, events)
                         continue
@@ -398,13 +423,14 @@ class Http2:
         return start
 
     def _handle_frame(self, kind: int, flags: int, stream: int, payload: bytes, events: list[Event]) -> None:
-        if len(payload) > FRAME:
-            raise _ProtocolViolation(FRAME_SIZE_ERROR, f"a frame has more than {FRAME} bytes")
+        if stream and kind in (SETTINGS, PING, GOAWAY):
+            raise _ProtocolViolation(PROTOCOL_ERROR, "a SETTINGS, PING or GOAWAY frame must have stream id 0")
         if self._block is not None and (kind != CONTINUATION or stream != self._block[0]):
             raise _ProtocolViolation(PROTOCOL_ERROR, "another frame interrupted a header block")
         if kind == HEADERS:
             payload = self._strip_padding(flags, payload)
             if flags & WITH_PRIORITY:
+                self._check_priority(stream, payload[:5])
                 payload = payload[5:]
             self._handle_block(flags, stream, flags, payload, events)
         elif kind == DATA:
@@ -415,12 +441,12 @@ class Http2:
             _, first, block = self._block
             self._handle_block(flags, stream, first, block + payload, events)
         elif kind == WINDOW_UPDATE:
-            self._handle_window_update(stream, payload)
+            self._handle_window_update(stream, payload, events)
         elif kind == SETTINGS:
-            self._handle_settings(flags, stream, payload)
+            self._handle_settings(flags, payload)
         elif kind == PING:
-            if len(payload) != 8 or stream:
-                raise _ProtocolViolation(FRAME_SIZE_ERROR, "a PING frame must have 8 bytes and stream id 0")
+            if len(payload) != 8:
+                raise _ProtocolViolation(FRAME_SIZE_ERROR, "a PING frame must have 8 bytes")
             if not flags & ACK:
                 self.out += _encode_frame(PING, ACK, 0, payload)
         elif kind == RST_STREAM:
@@ -430,12 +456,25 @@ class Http2:
             if self._streams.pop(stream, None) is not None:
                 events.append(Reset(stream, int.from_bytes(payload, "big")))
         elif kind == GOAWAY:
-            if len(payload) < 8 or stream:
-                raise _ProtocolViolation(FRAME_SIZE_ERROR, "a GOAWAY frame must have at least 8 bytes and stream id 0")
+            if len(payload) < 8:
+                raise _ProtocolViolation(FRAME_SIZE_ERROR, "a GOAWAY frame must have at least 8 bytes")
             last, code = int.from_bytes(payload[:4], "big") & LARGEST, int.from_bytes(payload[4:8], "big")
             events.append(GoAway(last, code, payload[8:].decode("utf-8", "replace")))
         elif kind == PUSH_PROMISE:
             raise _ProtocolViolation(PROTOCOL_ERROR, "server push is not supported")
+        elif kind == PRIORITY:
+            self._check_priority(stream, payload)
+
+    @staticmethod
+    def _check_priority(stream: int, priority: bytes) -> None:
+        if len(priority) != 5:
+            raise _ProtocolViolation(FRAME_SIZE_ERROR, "a priority must have 5 bytes")
+        if stream in (0, int.from_bytes(priority[:4], "big") & LARGEST):
+            raise _ProtocolViolation(PROTOCOL_ERROR, "a priority needs a stream that does not depend on itself")
+
+    def _reject_stream(self, stream: int, code: int, events: list[Event]) -> None:
+        self.reset(stream, code)
+        events.append(Reset(stream, code))
 
     def _check_stream_id(self, stream: int) -> None:
         """Reject a frame for a stream that was never opened.  A late frame for a closed stream is allowed."""
@@ -466,13 +505,11 @@ class Http2:
             return  # the stream was reset while this frame was in flight
         ended = bool(flags & END_STREAM)
         if state.remote_ended:
-            self.reset(stream, STREAM_CLOSED)
-            events.append(Reset(stream, STREAM_CLOSED))
+            self._reject_stream(stream, STREAM_CLOSED, events)
             return
         state.granted -= size
         if state.granted < 0:
-            self.reset(stream, FLOW_CONTROL_ERROR)
-            events.append(Reset(stream, FLOW_CONTROL_ERROR))
+            self._reject_stream(stream, FLOW_CONTROL_ERROR, events)
             return
         if state.granted < self._window // 2 and not ended:
             self._send_window_update(stream, self._window - state.granted)
@@ -495,7 +532,7 @@ class Http2:
         self._block = None
         self._handle_fields(stream, self._decode_header_block(block), first & END_STREAM != 0, events)
 
-    def _handle_fields(self, stream: int, fields: Mapping[bytes, bytes], ended: bool, events: list[Event]) -> None:
+    def _handle_fields(self, stream: int, fields: Mapping[bytes, bytes] | None, ended: bool, events: list[Event]) -> None:
         state = self._streams.get(stream)
         if state is None and not self._client and stream & 1 and stream > self._last:
             if self._leaving:
@@ -507,27 +544,35 @@ class Http2:
                 return
         elif state is None:
             self._check_stream_id(stream)
+            if fields and b":method" in fields:  # only trailers can be late
+                raise _ProtocolViolation(PROTOCOL_ERROR, f"a new request needs a stream id above {self._last}")
             return
-        elif state.remote_ended or not (ended or self._client):
-            self.reset(stream, STREAM_CLOSED)
-            events.append(Reset(stream, STREAM_CLOSED))
+        elif state.remote_ended:
+            self._reject_stream(stream, STREAM_CLOSED, events)
+            return
+        if fields is None:
+            self._reject_stream(stream, PROTOCOL_ERROR, events)
             return
         if ended:
             self._end_remote_side(stream, state)
         events.append(Fields(stream, fields, ended))
 
-    def _decode_header_block(self, block: bytes) -> Mapping[bytes, bytes]:
-        """Decode a header block, and cache the result.
+    def _decode_header_block(self, block: bytes) -> Mapping[bytes, bytes] | None:
+        """Decode a header block, and cache the result.  Return None for a malformed request.
 
         Clients repeat the same headers, mostly as references into the shared compression table.  While that table is unchanged, the same
         bytes decode to the same fields.
         """
         try:
-            pairs = self._decoder.decode(block, raw=True)
+            pairs = [(bytes(name), bytes(value)) for name, value in self._decoder.decode(block, raw=True)]
         except HPACKError as error:
             raise _ProtocolViolation(COMPRESSION_ERROR, f"a header block cannot be read: {error}") from None
+        if not self._client and _is_malformed(pairs):
+            self._known.clear()  # the block may have changed the table
+            self._table = (None, -1)
+            return None
         fields: dict[bytes, bytes] = {}
-        for name, value in ((bytes(name), bytes(value)) for name, value in pairs):
+        for name, value in pairs:
             fields[name] = fields[name] + b"," + value if name in fields else value
         entries = self._decoder.header_table.dynamic_entries
         table = (entries[0] if entries else None), len(entries)
@@ -538,7 +583,7 @@ class Http2:
             self._known[block] = fields  # not cached: table size updates, which must always be applied, and large blocks
         return fields
 
-    def _handle_window_update(self, stream: int, payload: bytes) -> None:
+    def _handle_window_update(self, stream: int, payload: bytes, events: list[Event]) -> None:
         if len(payload) != 4:
             raise _ProtocolViolation(FRAME_SIZE_ERROR, "a WINDOW_UPDATE frame must have 4 bytes")
         size = int.from_bytes(payload, "big") & LARGEST
@@ -554,13 +599,13 @@ class Http2:
             return
         state.room += size
         if not size or state.room > LARGEST:
-            raise _ProtocolViolation(FLOW_CONTROL_ERROR if size else PROTOCOL_ERROR, f"invalid stream window increment {size}")
-        if state.waiting is not None:
+            self._reject_stream(stream, FLOW_CONTROL_ERROR if size else PROTOCOL_ERROR, events)
+        elif state.waiting is not None:
             self._flush_stream(stream, state)
 
-    def _handle_settings(self, flags: int, stream: int, payload: bytes) -> None:
-        if stream or len(payload) % 6 or (flags & ACK and payload):
-            raise _ProtocolViolation(FRAME_SIZE_ERROR, "a SETTINGS frame has an invalid length or a non-zero stream id")
+    def _handle_settings(self, flags: int, payload: bytes) -> None:
+        if len(payload) % 6 or (flags & ACK and payload):
+            raise _ProtocolViolation(FRAME_SIZE_ERROR, "a SETTINGS frame has an invalid length")
         if flags & ACK:
             return
         for name, value in _setting.iter_unpack(payload):
@@ -569,7 +614,12 @@ class Http2:
                     raise _ProtocolViolation(FLOW_CONTROL_ERROR, f"the initial window size {value} is too large")
                 for state in self._streams.values():
                     state.room += value - self._stream_room
+                    if state.room > LARGEST:
+                        raise _ProtocolViolation(FLOW_CONTROL_ERROR, f"the initial window size {value} overflows a stream's window")
                 self._stream_room = value
+            elif name == ENABLE_PUSH:
+                if value > (0 if self._client else 1):
+                    raise _ProtocolViolation(PROTOCOL_ERROR, f"ENABLE_PUSH cannot be {value}")
             elif name == HEADER_TABLE_SIZE:
                 self._forget_table = True  # the encoder uses no table, but must still acknowledge a size change
             elif name == MAX_FRAME_SIZE:

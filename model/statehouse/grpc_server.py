@@ -19,7 +19,7 @@ from __future__ import annotations
 import errno
 import socket
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from math import inf
@@ -27,7 +27,7 @@ from typing import TypeAlias
 
 import trio
 
-from .grpc_http2 import HEADER_LIMIT, Data, Fields, Http2, Reset, encode_header_block
+from .grpc_http2 import HEADER_LIMIT, PROTOCOL_ERROR, Data, Fields, Http2, Reset, encode_header_block
 from .grpc_status import MESSAGE_LIMIT, RpcError, Status, build_trailers, frame, read_message, read_timeout
 
 __all__ = ["ClientInputSignal", "DuplexMethod", "Lasting", "Method", "Prompt", "Reply", "Server", "Streaming"]
@@ -82,6 +82,7 @@ UNFINISHED = 16_000_000
 """Maximum total size in bytes of the incomplete requests on one connection."""
 
 _TOO_MUCH = f"this connection has {UNFINISHED} bytes in unfinished requests"
+_TOO_LATE = "the time that the caller gave is over"
 
 _TOO_MANY = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
 """Errors of `accept` that leave the connection in the backlog."""
@@ -101,6 +102,8 @@ class _CallState:
     began: bool = False
     """Whether the whole request has arrived."""
     duplex: bool = False
+    missing: int | None = None
+    """Bytes that `content-length` announced and that have not arrived, or None without that field."""
     scope: trio.CancelScope | None = None
     """Set when a streamed response has started."""
 
@@ -216,8 +219,9 @@ class Server:
                     connection.flush_output()
 
     def register_deadline(self, deadline: float) -> None:
-        """Register the deadline of a running call."""
-        self._expiry.deadline = min(self._expiry.deadline, deadline)
+        """Register the deadline of an open call."""
+        if deadline < self._expiry.deadline:  # setting a deadline is costly
+            self._expiry.deadline = deadline
 
     async def _expire_calls_forever(self) -> None:
         """Fail calls as their deadlines pass."""
@@ -232,7 +236,8 @@ class Server:
 
 def _close_socket(sock: socket.socket) -> None:
     trio.lowlevel.notify_closing(sock)
-    sock.close()
+    with suppress(OSError):  # the descriptor is released even so
+        sock.close()
 
 
 class _Connection:
@@ -260,40 +265,45 @@ class _Connection:
 
     async def run(self) -> None:
         """Serve the client until it disconnects or violates the protocol, or until its last call ends during a shutdown."""
-        http, client = self.http, self._socket
-        wait = trio.lowlevel.wait_readable
         with self.scope:
             async with trio.open_nursery() as self._nursery:
-                self.flush_output()
-                while not http.over and not (self._server.ending and http.idle):
-                    if http.out:
-                        await self.flush()
-                    await wait(client)
-                    try:
-                        data = client.recv(READ)
-                    except BlockingIOError:
-                        continue
-                    except OSError:
-                        self._gone = True  # a client may drop the connection at any time
-                        break
-                    if not data:
-                        break
-                    self.spoke = self._busy = True
-                    for event in http.receive(data):
-                        if type(event) is Data:
-                            self._handle_data(event)
-                        elif type(event) is Fields:
-                            self._handle_headers(event)
-                        elif type(event) is Reset:
-                            self._drop_call(event.stream)
-                    self._busy = False
-                    self._input.notify_all()
-                    self.flush_output()
+                try:
+                    await self._read_requests()
+                finally:
+                    self._ended = True  # before the nursery closes, or `flush_output` would raise in a task that all clients share
                 self._nursery.cancel_scope.cancel()
-        self._ended = True
         if not self._gone:
             with trio.move_on_after(1.0):
                 await self.flush()
+
+    async def _read_requests(self) -> None:
+        http, client = self.http, self._socket
+        wait = trio.lowlevel.wait_readable
+        self.flush_output()
+        while not http.over and not (self._server.ending and http.idle):
+            if http.out:
+                await self.flush()
+            await wait(client)
+            try:
+                data = client.recv(READ)
+            except BlockingIOError:
+                continue
+            except OSError:
+                self._gone = True  # a client may drop the connection at any time
+                break
+            if not data:
+                break
+            self.spoke = self._busy = True
+            for event in http.receive(data):
+                if type(event) is Data:
+                    self._handle_data(event)
+                elif type(event) is Fields:
+                    self._handle_headers(event)
+                elif type(event) is Reset:
+                    self._drop_call(event.stream)
+            self._busy = False
+            self._input.notify_all()
+            self.flush_output()
 
     def send_goaway(self) -> None:
         """Send GOAWAY.  The connection closes when its last open call ends."""
@@ -342,16 +352,27 @@ class _Connection:
 
     def _handle_headers(self, event: Fields) -> None:
         if event.stream in self._calls:  # trailers
-            self._handle_data(Data(event.stream, b"", event.ended))
+            if event.ended and not any(name.startswith(b":") for name in event.fields):
+                self._handle_data(Data(event.stream, b"", ended=True))
+            else:
+                self._reject_malformed(event.stream)
             return
         fields = event.fields
         if fields is self._checked_headers and not event.ended:  # the same header block as before, which already passed the checks
             self._calls[event.stream] = _CallState(event.stream, fields[b":path"], inf)
             return
+        if not all(map(fields.get, (b":method", b":scheme", b":path"))):
+            self._reject_malformed(event.stream)
+            return
         if not fields.get(b"content-type", b"").startswith(b"application/grpc") or fields.get(b":method") != b"POST":
             self.http.finish(event.stream, encode_header_block([(b":status", b"415")]))
             return
-        call = self._calls[event.stream] = _CallState(event.stream, fields.get(b":path", b""), inf)
+        call = self._calls[event.stream] = _CallState(event.stream, fields[b":path"], inf)
+        if (length := fields.get(b"content-length")) is not None:
+            if not length.isdigit() or len(length) > 20:
+                self._reject_malformed(event.stream)
+                return
+            call.missing = int(length)
         if event.oversized:
             self._fail_call(call, RpcError(Status.RESOURCE_EXHAUSTED, f"the call has more than {HEADER_LIMIT} bytes of metadata"))
             return
@@ -366,18 +387,30 @@ class _Connection:
             return
         if timeout is not None:
             call.deadline = trio.current_time() + timeout
+            self._server.register_deadline(call.deadline)
         if type(method) is DuplexMethod:
             self._nursery.start_soon(self._stream_answer, call, partial(self._answer_duplex_requests, call, method), True)
             call.duplex = True
-            self._server.register_deadline(call.deadline)
         if event.ended:
             self._handle_data(Data(event.stream, b"", ended=True))
-        elif timeout is None and not call.duplex:
+        elif timeout is None and length is None and not call.duplex:
             self._checked_headers = fields
+
+    def _reject_malformed(self, stream: int) -> None:
+        self._drop_call(stream)
+        self.http.reset(stream, PROTOCOL_ERROR)
 
     def _handle_data(self, event: Data) -> None:
         call = self._calls.get(event.stream)
         if call is None or call.began:
+            return
+        if call.missing is not None:
+            call.missing -= len(event.data)
+            if call.missing < 0 or (event.ended and call.missing):
+                self._reject_malformed(event.stream)
+                return
+        if call.deadline < inf and call.deadline <= trio.current_time():  # the timer's task may not have run yet
+            self._fail_call(call, RpcError(Status.DEADLINE_EXCEEDED, _TOO_LATE))
             return
         if call.duplex:
             self._buffer_requests(call, event)
@@ -443,8 +476,6 @@ class _Connection:
                 else:
                     self._nursery.start_soon(self._compute_answer, call, answer)
             return
-        if call.deadline < inf:
-            self._server.register_deadline(call.deadline)
         if type(method) is Lasting:
             try:
                 method.answer(request, lambda answer: self._reply_and_flush(call, answer))
@@ -527,8 +558,8 @@ class _Connection:
         soonest = inf
         for call in tuple(self._calls.values()):
             if call.deadline <= now:
-                self._fail_call(call, RpcError(Status.DEADLINE_EXCEEDED, "the time that the caller gave is over"))
-            elif call.began or call.duplex:
+                self._fail_call(call, RpcError(Status.DEADLINE_EXCEEDED, _TOO_LATE))
+            else:
                 soonest = min(soonest, call.deadline)
         self.flush_output()
         return soonest

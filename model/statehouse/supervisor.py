@@ -15,6 +15,7 @@ import os
 import signal
 import subprocess
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from pathlib import Path
 
 import trio
@@ -71,7 +72,8 @@ class Supervisor:
             if self.ending:
                 return
             self.restarts += 1
-            self._log(f"{how}; restart {self.restarts} in {self._restart_sec:g} s")
+            with suppress(OSError):  # the full disk that ended the service may hold the log too
+                self._log(f"{how}; restart {self.restarts} in {self._restart_sec:g} s")
             await trio.sleep(self._restart_sec)
 
     async def _run_once(self) -> str:
@@ -126,7 +128,9 @@ class Process:
             await trio.aclose_forcefully(process.stdin)
             self._process = None
         if self.code < 0:
-            return f"killed by {signal.Signals(-self.code).name}"
+            with suppress(ValueError):  # most real-time signals have no name
+                return f"killed by {signal.Signals(-self.code).name}"
+            return f"killed by signal {-self.code}"
         return f"ended with exit code {self.code}"
 
     async def stop(self) -> None:

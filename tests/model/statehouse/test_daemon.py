@@ -57,6 +57,22 @@ def test_it_logs_its_phases_and_stops_cleanly_on_sigterm(tmp_path: Path) -> None
         assert write(again.address(), 2) == 2
 
 
+@pytest.mark.smoke("supervised")
+@pytest.mark.parametrize("arguments", [(), ("--supervise", "--restart-sec", "0")], ids=["alone", "supervised"])
+def test_an_unwritable_log_changes_neither_the_service_nor_the_exit_code(tmp_path: Path, arguments: tuple[str, ...]) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as spare:
+        address = f"127.0.0.1:{spare.getsockname()[1]}"
+    settings = {"STATEHOUSE_DATA_DIR": str(tmp_path), "STATEHOUSE_LISTEN_ADDR": address, "PYTHONUNBUFFERED": ""}
+    command = [sys.executable, "-m", "killpoint.model.statehouse.daemon", *arguments]
+    with subprocess.Popen(command, env=os.environ | settings, stderr=subprocess.PIPE) as process:
+        try:
+            process.stderr.close()
+            assert write(address, 1) == 1
+        finally:
+            process.terminate()
+        assert process.wait(DEADLINE) == 0
+
+
 def test_a_second_daemon_on_a_directory_is_refused_with_a_sentence(tmp_path: Path) -> None:
     with daemon(tmp_path) as first:
         address = first.address()

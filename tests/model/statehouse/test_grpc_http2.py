@@ -160,6 +160,11 @@ BROKEN_LATER = {
     "a window that overflows": (frame(8, 0, 0, b"\x7f\xff\xff\xff"), "window increment"),
     "settings of a strange length": (frame(4, 0, 0, b"x"), "invalid length"),
     "a push": (frame(5, 4, 1, bytes(4)), "push is not supported"),
+    "a ping of a stream": (frame(6, 0, 1, bytes(8)), "stream id 0"),
+    "a short priority": (frame(2, 0, 1, b"x"), "must have 5 bytes"),
+    "a priority of the connection": (frame(2, 0, 0, bytes(5)), "needs a stream"),
+    "a push setting of 2": (frame(4, 0, 0, b"\0\2\0\0\0\2"), "cannot be 2"),
+    "a falling stream id": (frame(1, 5, 5, BLOCK) + frame(1, 5, 3, BLOCK), "above 5"),
     "a short ping": (frame(6, 0, 0, b"x"), "must have 8 bytes"),
 }
 
@@ -172,6 +177,23 @@ def test_a_protocol_violation_ends_the_connection_with_a_reason(what: str) -> No
     assert reason in ours.over
     assert ours.over.encode() in take(ours)
     assert ours.receive(frame(6, 0, 0, bytes(8))) == []
+
+
+@pytest.mark.parametrize("size", [100, 16384, 16385, 100_000])
+def test_the_start_of_a_frame_is_never_delivered(size: int) -> None:
+    ours = server()
+    ours.receive(frame(1, 4, 1, BLOCK))
+    assert ours.receive(frame(0, 1, 1, bytes(size))[:14]) == []
+    assert bool(ours.over) == (size > 16384)
+
+
+@pytest.mark.parametrize(
+    "field", [(b"Upper", b""), (b":path", b"/b"), (b"connection", b"close"), (b"te", b"gzip"), (b"a", b"\n"), (b"", b"")]
+)
+def test_a_malformed_field_resets_only_its_stream(field: tuple[bytes, bytes]) -> None:
+    malformed = BLOCK + encode_header_block([field])
+    seen = server().receive(frame(1, 5, 1, malformed) + frame(1, 5, 3, malformed) + frame(1, 5, 5, BLOCK))
+    assert seen == [Reset(1, 1), Reset(3, 1), Fields(5, dict(REQUEST), ended=True)]
 
 
 def test_oversized_fields_reach_their_stream_and_keep_the_table_in_step() -> None:

@@ -14,8 +14,8 @@ from killpoint.model.statehouse.client import ConnectionError as ConnectionFaile
 from killpoint.model.statehouse.client import Statehouse
 from killpoint.model.statehouse.daemon import live
 from killpoint.model.statehouse.grpc_channel import Channel, encode_request_headers
-from killpoint.model.statehouse.grpc_http2 import Data, Event, Fields, GoAway, Http2, encode_header_block
-from killpoint.model.statehouse.grpc_server import Prompt, Server
+from killpoint.model.statehouse.grpc_http2 import Data, Event, Fields, GoAway, Http2, Reset, encode_header_block
+from killpoint.model.statehouse.grpc_server import Lasting, Prompt, Server
 from killpoint.model.statehouse.grpc_status import (
     RpcError,
     Status,
@@ -124,6 +124,60 @@ def test_a_disconnect_within_a_message_is_harmless() -> None:
         await stream.aclose()
 
     assert played(act) is None
+
+
+@pytest.mark.parametrize("withheld", [1, 14])
+def test_an_unfinished_request_ends_at_its_deadline(withheld: int) -> None:
+    async def act(stream: trio.SocketStream) -> tuple[bytes, int]:
+        http = Http2(client=True)
+        http.send_request(block("Health", (b"grpc-timeout", b"1S")), frame(b""))  # its earlier timer must not clear the next one
+        await talk(stream, http, ended)
+        http.send_request(block("Health", (b"grpc-timeout", b"2S")), frame(b""))
+        del http.out[-withheld:]
+        began = trio.current_time()
+        (event,) = await talk(stream, http, ended)
+        return event.fields[b"grpc-status"], round(trio.current_time() - began)
+
+    assert played(act) == (b"%d" % Status.DEADLINE_EXCEEDED, 2)
+
+
+@pytest.mark.parametrize("length", [b"4", b"5", b"6", b"five"])
+def test_a_request_runs_only_if_it_has_its_announced_length(length: bytes) -> None:
+    async def act(stream: trio.SocketStream) -> bool:
+        http = Http2(client=True)
+        http.send_request(block("Health", (b"content-length", length)), frame(b""))
+        return await talk(stream, http, bool) == [Reset(1, 1)]
+
+    assert played(act) == (length != b"5")
+
+
+@pytest.mark.medium
+def test_a_reply_to_a_closing_connection_raises_nothing_in_the_replying_task() -> None:
+    async def serve(host: Host) -> None:
+        async def reply_in_every_turn(reply: Callable[[bytes], None]) -> None:
+            (connection,) = server.connections
+            connection.http.out += bytes(8_000_000)  # more than the socket takes
+            connection.scope.cancel()
+            for _ in range(10):
+                reply(b"")
+                await trio.lowlevel.checkpoint()
+
+        async with trio.open_nursery() as nursery:
+            server = Server(
+                {f"/{m.SERVICE}/Late": Lasting(lambda _, reply: nursery.start_soon(reply_in_every_turn, reply))}, explain, print
+            )
+            await server.serve((await listen("0.0.0.0:50051"))[0])
+
+    async def call(host: Host) -> None:
+        for _ in range(8):
+            async with await trio.open_tcp_stream("server", 50051) as stream:
+                http = Http2(client=True)
+                http.send_request(block("Late"), frame(b""))
+                await stream.send_all(bytes(http.out))
+                await trio.sleep(2)
+        host.observe(done=True)
+
+    world({"server": serve, "odd": call})
 
 
 def test_a_message_beyond_the_limit_is_refused_before_it_has_come() -> None:

@@ -81,3 +81,15 @@ def test_a_defect_is_not_hidden_by_restarts() -> None:
 
     made = play(service)
     assert "a defect" in str([event.detail for event in made.event_log.trace if event.kind == "crash"])
+
+
+def test_a_restart_does_not_need_its_log_line() -> None:
+    def log(line: str) -> None:
+        raise BrokenPipeError
+
+    async def service() -> None:
+        supervisor.ending = supervisor.restarts == 2
+
+    supervisor = Supervisor(service, log=log, restart_sec=0)
+    trio.run(supervisor.run)
+    assert supervisor.restarts == 2
