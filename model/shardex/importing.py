@@ -108,9 +108,9 @@ def _require_first(path: Path, first: int | None) -> int:
 def _stream_table(
     path: Path, size: int | None, first: int | None, told: ReadProgress | None, *, only_vectors: bool = False
 ) -> Iterator[Rows]:
-    for vectors, ids, row, total in read_portions(path):
+    for vectors, ids, row, total in read_portions(path, only_vectors=only_vectors):
         rows = Rows.allocate(len(vectors), 0)
-        if ids is None or only_vectors:
+        if ids is None:
             start = _require_first(path, first) + row
             ids = list(range(start, start + len(vectors)))  # noqa: PLW2901
         try:
@@ -183,6 +183,8 @@ def _parse_posting(value: Any, number: int | None, *, only_vectors: bool) -> Pos
     name = _get_field(fields, ID)
     if name is None and number is None and not only_vectors:
         raise InputError(f"it has no id in any of the fields {', '.join(ID)}; add one, or pass --first N to number the lines from N")
+    if name is None and not only_vectors and not fields.keys().isdisjoint(ID):
+        raise InputError("its id is null: give an id, or leave out the field to use the number of the row")
     start = _read_integer(fields, START) or 0
     end = _read_integer(fields, ("end",))
     length = _read_integer(fields, ("length",)) if end is None else end - start

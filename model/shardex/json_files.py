@@ -13,7 +13,6 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
-import zstandard
 
 from .errors import InputError
 
@@ -44,8 +43,33 @@ def read_values(path: Path, progress: Callable[[int, int], None] | None) -> Iter
                 yield item
                 if progress and count % 256 == 0 and total:
                     progress(min(file.tell(), total), total)
-        except (UnicodeError, EOFError, zlib.error, gzip.BadGzipFile, zstandard.ZstdError) as error:
+        except EOFError:
+            raise InputError(f"{path} is truncated: copy or compress it again") from None
+        except (zlib.error, gzip.BadGzipFile) as error:
+            raise InputError(f"{path} is damaged: {error}; copy or compress it again") from None
+        except UnicodeError as error:
             raise InputError(f"{path} cannot be read as text: {error}; save it as UTF-8") from None
+
+
+class _ZstdFile(io.RawIOBase):
+    """The content of a Zstandard file.  Reading raises EOFError if the last frame is incomplete."""
+
+    def __init__(self, path: Path, file: io.BufferedReader) -> None:
+        from ...properties.readers.streams import ZstdReader  # noqa: PLC0415  # slow to import
+
+        self._path = path
+        self._reader = ZstdReader(file)
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        try:
+            data = self._reader.read(len(buffer))
+        except ValueError as error:
+            raise InputError(f"{self._path} is damaged: {error}; copy or compress it again") from None
+        buffer[: len(data)] = data
+        return len(data)
 
 
 def _open_text(path: Path, file: io.BufferedReader) -> io.TextIOBase:
@@ -55,7 +79,7 @@ def _open_text(path: Path, file: io.BufferedReader) -> io.TextIOBase:
     if magic.startswith(b"\x1f\x8b"):
         stream = io.BufferedReader(gzip.GzipFile(fileobj=file))
     elif magic == b"\x28\xb5\x2f\xfd":
-        stream = io.BufferedReader(zstandard.ZstdDecompressor().stream_reader(file, read_across_frames=True))
+        stream = io.BufferedReader(_ZstdFile(path, file))
     magic = stream.peek(4)[:4]
     if magic.startswith((b"\x89HDF", b"PAR1")):
         raise InputError(f"{path} is a binary file: save its vectors as .npy or JSON Lines")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 import zipfile
 import zlib
@@ -21,6 +22,8 @@ from .postings import rows_per_portion
 
 __all__ = ["RowBatch", "read_portions"]
 
+_ID_NAME = re.compile(r"((doc|document)?_?id|document|uuid|key)s?", re.IGNORECASE)
+
 
 class RowBatch(NamedTuple):
     """Rows of a table from row `first` on, with their ids if the file has any.  The table has `total` rows."""
@@ -38,7 +41,10 @@ class _NumpyArrayFile:
         read_header = npy.read_array_header_1_0 if npy.read_magic(file) == (1, 0) else npy.read_array_header_2_0
         self.shape, self.by_column, self.dtype = read_header(file)
         self.file, self.start = file, file.tell()
-        if not self.dtype.hasobject and (min(self.shape, default=0) < 0 or self.start + prod(self.shape) * self.dtype.itemsize > size):
+        if self.dtype.hasobject:
+            return
+        self.extra_bytes = size - self.start - prod(self.shape) * self.dtype.itemsize
+        if min(self.shape, default=0) < 0 or self.extra_bytes < 0:
             raise ValueError(f"it is too short for an array of shape {self.shape}")
 
     def _read_elements(self, position: int, count: int) -> np.ndarray:
@@ -52,8 +58,8 @@ class _NumpyArrayFile:
         return self._read_elements(first * prod(others), count * prod(others)).reshape(count, *others)
 
 
-def read_portions(path: Path) -> Iterator[RowBatch]:
-    """Yield the table of a numpy file.
+def read_portions(path: Path, *, only_vectors: bool = False) -> Iterator[RowBatch]:
+    """Yield the table of a numpy file, with its ids unless `only_vectors` is set.
 
     Raises:
         InputError: the file is damaged, or does not hold one table of numbers.
@@ -61,14 +67,17 @@ def read_portions(path: Path) -> Iterator[RowBatch]:
     """
     try:
         with ExitStack() as stack:
-            table, column = _choose_vector_and_id_arrays(path, _open_arrays(path, stack))
+            arrays = _open_arrays(path, stack)
+            table = _choose_table(path, arrays)
+            if table.extra_bytes:
+                raise InputError(f"{path} has {table.extra_bytes} bytes after its table: save all vectors with one call of np.save")  # noqa: TRY301
             total, width = table.shape
+            column = None if only_vectors else _choose_ids(path, arrays, total)
             step = rows_per_portion(width)
             for first in range(0, total if width else 0, step):
                 count = min(step, total - first)
-                ids = None if column is None else column.read_rows(first, count).tolist()
-                decoded = ids and [one.decode() if isinstance(one, bytes) else one for one in ids]
-                yield RowBatch(table.read_rows(first, count), decoded, first, total)
+                ids = None if column is None else _decode_ids(path, column.read_rows(first, count), first)
+                yield RowBatch(table.read_rows(first, count), ids, first, total)
     except InputError:
         raise
     except (ValueError, EOFError, RuntimeError, SyntaxError, TokenError, zipfile.BadZipFile, zlib.error) as error:
@@ -90,8 +99,8 @@ def _open_arrays(path: Path, stack: ExitStack) -> dict[str, _NumpyArrayFile]:
     return arrays
 
 
-def _choose_vector_and_id_arrays(path: Path, arrays: dict[str, _NumpyArrayFile]) -> tuple[_NumpyArrayFile, _NumpyArrayFile | None]:
-    """Return the table of vectors, and the column of ids if there is one."""
+def _choose_table(path: Path, arrays: dict[str, _NumpyArrayFile]) -> _NumpyArrayFile:
+    """Return the table of vectors."""
     if any(array.dtype.hasobject for array in arrays.values()):
         raise InputError(f"{path} holds Python objects, not numbers: save it again with np.save(path, np.stack(vectors))")
     tables = [array for array in arrays.values() if len(array.shape) == 2]
@@ -99,14 +108,50 @@ def _choose_vector_and_id_arrays(path: Path, arrays: dict[str, _NumpyArrayFile])
         (only,) = arrays.values()
         if len(only.shape) == 1 and only.dtype.kind in "fiu":
             only.shape = (1, *only.shape)
-            return only, None
+            return only
     if len(tables) != 1:
         shapes = ", ".join(f"{name or 'it'} of shape {array.shape}" for name, array in arrays.items())
         raise InputError(f"{path} must hold one table with a vector in each row, and has {shapes or 'nothing'}")
     (table,) = tables
     if table.dtype.kind not in "fiu":
         raise InputError(f"{path} holds values of type {table.dtype}, not numbers")
-    columns = [array for array in arrays.values() if array.shape == table.shape[:1] and array.dtype.kind in "iuUS"]
+    return table
+
+
+def _choose_ids(path: Path, arrays: dict[str, _NumpyArrayFile], rows: int) -> _NumpyArrayFile | None:
+    """Return the column of ids, or None if no array can be meant as one."""
+    others = {name: array for name, array in arrays.items() if len(array.shape) != 2}
+    fitting = {name: array for name, array in others.items() if array.shape == (rows,)}
+    columns = [array for name, array in fitting.items() if _ID_NAME.fullmatch(name)]
+    if not columns:
+        for name, array in others.items():
+            if _ID_NAME.fullmatch(name) and array.shape:
+                raise InputError(f"{path} has {rows} vectors, but {name} of shape {array.shape}: give one id for each vector")
+        columns = [array for array in fitting.values() if array.dtype.kind in "iuUS"]
     if len(columns) > 1:
         raise InputError(f"{path} has {len(columns)} columns that may be ids: keep one")
-    return table, columns[0] if columns else None
+    if columns:
+        return columns[0]
+    for name, array in fitting.items():
+        if array.dtype.kind == "f" and _may_be_ids(array.read_rows(0, rows)):
+            raise InputError(f"{path} has whole floats in {name}: name that column ids if it holds ids, or leave it out")
+    return None
+
+
+def _may_be_ids(floats: np.ndarray) -> bool:
+    """Return whether the floats are whole or missing, and are not just flags or the norms of unit vectors."""
+    known = floats[np.isfinite(floats)]
+    return bool((known == known.round()).all() and (known > 1).any())
+
+
+def _decode_ids(path: Path, ids: np.ndarray, first: int) -> list[Any]:
+    """Convert the ids from row `first` on to Python values.  Refuse a float that may have been rounded."""
+    if ids.dtype.kind not in "fiuUS":
+        raise InputError(f"{path} has ids of type {ids.dtype}: save them as integers or strings")
+    if ids.dtype.kind == "f":
+        exact = (ids == ids.round()) & (ids < 2.0 ** (np.finfo(ids.dtype).nmant + 1))
+        if not exact.all():
+            row = int(exact.argmin())
+            problem = f"the id {ids[row]} is not a whole number that {ids.dtype} holds exactly"
+            raise InputError(f"{path}, row {first + row}: {problem}; save the ids as integers or strings")
+    return [one.decode() if isinstance(one, bytes) else one for one in ids.tolist()]

@@ -24,7 +24,7 @@ from typing import BinaryIO, TypeAlias, cast
 from .errors import ReadError
 from .pasted import CleanedStream
 
-__all__ = ["Told", "open_stream", "wrap_decompressed"]
+__all__ = ["Told", "ZstdReader", "open_stream", "wrap_decompressed"]
 
 Told: TypeAlias = Callable[[int, int], None]
 """A progress callback that receives the number of bytes read so far and the file's size."""
@@ -110,7 +110,7 @@ def _make_decompressor(packing: str, stream: io.BufferedReader) -> Callable[[int
         return bz2.BZ2File(stream).read1
     if packing == "xz":
         return _XzReader(stream).read
-    return _ZstdReader(stream).read
+    return ZstdReader(stream).read
 
 
 class _CountingReader(io.RawIOBase):
@@ -202,7 +202,7 @@ class _XzReader:
                 return data
 
 
-class _ZstdReader:
+class ZstdReader:
     """A zstd reader that detects truncation, which the library's `stream_reader` does not."""
 
     PIECE = 1 << 10

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gzip
+import io
 import json
 
 import numpy as np
@@ -125,3 +126,80 @@ def test_names_of_documents():
     for wrong in ("", " ", None, True, 1.5, [1]):
         with pytest.raises(InputError, match="is not a valid document id"):
             document_id(wrong)
+
+
+@pytest.mark.parametrize("kind", ["f2", ">f4", "f8"])
+def test_float_ids_are_kept_beside_other_columns(tmp_path, kind):
+    np.savez(tmp_path / "v.npz", vectors=TABLE, labels=[1, 2, 3], doc_ids=np.array([70, 8, 900], kind))
+    assert read_postings(tmp_path / "v.npz", None, first=0).documents[:, 1].tolist() == [70, 8, 900]
+
+
+def test_norms_and_scores_are_not_ids(tmp_path):
+    np.savez(tmp_path / "v.npz", vectors=TABLE, norms=np.ones(3), scores=[0.5, 2, 3])
+    assert read_postings(tmp_path / "v.npz", None, first=4).documents[:, 1].tolist() == [4, 5, 6]
+
+
+@pytest.mark.parametrize(
+    ("columns", "says"),
+    [
+        ({"ids": [1, np.nan, 3]}, "row 1: the id nan"),
+        ({"ids": [1, 2, 3.5]}, "row 2: the id 3.5"),
+        ({"ids": np.array([1, 2, 2**24 + 1], "f4")}, "float32 holds exactly"),
+        ({"ids": [1, 2]}, "one id for each vector"),
+        ({"ids": np.array([1, 2, 3], "M8[ns]")}, "ids of type datetime64"),
+        ({"arr_1": [7.0, 8, 9]}, "name that column ids"),
+    ],
+)
+def test_inexact_ids_are_refused_except_in_queries(tmp_path, columns, says):
+    np.savez(tmp_path / "v.npz", vectors=TABLE, **columns)
+    with pytest.raises(InputError, match=says):
+        read_postings(tmp_path / "v.npz", None, first=0)
+    assert len(read_vectors(tmp_path / "v.npz", 3)) == 3
+
+
+@pytest.mark.parametrize("text", ["null", "NaN", "9007199254740993.0"])
+def test_an_inexact_json_id_is_refused(tmp_path, text):
+    (tmp_path / "v").write_text(f'{{"id": {text}, "vector": [1]}}')
+    with pytest.raises(InputError, match="line 1"):
+        read_postings(tmp_path / "v", None, first=0)
+
+
+def encode_table(save):
+    file = io.BytesIO()
+    save(file, TABLE)
+    return file.getvalue()
+
+
+def compress_by_line():
+    stream = zstandard.ZstdCompressor().compressobj()
+    blocks = [stream.compress(line) + stream.flush(zstandard.COMPRESSOBJ_FLUSH_BLOCK) for line in LINES.encode().splitlines(keepends=True)]
+    return b"".join(blocks) + stream.flush()
+
+
+WHOLE_FILES = {
+    "lines.zst": compress_by_line(),
+    "lines.gz": gzip.compress(LINES.encode(), mtime=0),
+    "array.json": json.dumps(OBJECTS, indent=0).encode(),
+    "utf16.json": json.dumps(TABLE.tolist()).encode("utf-16"),
+    "table.npy": encode_table(np.save),
+    "table.npz": encode_table(np.savez),
+    "compressed.npz": encode_table(np.savez_compressed),
+}
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("name", WHOLE_FILES)
+def test_a_file_cut_at_any_byte_is_refused(tmp_path, name):
+    path, data = tmp_path / name, WHOLE_FILES[name]
+    path.write_bytes(data)
+    assert len(read_postings(path, None, first=0)) == 3
+    for size in range(len(data)):
+        path.write_bytes(data[:size])
+        with pytest.raises(InputError):
+            read_postings(path, None, first=0)
+
+
+def test_a_second_table_in_one_file_is_not_dropped(tmp_path):
+    (tmp_path / "v.npy").write_bytes(encode_table(np.save) * 2)
+    with pytest.raises(InputError, match="bytes after its table"):
+        read_postings(tmp_path / "v.npy", None, first=0)
