@@ -17,14 +17,16 @@ from ...properties.history import Value
 from ..raft import MembershipError, RaftNode, Request
 from .archive import Archive
 from .document import DocumentVerdict, Signed, issue_document, parse_signed
-from .health import MAX_SKEW, wall_clock
-from .keys import KeyRing, public_of
+from .health import MAX_SKEW, RefusedError, wall_clock
+from .keys import KeyRing, public_of, rotation_marker
 from .ledger import Ledger
 
-__all__ = ["FUTURE", "AdministeredNode", "Administration"]
+__all__ = ["FUTURE", "UNFINISHED", "AdministeredNode", "Administration"]
 
 FUTURE = "the time of the theft is in the future"
 """The prefix of the rejection message for a revocation dated in the future."""
+
+UNFINISHED = "the keys from before the rotation of the secrets must be revoked first; run: civictrust secrets finish"
 
 SESSION_NUMBER = 1
 """The request number of these sessions.  It separates them from client-named sessions in old logs, which use 0."""
@@ -81,6 +83,8 @@ class Administration:
                 return lambda: self.reserve_name(key)
             case ("reserved-names",):
                 return lambda: self._read_ledger(lambda ledger: ("names", ledger.reserved_names()))
+            case ("retired-keys",):
+                return lambda: self._read_ledger(lambda ledger: ("names", ledger.retired_keys(self._node.keys)))
             case ("replace-key", str(key), int() | float() as since, str(new), bytes(secret)):
                 return lambda: self.replace_key(key, float(since), new, secret)
             case ("register", str(issuer), str(key), bytes(secret)):
@@ -106,6 +110,18 @@ class Administration:
             case ("snapshot",):
                 return self.snapshot
         return None
+
+    async def require_finished_rotation(self, body: Value) -> None:
+        """Raise `RefusedError` for a request that signs or accepts a document while the ledger may still trust stolen keys.
+
+        The ring comes from the configuration and the marker from the ledger, so restoring an older checkpoint brings the refusal back.
+        """
+        marker = rotation_marker(self._node.keys.registrar_public)
+        match body:
+            case ("issue" | "submit" | "reissue" | "bundle", *_) if marker not in self._node.ledger.revocations:
+                await self._node.read_barrier()
+                if marker not in self._node.ledger.revocations:
+                    raise RefusedError(UNFINISHED)
 
     async def revoke(self, key: str, since: float | None = None) -> Value:
         """Revoke a key.  Its documents from `since` (Unix time) on become suspect."""

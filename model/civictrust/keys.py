@@ -24,7 +24,7 @@ PASSPHRASE = "civictrust"  # noqa: S105  # for simulations only
 SECRET_SIZE = 32
 NONCE_SIZE = 12
 
-__all__ = ["KeyRing", "public_of", "sign", "verify"]
+__all__ = ["KeyRing", "public_of", "rotation_marker", "sign", "verify"]
 
 
 REMEMBERED = 4096
@@ -73,6 +73,11 @@ def public_of(secret: bytes) -> bytes:
     return _load_private_key(secret).public_key().public_bytes_raw()
 
 
+def rotation_marker(registrar: bytes) -> str:
+    """Return the key name whose reservation in the ledger records that the rotation to this public registrar key is finished."""
+    return f"secrets/{registrar.hex()}"
+
+
 class KeyRing:
     """The issuers' keys of one installation, derived from a passphrase so that every node has the same keys.
 
@@ -81,11 +86,17 @@ class KeyRing:
 
     `registrar` is the secret that signs the ledger extracts in bundles (see `verification.py`), and `registrar_public` is its public key.
     It belongs to no issuer and signs no document.
+
+    After a rotation of the passphrase, `first_keys` gives the issuers' initial public keys, with which old logs are replayed.  The ring then
+    has no secret from before the rotation.
     """
 
-    def __init__(self, issuers: tuple[str, ...], passphrase: str = PASSPHRASE) -> None:
+    def __init__(self, issuers: tuple[str, ...], passphrase: str = PASSPHRASE, first_keys: Mapping[str, bytes] | None = None) -> None:
         self.secrets = {issuer: sha256(f"{passphrase}/{issuer}".encode()).digest() for issuer in issuers}
         self.public = {issuer: public_of(secret) for issuer, secret in self.secrets.items()}
+        self.rotated = bool(first_keys)
+        if first_keys:
+            self.secrets, self.public = {}, dict(first_keys)
         self._master = sha256(b"civictrust installation\0" + passphrase.encode()).digest()
         self.registrar = self._derive_key(b"registrar")
         self.registrar_public = public_of(self.registrar)
@@ -109,8 +120,18 @@ class KeyRing:
     def take_all(self, sealed: Mapping[str, bytes]) -> None:
         """Unseal and add every key that this ring lacks.  `sealed` is the result of `Ledger.sealed_secrets`."""
         for key, secret in sealed.items():
-            if key not in self.secrets:
+            if key not in self.secrets and not self.is_retired(key, secret):
                 self.add_sealed_secret(key, secret)
+
+    def is_retired(self, key: str, sealed: bytes) -> bool:
+        """Return True if the key is older than the last rotation of the passphrase."""
+        if not self.rotated:
+            return False
+        try:
+            self.unseal(key, sealed)
+        except ValueError:
+            return True
+        return False
 
     def seal(self, key: str, secret: bytes) -> bytes:
         """Encrypt a secret for this installation's nodes with ChaCha20-Poly1305 (RFC 8439), bound to the key's id.

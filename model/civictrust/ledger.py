@@ -50,7 +50,7 @@ import msgspec
 
 from ...properties.history import Value
 from .document import DocumentVerdict, Signed
-from .keys import verify
+from .keys import KeyRing, verify
 from .timeline import Key, Timeline
 
 __all__ = ["COMMANDS_VERSION", "NEWEST_COMMANDS", "Entry", "KeyUse", "Ledger"]
@@ -383,6 +383,10 @@ class Ledger:
     def sealed_secrets(self) -> dict[str, bytes]:
         """Return the sealed secrets of the valid keys that were added through the log, for `KeyRing.take_all`."""
         return {key.key: key.sealed for key in self._keys if key.sealed and self._keys.stop(key) is None}
+
+    def retired_keys(self, ring: KeyRing) -> tuple[str, ...]:
+        """Return the ids of the keys that are older than the last rotation of the ring's passphrase."""
+        return tuple(key.key for key in self._keys if ring.is_retired(key.key, key.sealed))
 
     def _revoke_key(self, index: int, key: str, *, resume: bool) -> tuple[str, Value]:
         known = self._keys.get(key)

@@ -256,6 +256,8 @@ class CivicTrustNode:
         if not local and not self.reaches_majority():
             return self._build_minority_reply()
         try:
+            if self.keys.rotated:
+                await self.administration.require_finished_rotation(body)
             return await self._compute_reply(body)
         except NotLeaderError as error:
             return ("redirect", error.leader) if self.reaches_majority() else self._build_minority_reply()

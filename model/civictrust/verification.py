@@ -14,6 +14,10 @@ nothing else.  Anchoring the register in the transparency log instead would need
 
 **Staleness.**  A bundle knows nothing of revocations after it was made.  When bundles are verified together, a revocation in any register
 applies to all of them.  Using only the register with the highest index would be wrong, because a restore sets the index back.
+
+**Retired registrars.**  The thief of a node's folder can sign any register, and get a receipt for any digest.  After a rotation, a bundle
+of an earlier registrar is therefore accepted only for an *endorsed* document, which the ledger held as valid after the revocations.  Its
+register never affects another bundle.
 """
 
 from __future__ import annotations
@@ -56,11 +60,16 @@ class Verification(msgspec.Struct, frozen=True):
 
 
 class Trust(msgspec.Struct, frozen=True):
-    """The 32-byte public keys that an offline verifier trusts.  `issuers` is indexed by name."""
+    """The 32-byte public keys that an offline verifier trusts.  `issuers` is indexed by name.
+
+    The `retired` registrars are trusted only for the documents whose digests are `endorsed`.
+    """
 
     log: bytes
     registrar: bytes
     issuers: Mapping[str, bytes]
+    retired: tuple[bytes, ...] = ()
+    endorsed: frozenset[str] = frozenset()
 
 
 class _Period(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
@@ -224,16 +233,19 @@ def _check_issuer(bundle: _Bundle, digest: str, trust: Trust, strictest: Mapping
     if document.issuer not in trust.issuers and not registered_later:
         return invalid, f"the issuer {document.issuer} is not among the trusted issuers"
     if not _is_registered(bundle, trust):
-        return invalid, "the bundle's key register is not signed by the cluster's registrar"
+        if not any(verify(retired, _signed_bytes(register), _decode_hex(bundle.registrar)) for retired in trust.retired):
+            return invalid, "the bundle's key register is not signed by the cluster's registrar"
+        if digest not in trust.endorsed:
+            return invalid, "the bundle's registrar was retired, and endorsed.json does not list the document; verify its request name"
     if (register.issuer, register.digest) != (document.issuer, digest):
         return invalid, "the bundle's key register belongs to another document"
     first = trust.issuers.get(document.issuer)
     if not periods or (first is not None and periods[0].public != first.hex()):
         return invalid, f"the bundle's keys do not match the trusted key of {document.issuer}"
     key = next((period for period in periods if period.key == document.signer), None)
-    if key is None or not verify(bytes.fromhex(key.public), bytes.fromhex(digest), _decode_hex(bundle.signature)):
+    if key is None or not verify(_decode_hex(key.public), bytes.fromhex(digest), _decode_hex(bundle.signature)):
         return invalid, f"the signature is not by the key {document.signer} of {document.issuer}"
-    return _verdict_at_index(_merge_key_periods(key, strictest[key.public]), register.place)
+    return _verdict_at_index(_merge_key_periods(key, strictest.get(key.public, key)), register.place)
 
 
 def _is_registered(bundle: _Bundle, trust: Trust) -> bool:

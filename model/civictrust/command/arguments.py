@@ -61,6 +61,7 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
         "changes", nargs="*", metavar="NAME=HOST:PORT", help="a process and its address; a new name creates a folder for a new node"
     )
     _add_keys_arguments(add("keys", "list, register, rotate or revoke issuers' keys"))
+    _add_secrets_arguments(add("secrets", "replace every secret that a stolen node folder holds", "rotation"))
     documents = add("documents", "list documents with their time, subject and verdict")
     documents.add_argument("--signed-by", type=_parse_text, metavar="KEY", default="", help="list only documents signed with KEY")
     _add_reissue_arguments(add("reissue", "issue suspect documents again, with the issuer's active key"))
@@ -190,6 +191,19 @@ def _add_members_arguments(command: argparse.ArgumentParser) -> None:
         action = actions.add_parser(name, help=does, parents=[shared], epilog=_CODES)
         _add_key_option(action)
         action.add_argument("node", metavar="NODE", help="the node's name")
+
+
+def _add_secrets_arguments(command: argparse.ArgumentParser) -> None:
+    actions = command.add_subparsers(dest="action", metavar="ACTION", required=True, parser_class=_ArgumentParser)
+    shared = _ArgumentParser(add_help=False)
+    _add_common_options(shared, asks=True, again=True)
+    new = actions.add_parser("new", help="create new secrets, and update cluster.json", parents=[shared], epilog=_CODES)
+    new.add_argument("folder", type=Path, metavar="DIR", help="a new folder for the secrets")
+    new.add_argument("--since", required=True, metavar="TIME", help="the earliest possible theft: 2h, or 2026-03-01T02:15Z")
+    install = actions.add_parser("install", help="give a stopped process the new secrets", parents=[shared], epilog=_CODES)
+    install.add_argument("process", metavar="PROCESS", help=_PROCESS)
+    install.add_argument("folder", type=Path, metavar="DIR", help="the folder that `secrets new` wrote")
+    _add_key_option(actions.add_parser("finish", help="revoke all earlier keys, and resume service", parents=[shared], epilog=_CODES))
 
 
 def _add_reissue_arguments(command: argparse.ArgumentParser) -> None:

@@ -43,11 +43,14 @@ class Client:
         self._options = options
         self.cluster = read(options.cluster / CLUSTER, Cluster)
         self._timeout = options.timeout
+        self._signer: Signer | None = None
 
     def load_signer(self) -> Signer:
         """Load the operator's key, which signs requests."""
-        operator = read(self._options.key or self._options.cluster / OPERATOR, Operator)
-        return Signer(operator.name, bytes.fromhex(operator.secret))
+        if self._signer is None:
+            operator = read(self._options.key or self._options.cluster / OPERATOR, Operator)
+            self._signer = Signer(operator.name, bytes.fromhex(operator.secret))
+        return self._signer
 
     def _create_connection(self, name: str, signer: Signer | None, timeout: float) -> ServiceConnection:
         address = self.cluster.log if name == LOG else self.cluster.nodes[name]

@@ -5,6 +5,7 @@
     DIR/cluster.json     addresses and public keys, for clients
     DIR/operator.key     the operator's secret key, which must be kept away from the nodes
     DIR/revocations.json the revocations that were made from this folder
+    DIR/endorsed.json    the documents whose bundles outlast a rotation of the secrets
     DIR/n1/node.json     one process's configuration and secrets (the folder can be moved to another machine)
     DIR/n1/data/         that process's data
 
@@ -15,7 +16,11 @@ one flipped bit in an address or key could make a node diverge.
 from __future__ import annotations
 
 import os
+import shlex
+import stat
+import sys
 from collections.abc import Mapping
+from contextlib import suppress
 from hashlib import sha256
 from pathlib import Path
 from typing import TypeVar
@@ -24,27 +29,36 @@ import msgspec
 
 from ....properties._support.atomic_write import write_atomically
 from ....real.service.protocol import Address
+from ..keys import KeyRing
 from .errors import BadInputError
+from .output import escape
 
 __all__ = [
     "CLUSTER",
     "DATA",
+    "ENDORSED",
     "LOCK",
     "LOG",
     "NODE",
     "OPERATOR",
     "REVOCATIONS",
     "Cluster",
+    "Endorsed",
     "Node",
     "Operator",
     "Revocation",
     "Revocations",
+    "Rotation",
+    "Secrets",
     "parse_address",
     "read",
+    "read_endorsed",
+    "refuse_retired",
     "write",
 ]
 
 CLUSTER, NODE, OPERATOR, REVOCATIONS = "cluster.json", "node.json", "operator.key", "revocations.json"
+ENDORSED = "endorsed.json"
 
 DATA, LOCK = "data", "lock"
 """The names of the data directory and the lock file in a process's folder."""
@@ -53,7 +67,18 @@ LOG = "log"
 """The name of the transparency log's process."""
 
 VERSION = 1
+ROTATED_VERSION = 2
+"""The version of `node.json` after a rotation.  An earlier release must refuse it, because it would derive wrong initial keys."""
+
 LONGEST = 1 << 20
+
+
+class Rotation(msgspec.Struct, frozen=True):
+    """A rotation of the secrets: the registrar's public key before and after it, and the Unix time of the theft."""
+
+    retired: str
+    registrar: str
+    since: float
 
 
 class Cluster(msgspec.Struct, frozen=True, tag="cluster", tag_field="kind"):
@@ -68,6 +93,7 @@ class Cluster(msgspec.Struct, frozen=True, tag="cluster", tag_field="kind"):
     log_key: str
     registrar: str
     issuers: Mapping[str, str]
+    rotations: tuple[Rotation, ...] = ()
 
 
 class Node(msgspec.Struct, frozen=True, tag="node", tag_field="kind"):
@@ -82,6 +108,8 @@ class Node(msgspec.Struct, frozen=True, tag="node", tag_field="kind"):
         secret: The shared secret with which members authenticate each other.
         seal: The passphrase that derives and encrypts the issuers' keys.
         log_secret: The key that signs checkpoints.  Only the transparency log has it.
+        generation: The number of rotations that led to these secrets.
+        first_keys: The issuers' initial public keys, once `seal` no longer derives them.
     """
 
     name: str
@@ -97,6 +125,29 @@ class Node(msgspec.Struct, frozen=True, tag="node", tag_field="kind"):
     operators: Mapping[str, str]
     settings: Mapping[str, bool | int | float | str] = {}
     log_secret: str = ""
+    generation: int = 0
+    first_keys: Mapping[str, str] = {}
+
+    def make_key_ring(self) -> KeyRing:
+        """Derive this node's keys."""
+        return KeyRing(self.issuers, self.seal, {issuer: bytes.fromhex(key) for issuer, key in self.first_keys.items()})
+
+
+class Secrets(msgspec.Struct, frozen=True, tag="secrets", tag_field="kind"):
+    """The fields of `Node` that a rotation replaces."""
+
+    cluster: str
+    secret: str
+    seal: str
+    generation: int
+    first_keys: Mapping[str, str]
+
+
+class Endorsed(msgspec.Struct, frozen=True, tag="endorsed", tag_field="kind"):
+    """The digests of the documents that were valid when the rotation to `registrar` was finished."""
+
+    registrar: str
+    digests: tuple[str, ...]
 
 
 class Operator(msgspec.Struct, frozen=True, tag="operator", tag_field="kind"):
@@ -120,23 +171,32 @@ class Revocations(msgspec.Struct, frozen=True, tag="revocations", tag_field="kin
     revocations: tuple[Revocation, ...]
 
 
-Kind = TypeVar("Kind", Cluster, Node, Operator, Revocations)
+Kind = TypeVar("Kind", Cluster, Node, Operator, Revocations, Secrets, Endorsed)
+
+PRIVATE = (Node, Operator, Secrets)
+"""The kinds of file that contain secrets."""
 
 
-def write(path: Path, content: Cluster | Node | Operator | Revocations) -> None:
+def write(path: Path, content: Cluster | Node | Operator | Revocations | Secrets | Endorsed) -> None:
     """Write a configuration file atomically.  Only the owner can read files that contain secrets."""
     fields = msgspec.to_builtins(content)
-    whole = {"format": f"civictrust.{fields.pop('kind')}/{VERSION}", **fields}
+    version = ROTATED_VERSION if fields.get("generation") else VERSION
+    whole = {"format": f"civictrust.{fields.pop('kind')}/{version}", **fields}
     whole["checksum"] = _compute_checksum(whole)
-    usual = os.umask(0o022 if isinstance(content, Cluster | Revocations) else 0o077)
+    usual = os.umask(0o077 if isinstance(content, PRIVATE) else 0o022)
     try:
         write_atomically(path, [msgspec.json.format(msgspec.json.encode(whole), indent=2), b"\n"])
     finally:
         os.umask(usual)
+    folder = os.open(path.resolve().parent, os.O_RDONLY)
+    try:
+        os.fsync(folder)  # A power loss must not bring back replaced secrets.
+    finally:
+        os.close(folder)
 
 
 def read(path: Path, kind: type[Kind]) -> Kind:
-    """Read a configuration file of the given kind.
+    """Read a configuration file of the given kind.  Warn on standard error if other users have access to its secrets.
 
     Raises:
         BadInputError: The file is missing, damaged, of another kind or of a newer version.
@@ -144,7 +204,8 @@ def read(path: Path, kind: type[Kind]) -> Kind:
     what = str(kind.__struct_config__.tag)
     try:
         with path.open("rb") as file:
-            data = file.read(LONGEST)
+            data = file.read(-1 if what == "endorsed" else LONGEST)
+            mode = os.fstat(file.fileno()).st_mode
     except OSError as error:
         advice = "" if os.path.lexists(path) else "; civictrust init creates a cluster, and --cluster selects an existing one"
         raise BadInputError(f"{path} cannot be read: {error.strerror}{advice}") from None
@@ -160,13 +221,41 @@ def read(path: Path, kind: type[Kind]) -> Kind:
         raise BadInputError(f"{path} is damaged or was edited: its checksum is wrong; {advice}")
     if family != f"civictrust.{what}":
         raise BadInputError(f"{path} is not a civictrust {what} file: its format is {form[:40]!r}")
-    if version != str(VERSION):
-        raise BadInputError(f"{path} was written by a newer civictrust (format {version[:10]}, this one reads {VERSION}): upgrade")
+    newest = ROTATED_VERSION if whole.get("generation") else VERSION
+    if version != str(newest):
+        raise BadInputError(f"{path} was written by a newer civictrust (format {version[:10]}, this one reads {newest}): upgrade")
+    if kind in PRIVATE:
+        _warn_if_exposed(path, mode)
     del whole["format"]
     try:
         return msgspec.convert({"kind": what, **whole}, kind)
     except msgspec.ValidationError as error:
         raise BadInputError(f"{path} has invalid contents: {error}") from None
+
+
+def _warn_if_exposed(path: Path, mode: int) -> None:
+    if not stat.S_ISREG(mode) or not mode & 0o066:
+        return
+    warning = f"{path} holds secrets, but its mode {stat.S_IMODE(mode):04o} gives other users access"
+    with suppress(OSError):  # A full disk under the output must not stop the command.
+        print(escape(f"civictrust: warning: {warning}; run: chmod 600 {shlex.quote(str(path))}"), file=sys.stderr)  # noqa: T201
+
+
+def read_endorsed(folder: Path) -> Endorsed:
+    """Return the folder's endorsements, which are empty before the first rotation."""
+    path = folder / ENDORSED
+    return read(path, Endorsed) if os.path.lexists(path) else Endorsed("", ())
+
+
+def refuse_retired(node: Node, folder: Path) -> None:
+    """Raise `BadInputError` if a `cluster.json` in `folder` shows that the process's secrets were replaced."""
+    try:
+        cluster = read(folder / CLUSTER, Cluster)
+    except BadInputError:
+        return  # A process does not need this file, and its peers refuse old secrets anyway.
+    if cluster.log_key == node.log_key and node.generation < len(cluster.rotations):
+        advice = f"use a newer {NODE}, or run: civictrust secrets install {node.name} DIR"
+        raise BadInputError(f"{node.name} has secrets that were replaced after a theft; {advice}")
 
 
 def _compute_checksum(whole: Mapping[str, object]) -> str:

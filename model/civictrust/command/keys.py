@@ -36,7 +36,7 @@ def run(options: Namespace) -> int:
     client = Client(options)
     match options.action:
         case "list":
-            keys = _read_keys(client)
+            keys = read_keys(client)
             rows = [[key["key"], key["issuer"], key["status"], key["from"], "-" if key["until"] is None else key["until"]] for key in keys]
             show(options, {"keys": keys}, table(("KEY", "ISSUER", "STATUS", "FROM INDEX", "UNTIL INDEX"), rows))
         case "revoke":
@@ -46,11 +46,12 @@ def run(options: Namespace) -> int:
     return GOOD
 
 
-def _read_keys(client: Client) -> list[Row]:
+def read_keys(client: Client) -> list[Row]:
+    """Return a row for each key in the ledger."""
     return client.request_rows(("keys",), FIELDS)
 
 
-def _send_key_change(client: Client, request: tuple[Value, ...], if_unknown: str) -> int:
+def send_key_change(client: Client, request: tuple[Value, ...], if_unknown: str) -> int:
     """Send a key change and return its log index.  `if_unknown` is the advice to show if no answer comes."""
     try:
         reply = client.ask(request, client.load_signer())
@@ -69,7 +70,7 @@ def _send_key_change(client: Client, request: tuple[Value, ...], if_unknown: str
 
 def _add_issuer_key(options: Namespace, client: Client) -> None:
     """Give the issuer a new key, unless an earlier run of the same command did."""
-    keys = _read_keys(client)
+    keys = read_keys(client)
     own = [row for row in keys if row["issuer"] == options.issuer]
     names = {str(row["key"]) for row in keys}
     lost = _list_revoked_names(options, client) - names
@@ -83,7 +84,7 @@ def _add_issuer_key(options: Namespace, client: Client) -> None:
         return
     overlap = (options.overlap,) if options.action == "rotate" else ()
     again = f"the key may have been made: repeat the command with --id {shlex.quote(key)}"
-    index = _send_key_change(client, (options.action, options.issuer, key, new_secret(), *overlap), again)
+    index = send_key_change(client, (options.action, options.issuer, key, new_secret(), *overlap), again)
     lines = [f"{options.issuer} signs with {key} from index {index} on"]
     if not own:
         others = ", ".join(dict.fromkeys(str(row["issuer"]) for row in keys))
@@ -133,12 +134,12 @@ def _revoke_key(options: Namespace, client: Client) -> None:
 
     The key is stopped by a request that has no time in it, so that no clock can prevent that.
     """
-    since = None if options.since is None else _parse_since(options.since)
-    keys = {str(row["key"]): row for row in _read_keys(client)}
+    since = None if options.since is None else parse_since(options.since)
+    keys = {str(row["key"]): row for row in read_keys(client)}
     if options.name not in keys:
         _reserve_name(options, client, keys)
         return
-    index = _send_key_change(client, ("revoke", options.name), "the key may still sign: repeat the command")
+    index = send_key_change(client, ("revoke", options.name), "the key may still sign: repeat the command")
     lines = [f"{options.name} is revoked from index {index} on"]
     public = keys[options.name]["public"]
     assert isinstance(public, bytes)
@@ -149,10 +150,10 @@ def _revoke_key(options: Namespace, client: Client) -> None:
         before = _count_suspect(client, options.name)
         if since is not None:
             suspects = find_suspects(client, options.name, since, clocks)
-            theft, notes = _mark_suspects(client, suspects, clocks)
+            theft, notes = mark_suspects(client, suspects, clocks)
             not_recorded = _record_revocation(options, Revocation(options.name, public.hex(), theft))
         suspect = _count_suspect(client, options.name)
-        own = [row for row in _read_keys(client) if row["issuer"] == keys[options.name]["issuer"]]
+        own = [row for row in read_keys(client) if row["issuer"] == keys[options.name]["issuer"]]
     except UnknownOutcomeError as error:
         raise UnknownOutcomeError(f"{lines[0]}, but its documents may not be marked yet: {error}; repeat the command") from None
     if since is None:
@@ -175,7 +176,7 @@ def _revoke_key(options: Namespace, client: Client) -> None:
         raise UnhealthyError(f"{lines[0]}, but --since {options.since} is in the future, it is now {format_utc_time(now())}; {advice}")
 
 
-def _mark_suspects(client: Client, suspects: SuspectRangeStart, clocks: Mapping[str, NodeClock]) -> tuple[float, list[str]]:
+def mark_suspects(client: Client, suspects: SuspectRangeStart, clocks: Mapping[str, NodeClock]) -> tuple[float, list[str]]:
     """Make the documents suspect.  Return the time of the theft to record, and the notes to show."""
     first = suspects.first
     if first is None:
@@ -183,11 +184,11 @@ def _mark_suspects(client: Client, suspects: SuspectRangeStart, clocks: Mapping[
     notes = suspects.notes
     if suspects.shares_time:
         if _all_understand_version_3(client, clocks):
-            _send_key_change(client, ("suspect", first.key, first.log_index), "the documents may still be valid")
+            send_key_change(client, ("suspect", first.key, first.log_index), "the documents may still be valid")
             return suspects.theft, notes
         notes = [*notes, "a node is down or runs an earlier release, so all documents with the time of the first suspect one are marked"]
     # A time from the ledger is never in the leader's future, so the leader accepts it.
-    _send_key_change(client, ("revoke", first.key, first.time), "the documents may still be valid")
+    send_key_change(client, ("revoke", first.key, first.time), "the documents may still be valid")
     return min(suspects.theft, first.time), notes
 
 
@@ -210,7 +211,7 @@ def _reserve_name(options: Namespace, client: Client, keys: Collection[str]) -> 
     """
     if options.name not in _list_revoked_names(options, client):
         raise BadInputError(f"there is no key {options.name!r}; the keys are {', '.join(keys)}")
-    index = _send_key_change(client, ("reserve-name", options.name), "the name may still be free: repeat the command")
+    index = send_key_change(client, ("reserve-name", options.name), "the name may still be free: repeat the command")
     lines = (
         f"{options.name} is revoked from index {index} on",
         "the cluster has lost this key in a restore, so it accepts none of its signatures and has none of its documents",
@@ -219,7 +220,8 @@ def _reserve_name(options: Namespace, client: Client, keys: Collection[str]) -> 
     show(options, {"done": True, "key": options.name, "index": index, "unknown_key": True, "suspect": 0, "became_suspect": 0}, lines)
 
 
-def _parse_since(text: str) -> float:
+def parse_since(text: str) -> float:
+    """Convert the value of `--since` to Unix time, or raise `BadInputError`."""
     try:
         since = parse_moment(text)
     except ValueError as error:

@@ -27,6 +27,7 @@ READS = frozenset(
         "lookup",
         "receipt",
         "reserved-names",
+        "retired-keys",
         "service",
         "state-hash",
         "status",

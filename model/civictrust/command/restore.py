@@ -22,12 +22,11 @@ from ....real.service.disk import MARKS, FreshDisk
 from ...raft import RaftStorage, Snapshot
 from ..checkpoint import check_documents, check_revocations, check_state, read_checkpoint
 from ..document import parse_signed
-from ..keys import KeyRing
 from ..ledger import Ledger
 from ..store import ContentStore
 from .arguments import FAILED, GOOD
 from .errors import BadInputError
-from .installation import DATA, LOCK, LOG, NODE, REVOCATIONS, Node, read
+from .installation import DATA, LOCK, LOG, NODE, REVOCATIONS, Node, read, refuse_retired
 from .output import show
 from .revocations import find_lost, find_unknown, format_revoke_command, read_revocations
 
@@ -42,6 +41,8 @@ def run(options: Namespace) -> int:
             f"{options.cluster} has no node folder: restore needs the folders that civictrust init made, without their data"
         )
     nodes = [read(folder / NODE, Node) for folder in folders]
+    for node in nodes:
+        refuse_retired(node, options.cluster)
     recorded = read_revocations(options.cluster)
     for folder in folders:
         if background.find_lock_holder(folder / LOCK) is not None:
@@ -52,7 +53,7 @@ def run(options: Namespace) -> int:
         with options.file.open("rb") as file:
             checkpoint, documents = read_checkpoint(file)
             snapshot = Snapshot.decode(checkpoint.state)
-            ledger = Ledger.load(KeyRing(nodes[0].issuers, nodes[0].seal).public, snapshot.data)
+            ledger = Ledger.load(nodes[0].make_key_ring().public, snapshot.data)
             problem = check_state(checkpoint, ledger) or check_revocations(checkpoint, ledger)
             standing = check_documents(documents, ledger)
             if not problem and not standing.problem:

@@ -23,12 +23,11 @@ from ...transparency import transparency_log
 from ...wal.ordinary import make_directory
 from ...wal.segment import FIRST_FRAME, VERSION, Header
 from ..damaged import DamagedNode
-from ..keys import KeyRing
 from ..node import CivicTrustNode, program
 from ..store import ContentStore
 from .arguments import GOOD, INTERRUPTED
 from .errors import BadInputError, UnhealthyError
-from .installation import DATA, LOCK, LOG, NODE, Node, parse_address, read
+from .installation import DATA, LOCK, LOG, NODE, Node, parse_address, read, refuse_retired
 from .output import show
 from .requests import Dialect, Rules
 
@@ -45,6 +44,7 @@ def run(options: Namespace) -> int:
     """Run the process until it is stopped, or start it in the background with `--detach`."""
     folder = folder_of(options)
     node = read(folder / NODE, Node)
+    refuse_retired(node, options.cluster)
     if options.detach:
         _start_in_background(node, folder, options)
         return GOOD
@@ -139,7 +139,7 @@ def _choose_program(node: Node, disk: ServiceDisk) -> Program:
             )
         return transparency_log(bytes.fromhex(node.log_secret))
     joining = node.name not in node.founders
-    usual = program(CivicTrustNode, KeyRing(node.issuers, node.seal), bytes.fromhex(node.log_key), joining=joining)
+    usual = program(CivicTrustNode, node.make_key_ring(), bytes.fromhex(node.log_key), joining=joining)
 
     damage = next((what for name, what in lost.items() if name == f"{RAFT}.wal" or name.startswith(f"{RAFT}-")), None)
     if damage is None:

@@ -13,6 +13,8 @@ from pathlib import Path
 from ....properties.history import Value
 from ....real.service.client import NoAnswerError, SilentError
 from ....real.service.host import SERVICE
+from ..administration import UNFINISHED
+from ..keys import rotation_marker
 from ..ledger import COMMANDS_VERSION, KeyUse
 from .arguments import FAILED, GOOD, UNKNOWN
 from .clocks import find_clock_problems, read_clocks
@@ -76,6 +78,7 @@ def _collect_status(options: Namespace) -> tuple[list[str], dict[str, object], i
             facts.update(_parse_status(status))
     problems = [*_find_cluster_problems(reports), *_find_data_problems(reports), *_find_transparency_log_problems(client, reports)]
     problems += find_clock_problems(read_clocks(client))
+    problems += _find_unfinished_rotation(client, reports)
     problems += _find_lost_revocations(client, reports, options.cluster)
     names = [*client.cluster.nodes]
     reachable = [name for name in names if reports[name]["serves"]]
@@ -174,6 +177,19 @@ def _find_transparency_log_problems(client: Client, reports: dict[str, Facts]) -
         yield f"log could not be checked: {receipts}"
     elif any(row[1] is None for row in receipts):
         yield "log has lost documents that it had anchored, so they cannot be verified: see 'A damaged file' in civictrust.md"
+
+
+def _find_unfinished_rotation(client: Client, reports: dict[str, Facts]) -> Iterator[str]:
+    """Yield a sentence if the nodes refuse to sign, because their ledger lacks the end of the last rotation of the secrets."""
+    leader = _find_leader(reports)
+    if not client.cluster.rotations or leader is None:
+        return
+    match client.request_from_one(leader, ("reserved-names",)):
+        case ("names", tuple(names)):
+            if rotation_marker(bytes.fromhex(client.cluster.registrar)) not in names:
+                yield UNFINISHED
+        case other:
+            yield f"the rotation of the secrets could not be checked at {leader}: {other}"
 
 
 def _find_lost_revocations(client: Client, reports: dict[str, Facts], folder: Path) -> Iterator[str]:

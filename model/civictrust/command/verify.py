@@ -15,7 +15,7 @@ from ..verification import MAX_BUNDLE, Trust, verify_bundle, verify_bundles
 from .arguments import BAD_INPUT, FAILED, GOOD
 from .cluster import Client
 from .errors import BadInputError, UnknownOutcomeError
-from .installation import CLUSTER, Cluster, read
+from .installation import CLUSTER, Cluster, read, read_endorsed
 from .output import show
 
 
@@ -25,11 +25,15 @@ def run(options: Namespace) -> int:
         raise BadInputError("nothing to verify: give a document's request name, or --bundle FILE")
     if options.save and not options.requests:
         raise BadInputError("--save needs the request names of the documents whose bundles to save")
-    cluster = read(options.trust or options.cluster / CLUSTER, Cluster)
+    trusted = options.trust or options.cluster / CLUSTER
+    cluster = read(trusted, Cluster)
+    endorsed = read_endorsed(trusted.parent).digests if cluster.rotations and options.bundle else ()
     trust = Trust(
         log=bytes.fromhex(cluster.log_key),
         registrar=bytes.fromhex(cluster.registrar),
         issuers={issuer: bytes.fromhex(key) for issuer, key in cluster.issuers.items()},
+        retired=tuple(bytes.fromhex(rotation.retired) for rotation in cluster.rotations),
+        endorsed=frozenset(endorsed),
     )
     # A list, because a file and a request may have the same name.
     bundles = [(str(path), _read_file(path)) for path in dict.fromkeys(options.bundle)]
