@@ -12,10 +12,11 @@ import trio
 
 from ...properties.history import Value
 from ...sim.host import Host
-from ..transparency import LogClient, Receipt, ReceiptError, verify_receipt
+from ..transparency import LogClient, Receipt, ReceiptError, TransparencyLog, verify_receipt
+from ..transparency.log import PATH
 from .ledger import Ledger
 
-__all__ = ["Anchoring"]
+__all__ = ["Anchoring", "GuardedLog"]
 
 PAUSE = 0.1
 """Seconds between anchoring attempts while documents are waiting."""
@@ -28,6 +29,26 @@ BATCH = 512
 
 PATIENCE = 1.0
 """Seconds to wait for receipts before the documents are submitted again."""
+
+
+class GuardedLog(TransparencyLog):
+    """A transparency log that takes no leaves after it has lost some.
+
+    A log that starts on an empty disk or an old copy cannot notice that by itself.  It would sign a tree that contradicts earlier receipts.
+    """
+
+    async def find_objection(self, sender: str) -> str:
+        """Refuse unless this log has the last document that the sender knows to be anchored."""
+        try:
+            status = await self.host.request(sender, ("status",), timeout=PATIENCE)
+        except trio.TooSlowError:
+            return f"{sender} did not report its last anchored document"
+        assert isinstance(status, tuple)
+        ends = dict(status).get("anchored_ends")
+        if ends and bytes.fromhex(ends[-1]) not in self.state:
+            self.host.observe(damaged=(PATH, "it lacks anchored documents: see LOST LOG in the runbook"))
+            return "the log has lost documents that it had anchored"
+        return ""
 
 
 class Anchoring:

@@ -17,6 +17,7 @@ from ...sim.host import Host
 from .copies import Copies
 from .document import Signed, content_of, parse_signed
 from .store import ContentStore, StoreCorruptionError
+from .transfer import Transfer
 
 __all__ = ["Archive"]
 
@@ -25,6 +26,9 @@ FETCHED = 64
 
 TIMEOUT = 0.5
 """Seconds to wait for a peer's reply."""
+
+FETCHING = 2.0
+"""Seconds after which fetching from a peer pauses, so that the node's other maintenance can run."""
 
 
 class Archive:
@@ -38,6 +42,7 @@ class Archive:
         self._is_signed = is_signed
         self.store = store
         self.copies = Copies(host)
+        self.transfer = Transfer(host, self.read_if_intact)
         self.absent: dict[str, None] = {}
         self._host = host
 
@@ -78,7 +83,7 @@ class Archive:
         """Return a document's content, fetching it from a peer if it is marked absent.  Return None if that fails."""
         found = await self.read_if_intact(digest)
         if found is None:
-            await self.fetch_absent()
+            await self.fetch_absent(first=digest)
             found = await self.read_if_intact(digest)
         return found
 
@@ -98,11 +103,10 @@ class Archive:
 
     async def inventory(self) -> tuple[str, ...]:
         """Read and check every stored document.  Return the sorted digests of the intact ones."""
-        whole, damaged = await self.store.check()
-        wrong = [digest for digest, content in whole.items() if not self._is_signed(digest, content)]
-        for digest in (*damaged, *wrong):
+        whole, damaged = await self.store.scan(self._is_signed)
+        for digest in damaged:
             await self._quarantine(digest)
-        return tuple(sorted(whole.keys() - wrong))
+        return tuple(sorted(whole))
 
     async def _quarantine(self, digest: str) -> None:
         self.absent[digest] = None
@@ -114,23 +118,30 @@ class Archive:
         if digest not in self.store:
             self.absent[digest] = None
 
-    async def fetch_absent(self) -> None:
-        """Fetch absent documents from the peers."""
+    async def fetch_absent(self, first: str = "") -> None:
+        """Fetch absent documents from the peers, starting with the digest `first`.  The next call continues a long transfer."""
         for digest in [digest for digest in self.absent if digest in self.store]:
             self.absent.pop(digest, None)  # the copy came after the log entry
+            self.transfer.received.pop(digest, None)
         if not self.absent:
             return
         self._host.observe(absent=tuple(self.absent))
         for peer in self._host.peers:
-            wanted = tuple(self.absent)[:FETCHED]
-            try:
-                contents = await self._host.request(peer, ("contents", *wanted), timeout=TIMEOUT)
-            except trio.TooSlowError:
-                continue
-            await self.store_from_peer(contents if isinstance(contents, tuple) else ())
-            for digest in wanted:
-                if digest in self.store:
-                    self.absent.pop(digest, None)  # another task may have fetched it too
-            if not self.absent:
+            with suppress(trio.TooSlowError):
+                await self._fetch_from(peer, first)
+            if not self.absent or first in self.store:
                 break
         self._host.observe(absent=tuple(self.absent))
+
+    async def _fetch_from(self, peer: str, first: str) -> None:
+        wanted = sorted(self.absent, key=lambda digest: digest != first)
+        until = trio.current_time() + FETCHING
+        while wanted and trio.current_time() < until:
+            contents = await self.transfer.request(peer, wanted[:FETCHED])
+            await self.store_from_peer(contents)
+            for digest in wanted[: len(contents)]:
+                if digest in self.store:
+                    self.absent.pop(digest, None)  # another task may have fetched it too
+            del wanted[: len(contents)]
+            if first in self.store:
+                return

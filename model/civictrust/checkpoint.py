@@ -38,10 +38,11 @@ CHECKSUM = 32
 BLOCK = 1 << 20
 
 
-class Checkpoint(msgspec.Struct, frozen=True, array_like=True):
+class Checkpoint(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
     """The contents of a checkpoint, except the documents.
 
     `index` is the log index of the last applied command.  `time` is the creation time in seconds.  `state` is the encoded Raft snapshot.
+    `leaves` are the transparency log's digests in order.  Releases up to 0.7.0 omit this field and ignore it.
     """
 
     index: int
@@ -49,6 +50,7 @@ class Checkpoint(msgspec.Struct, frozen=True, array_like=True):
     state_hash: str
     revocations: Mapping[str, int]
     state: bytes
+    leaves: tuple[bytes, ...] = ()
 
     @classmethod
     def from_ledger(cls, ledger: Ledger, state: bytes, time: float) -> Checkpoint:

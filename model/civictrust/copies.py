@@ -17,6 +17,9 @@ __all__ = ["Copies", "Copy"]
 TIMEOUT = 0.2
 """Seconds that a peer has to store one batch."""
 
+LARGE = 1 << 16
+"""The size in bytes from which a transfer's duration matters.  A batch gets another `TIMEOUT` for each multiple of it."""
+
 MESSAGE_BYTES = 1 << 20
 """Maximum batch size in bytes.  A larger document is sent alone."""
 
@@ -42,6 +45,10 @@ class Copy:
         self._open -= 1
         if self._kept >= self._needed or not self._open:
             self._done.set()
+
+    def is_dispensable(self) -> bool:
+        """Return True if no caller waits for further copies."""
+        return self._done.is_set()
 
     async def wait_for_enough_copies(self) -> bool:
         """Wait until enough peers have stored the document or all attempts have ended.  Return True if enough have it."""
@@ -92,13 +99,21 @@ class Copies:
         while True:
             await peer.filled.wait()
             copies = self._take_batch(peer)
+            size = sum(len(copy.content) for copy in copies)
+            timeout = TIMEOUT * (1 + size // LARGE)
+            began = trio.current_time()
             try:
-                answer = await self._host.request(peer.name, ("store", *(copy.content for copy in copies)), timeout=TIMEOUT)
+                answer = await self._host.request(peer.name, ("store", *(copy.content for copy in copies)), timeout=timeout)
                 kept = answer == ("kept",)
             except trio.TooSlowError:
                 kept = False
             for copy in copies:
                 copy.record_peer_result(kept=kept)
+            if size >= LARGE and trio.current_time() - began > TIMEOUT:
+                # A backlog on a slow link would delay Raft's messages.  The peer fetches these documents in pieces instead.
+                peer.queue = [copy for copy in peer.queue if not copy.is_dispensable()]
+                if not peer.queue:
+                    peer.filled = trio.Event()
 
     @staticmethod
     def _take_batch(peer: _PeerQueue) -> list[Copy]:

@@ -75,6 +75,8 @@ class DamagedNode:
     async def serve(self, body: Value) -> Value:
         """Answer requests that do not need the log, and refuse the rest."""
         match body:
+            case ("pieces", int(offset), int(limit), *digests):
+                return await self._archive.transfer.read_pieces(offset, limit, digests)
             case ("contents", *digests):
                 return tuple([await self._archive.read_if_intact(str(digest)) for digest in digests])
             case ("store", *contents):

@@ -60,7 +60,7 @@ SWEEP = 0.5
 CLOCKS = 4
 """The number of sweeps between clock comparisons."""
 
-LOCAL = frozenset({"status", "state-hash", "inventory", "store", "contents", "clock", "clock-and-version", "recover", "receipt"})
+LOCAL = frozenset({"status", "state-hash", "inventory", "store", "contents", "pieces", "clock", "clock-and-version", "recover", "receipt"})
 """Requests that a node answers without a majority."""
 
 
@@ -302,6 +302,8 @@ class CivicTrustNode:
                 return await self.document(request)
             case ("receipt", str(request)):
                 return await self.receipt(request)
+            case ("pieces", int(offset), int(limit), *digests):
+                return await self.archive.transfer.read_pieces(offset, limit, digests)
             case ("contents", *digests):
                 return tuple([await self.archive.read_if_intact(str(digest)) for digest in digests])
             case ("bundle", str(request)):
@@ -375,7 +377,7 @@ class CivicTrustNode:
         if self.anchoring is None or self.ledger.leaf_index(entry.digest) is None:
             return ("pending",)
         receipt = await self.anchoring.receipt(entry.digest)
-        return ("retry", "the transparency log does not answer") if receipt is None else ("anchored", receipt)
+        return ("retry", "the transparency log does not answer, or has lost the document") if receipt is None else ("anchored", receipt)
 
     async def bundle(self, request: str) -> Value:
         """Return the offline verification bundle for a request's document.  If it has no receipt, return the reply of `receipt`."""

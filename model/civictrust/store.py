@@ -9,7 +9,8 @@ under a final name.  Reads check the content against the digest.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+import re
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from hashlib import sha256
 
@@ -23,6 +24,9 @@ __all__ = ["ContentStore", "StoreCorruptionError"]
 
 PACK = ".pack"
 PARTIAL = ".partial"
+
+OWN_NAME = re.compile(r"[0-9a-f]{64}(\.pack)?(\.partial)?")
+"""The names of the store's files.  Other files in its directory are left alone."""
 
 HEADER = b"civictrust-pack 1\n"
 
@@ -102,9 +106,13 @@ class ContentStore:
     async def read_content(self, digest: str) -> bytes | None:
         """Like `get`, but return the stored bytes without parsing them."""
         name = self._files.get(digest, digest)
+        if "." in digest or not OWN_NAME.fullmatch(digest):
+            return None  # a client's text must not name another file, which would be quarantined as damaged
         try:
             content = await self._disk.read(f"{self._directory}/{name}")
         except FileNotFoundError:
+            if self._files.get(digest) == name:
+                raise StoreCorruptionError(f"{self._directory}/{name} is missing") from None
             return None
         if name.endswith(PACK):
             content = _find_in_pack(content, digest)
@@ -113,11 +121,22 @@ class ContentStore:
         return content
 
     async def check(self) -> tuple[dict[str, bytes], tuple[str, ...]]:
-        """Read every file.  Return the contents of the intact documents by digest, and the digests of the damaged ones.
-
-        Cost: one disk read per file.
-        """
+        """Like `scan`, but return the contents of the intact documents by digest."""
         whole: dict[str, bytes] = {}
+
+        def keep(digest: str, content: bytes) -> bool:
+            whole[digest] = content
+            return True
+
+        _, damaged = await self.scan(keep)
+        return whole, damaged
+
+    async def scan(self, is_signed: Callable[[str, bytes], bool]) -> tuple[tuple[str, ...], tuple[str, ...]]:
+        """Read every file.  Return the digests of the intact documents, and those of the damaged or missing ones.
+
+        Cost: one disk read per file, and one file in memory.
+        """
+        whole = []
         damaged = []
         members: dict[str, list[str]] = {}
         for digest, name in self._files.items():
@@ -126,15 +145,15 @@ class ContentStore:
             try:
                 content = await self._disk.read(f"{self._directory}/{name}")
             except FileNotFoundError:
-                continue
+                content = b""
             lines = {line[:64]: line[65:] for line in content.split(b"\n")} if name.endswith(PACK) else {name.encode(): content}
             for digest in digests:
                 line = lines.get(digest.encode(), b"")
-                if holds(line, digest):
-                    whole[digest] = line
-                else:
+                if holds(line, digest) and is_signed(digest, line):
+                    whole.append(digest)
+                elif self._files.get(digest) == name:  # otherwise it was removed meanwhile
                     damaged.append(digest)
-        return whole, tuple(damaged)
+        return tuple(whole), tuple(damaged)
 
     async def digests(self) -> tuple[str, ...]:
         """Return the sorted digests of all documents."""
@@ -148,13 +167,14 @@ class ContentStore:
         """Quarantine a damaged document by moving its remains to `damaged/DIGEST`."""
         async with self._changing:
             name = self._files.pop(digest, digest)
-            if name.endswith(PACK):
-                content = await self._disk.read(f"{self._directory}/{name}")
-                await self._disk.write(f"damaged/{digest}", _find_in_pack(content, digest))
-                await self._rewrite_pack(name, content, digest)
-            else:
-                await self._disk.rename(f"{self._directory}/{digest}", f"damaged/{digest}")
-                await self._disk.fsync_directory(self._directory)
+            with suppress(FileNotFoundError):  # a deleted file has no remains
+                if name.endswith(PACK):
+                    content = await self._disk.read(f"{self._directory}/{name}")
+                    await self._disk.write(f"damaged/{digest}", _find_in_pack(content, digest))
+                    await self._rewrite_pack(name, content, digest)
+                else:
+                    await self._disk.rename(f"{self._directory}/{digest}", f"damaged/{digest}")
+                    await self._disk.fsync_directory(self._directory)
 
     async def remove(self, digest: str) -> None:
         """Remove a document durably."""
@@ -182,7 +202,7 @@ class ContentStore:
         Return a (path, problem) pair for each pack with a bad header or a line that has no readable digest.
         """
         damaged = []
-        for name in await self._disk.list(self._directory):
+        for name in filter(OWN_NAME.fullmatch, await self._disk.list(self._directory)):
             path = f"{self._directory}/{name}"
             if name.endswith(PARTIAL):
                 await self._disk.remove(path)

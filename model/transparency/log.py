@@ -38,6 +38,7 @@ from .state import LogState, checkpoint_record, leaves_record
 __all__ = ["KILLPOINTS", "TransparencyLog", "transparency_log"]
 
 PATH = "transparency.wal"
+ORIGIN = "civictrust"
 INTERVAL = 0.2
 """Default delay between a submission and its checkpoint, in seconds."""
 
@@ -109,11 +110,18 @@ class TransparencyLog:
             await self.publish()
 
     async def _accept_submission(self, message: Message, digests: tuple[bytes, ...]) -> None:
+        if why := await self.find_objection(message.sender):
+            message.reply(("refused", why))
+            return
         accepted = await self.submit(digests)
         full = "the log's disk takes no more data: make room on it, and submit the digests again"
         message.reply(("log-accepted", len(digests)) if accepted else ("refused", full))
 
     # -- the rules --------------------------------------------------------------------------------
+
+    async def find_objection(self, sender: str) -> str:  # noqa: ARG002  # for subclasses
+        """Return the reason to refuse a submission from the host `sender`, or ""."""
+        return ""
 
     async def submit(self, digests: Sequence[bytes]) -> bool:
         """Durably give each digest a leaf.  Return False if the write fails.  Cost: one write and one fsync."""
@@ -193,7 +201,7 @@ def _are_digests(values: tuple[Value, ...]) -> bool:
     return all(isinstance(value, bytes) and len(value) == HASH_SIZE for value in values)
 
 
-def transparency_log(secret: bytes, origin: str = "civictrust", log: type[TransparencyLog] = TransparencyLog) -> Program:
+def transparency_log(secret: bytes, origin: str = ORIGIN, log: type[TransparencyLog] = TransparencyLog) -> Program:
     """Return the host program of a log.  `secret` is its 32-byte Ed25519 key, whose public half verifies receipts."""
 
     async def main(host: Host) -> None:

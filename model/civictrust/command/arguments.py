@@ -51,10 +51,11 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     _add_verify_arguments(add("verify", "verify documents in the cluster, or saved bundles offline"))
     status = add("status", "show each process's role, mode and connections, and list problems")
     status.add_argument("--settled", action="store_true", help="wait up to 15 s for problems to clear, as after a restart")
+    status.add_argument("--quick", action="store_true", help="do not read every stored document and every leaf of the log")
     add("state-hash", "compare the state of all nodes")
     _add_recover_arguments(add("recover", "complete or roll back issuances that a crash interrupted"))
-    _add_checkpoint_arguments(add("checkpoint", "write the state and all documents to a file"))
-    _add_restore_arguments(add("restore", "check a checkpoint and rebuild the nodes' data from it"))
+    _add_checkpoint_arguments(add("checkpoint", "write the state, all documents and the transparency log to a file"))
+    _add_restore_arguments(add("restore", "check a checkpoint and rebuild the data of the nodes and the log from it"))
     _add_members_arguments(add("members", "list, add or remove voting nodes"))
     address = add("address", "show or change where processes listen")
     address.add_argument(
@@ -151,6 +152,8 @@ def _add_checkpoint_arguments(command: argparse.ArgumentParser) -> None:
 
 def _add_restore_arguments(command: argparse.ArgumentParser) -> None:
     command.add_argument("file", type=Path, metavar="FILE", help="the checkpoint file to restore")
+    command.add_argument("--log-only", action="store_true", help="rebuild only the transparency log, from FILE and the running nodes")
+    _add_key_option(command)
 
 
 def _add_keys_arguments(command: argparse.ArgumentParser) -> None:

@@ -1,39 +1,64 @@
-"""`civictrust checkpoint`: write the state and all documents to one file for `civictrust restore`."""
+"""`civictrust checkpoint`: write the state, all documents and the transparency log to one file for `civictrust restore`."""
 
 from __future__ import annotations
 
 from argparse import Namespace
 from collections.abc import Iterator
+from pathlib import Path
 
-from ....properties._support.atomic_write import write_atomically
+import msgspec
+
+from ....properties._support.atomic_write import DEVICES, write_atomically
 from ....real.service.clock import now
 from ...raft import Snapshot
-from ..checkpoint import Checkpoint, checkpoint_parts
+from ..checkpoint import FAMILY, Checkpoint, checkpoint_parts
 from ..ledger import Ledger
 from .arguments import GOOD
 from .cluster import Client
-from .errors import UnknownOutcomeError
+from .errors import BadInputError, UnknownOutcomeError
+from .log_backup import fetch_leaves, find_missing_leaves
 from .output import show
 
 
 def run(options: Namespace) -> int:
     """Write a checkpoint file."""
+    _refuse_other_file(options.file)
     client = Client(options)
-    kind, data = client.ask(("snapshot",), client.load_signer(), attempt=options.timeout)
-    if kind != "snapshot" or not isinstance(data, bytes):
-        raise UnknownOutcomeError(f"the cluster could not take a checkpoint: {data}")
-    issuers = {issuer: bytes.fromhex(key) for issuer, key in client.cluster.issuers.items()}
-    ledger = Ledger.load(issuers, Snapshot.decode(data).data)
-    checkpoint = Checkpoint.from_ledger(ledger, data, now())
+    ledger, data = fetch_ledger(client, options.timeout)
+    leaves = fetch_leaves(client)  # after the ledger, so that it includes every anchored document
+    warnings = []
+    if leaves is None or find_missing_leaves(leaves, ledger):
+        leaves = []
+        warnings.append(
+            "WARNING: the transparency log is down or incomplete, so only the ledger's leaf numbers are saved; keep older files"
+        )
+    checkpoint = msgspec.structs.replace(Checkpoint.from_ledger(ledger, data, now()), leaves=tuple(leaves))
     # The write is atomic, so a missing document leaves no partial file.
     write_atomically(options.file, checkpoint_parts(checkpoint, _fetch_documents(client, ledger)))
     facts = {"file": str(options.file), "index": checkpoint.index, "state_hash": checkpoint.state_hash, "documents": len(ledger.entries)}
-    show(
-        options,
-        facts,
-        [f"{options.file} has {len(ledger.entries)} documents and the state {checkpoint.state_hash} at index {checkpoint.index}"],
+    lines = (
+        f"{options.file} has {len(ledger.entries)} documents and the state {checkpoint.state_hash} at index {checkpoint.index}",
+        *warnings,
+        "a restore also needs cluster.json, operator.key, any revocations.json, and the node.json of each node and of the log",
     )
+    show(options, {**facts, "leaves": len(leaves), "warnings": warnings}, lines)
     return GOOD
+
+
+def fetch_ledger(client: Client, timeout: float) -> tuple[Ledger, bytes]:
+    """Return the running cluster's ledger and its encoded Raft snapshot."""
+    kind, data = client.ask(("snapshot",), client.load_signer(), attempt=timeout)
+    if kind != "snapshot" or not isinstance(data, bytes):
+        raise UnknownOutcomeError(f"the cluster could not take a checkpoint: {data}")
+    issuers = {issuer: bytes.fromhex(key) for issuer, key in client.cluster.issuers.items()}
+    return Ledger.load(issuers, Snapshot.decode(data).data), data
+
+
+def _refuse_other_file(path: Path) -> None:
+    if path.is_file() and path.parent not in DEVICES:
+        with path.open("rb") as file:
+            if file.read(len(FAMILY)) not in (b"", FAMILY):
+                raise BadInputError(f"{path} exists and is not a checkpoint: choose another name")
 
 
 def _fetch_documents(client: Client, ledger: Ledger) -> Iterator[bytes]:

@@ -134,6 +134,7 @@ class Client:
         for start in range(0, len(digests), BATCH):
             wanted = digests[start : start + BATCH]
             found: dict[str, bytes] = {}
+            slow = []
             for name in tuple(nodes):
                 missing = [digest for digest in wanted if digest not in found]
                 if not missing:
@@ -143,7 +144,19 @@ class Client:
                         found.update((digest, data) for digest, data in zip(missing, contents, strict=True) if isinstance(data, bytes))
                     case _:  # Ask it last from now on: a hung node would cost a timeout for every batch.
                         nodes.append(nodes.pop(nodes.index(name)))
-            yield from map(found.get, wanted)
+                        slow.append(name)
+            for digest in wanted:
+                yield found.get(digest) or self._read_content(digest, slow)
+
+    def _read_content(self, digest: str, nodes: list[str]) -> bytes | None:
+        """Fetch one document with the whole timeout, for a link that is too slow for a batch.  Remove silent nodes from `nodes`."""
+        for name in tuple(nodes):
+            match self.request_from_one(name, ("contents", digest), timeout=self._timeout):
+                case (bytes(content),):
+                    return content
+                case Exception():
+                    nodes.remove(name)
+        return None
 
     def iterate_attempts(self) -> Iterator[None]:
         """Yield once per attempt, with a short pause in between, until the timeout expires."""

@@ -1,17 +1,19 @@
 """`civictrust restore`: rebuild a cluster from a checkpoint on empty disks.
 
 Before it writes anything, the command checks that the state matches the checkpoint, that every document verifies and that no revocation is
-missing.  The operator must then check that the running cluster issues and anchors a new document.
+missing.  It rebuilds the transparency log if that has no data, and otherwise checks that it has every anchored document.  The operator must
+then check that the running cluster issues and anchors a new document.
 
 Everything after the checkpoint is lost, including revocations.  The command warns about this and lists the recorded revocations to repeat.
 """
 
 from __future__ import annotations
 
-import shutil
 from argparse import Namespace
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 import msgspec
 import trio
@@ -20,21 +22,31 @@ from ....real.service import background
 from ....real.service.clock import format_utc_time
 from ....real.service.disk import MARKS, FreshDisk
 from ...raft import RaftStorage, Snapshot
+from ...wal import WalCorruptionError
 from ..checkpoint import check_documents, check_revocations, check_state, read_checkpoint
 from ..document import parse_signed
+from ..keys import rotation_marker
 from ..ledger import Ledger
 from ..store import ContentStore
 from .arguments import FAILED, GOOD
+from .checkpoint import fetch_ledger
+from .cluster import Client
 from .errors import BadInputError
-from .installation import DATA, LOCK, LOG, NODE, REVOCATIONS, Node, read, refuse_retired
-from .output import show
+from .installation import CLUSTER, DATA, LOCK, LOG, NODE, REVOCATIONS, Cluster, Node, read, refuse_retired
+from .log_backup import fetch_leaves, find_missing_leaves, read_leaves, write_log
+from .output import count, show
 from .revocations import find_lost, find_unknown, format_revoke_command, read_revocations
+from .verify import build_trust
 
 LOST = "later documents, rotations and revocations are lost: a key that was revoked later signs again until you repeat its revocation"
 
+REBUILD = f"stop the log, move its folder into the cluster's folder, rename {LOG}/{DATA} and repeat this command"
+
 
 def run(options: Namespace) -> int:
-    """Restore every node whose folder is in the cluster's folder."""
+    """Restore every process whose folder is in the cluster's folder."""
+    if options.log_only:
+        return _restore_only_log(options)
     folders = [path.parent for path in sorted(options.cluster.glob(f"*/{NODE}")) if path.parent.name != LOG]
     if not folders:
         raise BadInputError(
@@ -45,10 +57,14 @@ def run(options: Namespace) -> int:
         refuse_retired(node, options.cluster)
     recorded = read_revocations(options.cluster)
     for folder in folders:
-        if background.find_lock_holder(folder / LOCK) is not None:
-            raise BadInputError(f"{folder.name} is running: stop all nodes before a restore")
-        if (folder / DATA).exists() and any((folder / DATA).iterdir()):
-            raise BadInputError(f"{folder / DATA} has data already: a restore needs empty data folders; move it to a safe place first")
+        _require_empty(folder, "; if only the transparency log is lost, use --log-only")
+    log = options.cluster / LOG
+    rebuild = (log / NODE).exists() and not _has_data(log)
+    if rebuild:
+        _require_empty(log)
+    _check_keys(options.cluster)
+    leaves = None if rebuild else _read_existing_log(options)
+    notes: list[str] = []
     try:
         with options.file.open("rb") as file:
             checkpoint, documents = read_checkpoint(file)
@@ -56,7 +72,12 @@ def run(options: Namespace) -> int:
             ledger = Ledger.load(nodes[0].make_key_ring().public, snapshot.data)
             problem = check_state(checkpoint, ledger) or check_revocations(checkpoint, ledger)
             standing = check_documents(documents, ledger)
+            if leaves is not None and (missing := find_missing_leaves(leaves, ledger)):
+                problem = problem or f"the transparency log lacks {count(len(missing), 'anchored document')}: {REBUILD}"
             if not problem and not standing.problem:
+                if rebuild:
+                    notes = _rebuild_log(log, checkpoint.leaves, ledger)
+                    notes.append("leaves after the checkpoint are lost: their bundles still verify, but the log will reuse their numbers")
                 for folder, node in zip(folders, nodes, strict=True):
                     _, documents = read_checkpoint(file)
                     trio.run(_write_data, folder, msgspec.structs.replace(snapshot, members=tuple(node.nodes)), documents)
@@ -66,12 +87,16 @@ def run(options: Namespace) -> int:
     keys = ledger.summarize_key_use()
     unknown = find_unknown(recorded, keys, ledger.reserved_names())
     lost = [format_revoke_command(revocation) for revocation in (*find_lost(recorded, keys), *unknown)]
+    doubts = [*_find_doubts(options.cluster, ledger, log_checked=rebuild or leaves is not None)]
+    claim = "are correctly signed" if doubts else "verify"
     facts = {
         "restored": not problem,
         "problem": problem or None,
         "index": checkpoint.index,
         "state_hash": checkpoint.state_hash,
         "documents": msgspec.to_builtins(standing),
+        "verifiable": not problem and not doubts,
+        "notes": [*notes, *doubts],
         "revocations": len(checkpoint.revocations),
         "taken": format_utc_time(checkpoint.time),
         "warning": LOST,
@@ -83,7 +108,9 @@ def run(options: Namespace) -> int:
         return FAILED
     lines = (
         f"{', '.join(folder.name for folder in folders)} have the state {checkpoint.state_hash} at index {checkpoint.index}",
-        f"{standing.verified} documents verify: {standing.valid} valid, {standing.suspect} suspect, {standing.revoked} revoked",
+        f"{standing.verified} documents {claim}: {standing.valid} valid, {standing.suspect} suspect, {standing.revoked} revoked",
+        *notes,
+        *doubts,
         f"{len(checkpoint.revocations)} revocations are restored",
         f"WARNING: the checkpoint is from {format_utc_time(checkpoint.time)}; {LOST}",
         f"{REVOCATIONS} lists {'these' if lost else 'no'} revocations to repeat; it omits any made elsewhere or by an earlier release",
@@ -95,19 +122,107 @@ def run(options: Namespace) -> int:
     return GOOD
 
 
+def _restore_only_log(options: Namespace) -> int:
+    """Rebuild the transparency log from a checkpoint of any age and the ledger of the running nodes."""
+    folder = options.cluster / LOG
+    if not (folder / NODE).exists():
+        raise BadInputError(f"{folder / NODE} is missing: it holds the log's key; copy it from your backup")
+    _require_empty(folder)
+    _check_keys(options.cluster)
+    client = Client(options)
+    try:
+        with options.file.open("rb") as file:
+            checkpoint, _ = read_checkpoint(file)
+        Ledger.load(build_trust(client.cluster).issuers, Snapshot.decode(checkpoint.state).data)  # refuses another cluster's file
+    except ValueError as error:
+        raise BadInputError(f"{options.file}: {error}") from None
+    ledger, _ = fetch_ledger(client, options.timeout)
+    notes = _rebuild_log(folder, checkpoint.leaves, ledger)
+    show(options, {"restored": True, "notes": notes}, [*notes, "next: start the log, then run civictrust status"])
+    return GOOD
+
+
+def _has_data(folder: Path) -> bool:
+    return (folder / DATA).exists() and any((folder / DATA).iterdir())
+
+
+def _require_empty(folder: Path, advice: str = "") -> None:
+    if background.find_lock_holder(folder / LOCK) is not None:
+        raise BadInputError(f"{folder.name} is running: stop it before a restore{advice}")
+    if _has_data(folder):
+        raise BadInputError(f"{folder / DATA} has data already: a restore needs empty data folders; move it to a safe place first{advice}")
+
+
+def _check_keys(home: Path) -> None:
+    """Refuse a process whose signatures the keys in `cluster.json` would not verify."""
+    if not (home / CLUSTER).exists():
+        return
+    cluster = read(home / CLUSTER, Cluster)
+    for path in sorted(home.glob(f"*/{NODE}")):
+        node = read(path, Node)
+        registrar = cluster.registrar if node.name == LOG else node.make_key_ring().registrar_public.hex()
+        if (node.log_key, registrar) != (cluster.log_key, cluster.registrar):
+            raise BadInputError(f"{path} has other keys than {CLUSTER}, so no document would verify: take both from the newest backup")
+
+
+def _read_existing_log(options: Namespace) -> list[bytes] | None:
+    """Return the leaves of a log that runs or whose folder is here, or None if there is no such log."""
+    folder = options.cluster / LOG
+    leaves = fetch_leaves(Client(options)) if (options.cluster / CLUSTER).exists() else None
+    if leaves is not None or not (folder / NODE).exists():
+        return leaves
+    try:
+        return read_leaves(folder / DATA)
+    except (WalCorruptionError, ValueError):
+        raise BadInputError(f"the transparency log in {folder / DATA} cannot be read: {REBUILD}") from None
+
+
+def _find_doubts(home: Path, ledger: Ledger, *, log_checked: bool) -> Iterator[str]:
+    """Yield each reason why `verify` might not confirm a correctly signed document."""
+    if not log_checked:
+        yield f"WARNING: the transparency log was not checked: it does not answer, and {LOG}/{NODE} is not here; verify needs the log"
+    if not (home / CLUSTER).exists():
+        yield f"WARNING: {CLUSTER} is missing, and verify needs it: copy it from a backup or a client"
+    else:
+        cluster = read(home / CLUSTER, Cluster)
+        if cluster.rotations and rotation_marker(bytes.fromhex(cluster.registrar)) not in ledger.reserved_names():
+            yield "WARNING: the checkpoint is older than the secrets: start all processes, then run civictrust secrets finish"
+    if failed := ledger.count_anchoring_failures():
+        yield f"WARNING: {count(failed, 'document')} can never be verified: the transparency log gave a wrong receipt"
+    if waiting := len(ledger.unanchored_digests()):
+        yield f"{count(waiting, 'document')} must still be anchored, which happens when the cluster runs"
+
+
+def _rebuild_log(folder: Path, saved: Sequence[bytes], ledger: Ledger) -> list[str]:
+    """Write the log's data from the `saved` leaves and the ledger's other anchored documents.  Return the lines to print."""
+    missing = find_missing_leaves(saved, ledger)
+    leaves = [*saved, *(digest for _, digest in missing)]
+    with _create_data(folder) as disk:
+        trio.run(write_log, disk, leaves, bytes.fromhex(read(folder / NODE, Node).log_secret))
+    lines = [f"the transparency log is rebuilt with {count(len(leaves), 'digest')}"]
+    if any(number != place for place, (number, _) in enumerate(missing, len(saved))):
+        lines.append("WARNING: some leaves are unknown, so the tree differs from the old one; saved bundles still verify")
+    return lines
+
+
 async def _write_data(folder: Path, snapshot: Snapshot, documents: Iterator[bytes]) -> None:
-    """Write a node's data directory under a temporary name, then rename it into place."""
-    draft = folder / f"{DATA}.restoring"
-    shutil.rmtree(draft, ignore_errors=True)
-    draft.mkdir()
-    disk = FreshDisk(draft)
-    store = ContentStore(disk)
-    for content in documents:
-        await store.put(parse_signed(content))
-    await RaftStorage(disk).restore(snapshot)
-    disk.finish()
-    if (folder / DATA).exists():
-        (folder / DATA).rmdir()
-    (folder / MARKS).unlink(missing_ok=True)  # It holds the sizes of the logs that this disk replaces.
-    draft.rename(folder / DATA)
+    with _create_data(folder) as disk:
+        store = ContentStore(disk)
+        for content in documents:
+            await store.put(parse_signed(content))
+        await RaftStorage(disk).restore(snapshot)
+
+
+@contextmanager
+def _create_data(folder: Path) -> Iterator[FreshDisk]:
+    """Yield a disk under a new temporary name, then rename it to the process's data folder."""
+    data = (folder / DATA).resolve()  # It may be a link to another disk.
+    with TemporaryDirectory(prefix=f"{DATA}.restoring-", dir=data.parent) as temporary:
+        draft = Path(temporary, DATA)
+        draft.mkdir()
+        disk = FreshDisk(draft)
+        yield disk
+        disk.finish()
+        (folder / MARKS).unlink(missing_ok=True)  # It holds the sizes of the logs that this disk replaces.
+        draft.rename(data)  # This fails unless the target is empty.
     disk.finish()

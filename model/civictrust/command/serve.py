@@ -22,6 +22,7 @@ from ....sim.host import Host, Program
 from ...transparency import transparency_log
 from ...wal.ordinary import make_directory
 from ...wal.segment import FIRST_FRAME, VERSION, Header
+from ..anchoring import GuardedLog
 from ..damaged import DamagedNode
 from ..node import CivicTrustNode, program
 from ..store import ContentStore
@@ -137,7 +138,7 @@ def _choose_program(node: Node, disk: ServiceDisk) -> Program:
             raise BadInputError(
                 f"{next(iter(lost.values()))}; the log would contradict itself: restore the file from a copy that is complete"
             )
-        return transparency_log(bytes.fromhex(node.log_secret))
+        return transparency_log(bytes.fromhex(node.log_secret), log=GuardedLog)
     joining = node.name not in node.founders
     usual = program(CivicTrustNode, node.make_key_ring(), bytes.fromhex(node.log_key), joining=joining)
 

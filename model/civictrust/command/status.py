@@ -17,6 +17,7 @@ from ..administration import UNFINISHED
 from ..keys import rotation_marker
 from ..ledger import COMMANDS_VERSION, KeyUse
 from .arguments import FAILED, GOOD, UNKNOWN
+from .audit import LOG_LOST, find_missing_documents, find_unverifiable_documents
 from .clocks import find_clock_problems, read_clocks
 from .cluster import LOCAL, Client
 from .errors import BadInputError
@@ -80,6 +81,9 @@ def _collect_status(options: Namespace) -> tuple[list[str], dict[str, object], i
     problems += find_clock_problems(read_clocks(client))
     problems += _find_unfinished_rotation(client, reports)
     problems += _find_lost_revocations(client, reports, options.cluster)
+    if not problems and not options.quick:
+        problems += _audit_documents(client, reports, options.timeout)
+    well = "all is well, but the stored documents were not read" if options.quick else "all is well"
     names = [*client.cluster.nodes]
     reachable = [name for name in names if reports[name]["serves"]]
     rows = [
@@ -87,7 +91,7 @@ def _collect_status(options: Namespace) -> tuple[list[str], dict[str, object], i
         for name in reachable
     ]
     heads = ["NODE", *(name.upper().replace("_", " ") for name in SHOWN), "HEARS"]
-    text = [*(table(heads, rows).split("\n") if rows else []), *(problems or ["all is well"])]
+    text = [*(table(heads, rows).split("\n") if rows else []), *(problems or [well])]
     document: dict[str, object] = {"well": not problems, "problems": problems, "processes": reports}
     return text, document, GOOD if not problems else FAILED if reachable else UNKNOWN
 
@@ -153,7 +157,7 @@ def _find_data_problems(reports: dict[str, Facts]) -> Iterator[str]:
     first: dict[Value, str] = {}
     for name, facts in reports.items():
         if absent := int(_get_number(facts, "absent")):
-            yield f"{name} lacks {count(absent, 'document')}, which it fetches from the others"
+            yield f"{name} lacks {count(absent, 'document')}, which it fetches if another node has a copy"
         if "state_hash" in facts:
             other = first.setdefault(facts["applied"], name)
             if reports[other]["state_hash"] != facts["state_hash"]:
@@ -176,7 +180,16 @@ def _find_transparency_log_problems(client: Client, reports: dict[str, Facts]) -
     if not isinstance(receipts, tuple):
         yield f"log could not be checked: {receipts}"
     elif any(row[1] is None for row in receipts):
-        yield "log has lost documents that it had anchored, so they cannot be verified: see 'A damaged file' in civictrust.md"
+        yield LOG_LOST
+
+
+def _audit_documents(client: Client, reports: dict[str, Facts], timeout: float) -> Iterator[str]:
+    """Yield a message for each reason why `verify` would fail in a cluster that reports no problem."""
+    leader = _find_leader(reports)
+    assert leader is not None
+    if issued := int(_get_number(reports[leader], "documents")):
+        yield from find_missing_documents(client, [name for name, facts in reports.items() if "role" in facts], timeout)
+        yield from find_unverifiable_documents(client, leader, issued, int(_get_number(reports[leader], "anchoring")), timeout)
 
 
 def _find_unfinished_rotation(client: Client, reports: dict[str, Facts]) -> Iterator[str]:

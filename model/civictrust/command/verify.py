@@ -7,13 +7,14 @@ runs locally and need not trust the node that sent the bundle.  Saved bundles ne
 from __future__ import annotations
 
 from argparse import Namespace
+from collections.abc import Iterable
 from pathlib import Path
 
 from ....properties._support.atomic_write import write_atomically
 from ..document import DocumentVerdict
 from ..verification import MAX_BUNDLE, Trust, verify_bundle, verify_bundles
 from .arguments import BAD_INPUT, FAILED, GOOD
-from .cluster import Client
+from .cluster import ATTEMPT, Client
 from .errors import BadInputError, UnknownOutcomeError
 from .installation import CLUSTER, Cluster, read, read_endorsed
 from .output import show
@@ -28,20 +29,14 @@ def run(options: Namespace) -> int:
     trusted = options.trust or options.cluster / CLUSTER
     cluster = read(trusted, Cluster)
     endorsed = read_endorsed(trusted.parent).digests if cluster.rotations and options.bundle else ()
-    trust = Trust(
-        log=bytes.fromhex(cluster.log_key),
-        registrar=bytes.fromhex(cluster.registrar),
-        issuers={issuer: bytes.fromhex(key) for issuer, key in cluster.issuers.items()},
-        retired=tuple(bytes.fromhex(rotation.retired) for rotation in cluster.rotations),
-        endorsed=frozenset(endorsed),
-    )
+    trust = build_trust(cluster, endorsed)
     # A list, because a file and a request may have the same name.
     bundles = [(str(path), _read_file(path)) for path in dict.fromkeys(options.bundle)]
     notes = ["a saved bundle does not show later revocations; to check for them, verify the request name instead"] if bundles else []
     if options.requests:
         client = Client(options)
         for request in dict.fromkeys(options.requests):
-            bundles.append((request, _fetch_bundle(client, request)))
+            bundles.append((request, _fetch_bundle(client, request, options.timeout)))
             if options.save:
                 notes.append(f"saved {request} as {_save_bundle(options.save, request, bundles[-1][1], trust)}")
     found = verify_bundles([data for _, data in bundles], trust)
@@ -63,10 +58,21 @@ def run(options: Namespace) -> int:
     return GOOD if all(each.verdict is DocumentVerdict.VALID for each in found) else FAILED
 
 
-def _fetch_bundle(client: Client, request: str) -> bytes:
+def build_trust(cluster: Cluster, endorsed: Iterable[str] = ()) -> Trust:
+    """Return the public keys in `cluster.json`."""
+    return Trust(
+        log=bytes.fromhex(cluster.log_key),
+        registrar=bytes.fromhex(cluster.registrar),
+        issuers={issuer: bytes.fromhex(key) for issuer, key in cluster.issuers.items()},
+        retired=tuple(bytes.fromhex(rotation.retired) for rotation in cluster.rotations),
+        endorsed=frozenset(endorsed),
+    )
+
+
+def _fetch_bundle(client: Client, request: str, timeout: float) -> bytes:
     """Wait until a document is anchored, then return its bundle."""
     for _ in client.iterate_attempts():
-        match client.ask(("bundle", request)):
+        match client.ask(("bundle", request), attempt=max(ATTEMPT, timeout / 3)):
             case ("bundle", bytes(data)):
                 return data
             case ("pending",):
@@ -84,12 +90,13 @@ def _read_file(path: Path) -> bytes:
 
 
 def _save_bundle(folder: Path, request: str, bundle: bytes, trust: Trust) -> Path:
-    """Write a bundle and return its path.  Different requests can map to one file name, so never replace another document's bundle."""
-    path, digest = folder / f"{_make_safe_file_name(request)}.bundle", verify_bundle(bundle, trust).digest
-    if path.exists() and verify_bundle(_read_file(path), trust).digest not in ("", digest):
-        path = path.with_name(f"{path.stem}-{digest[:16]}.bundle")
-    write_atomically(path, [bundle])
-    return path
+    """Write a bundle and return its path.  Replace no file except a bundle of the same document."""
+    stem, digest = _make_safe_file_name(request), verify_bundle(bundle, trust).digest
+    for path in (folder / f"{stem}.bundle", folder / f"{stem}-{digest[:16]}.bundle"):
+        if not path.exists() or (digest and verify_bundle(_read_file(path), trust).digest == digest):
+            write_atomically(path, [bundle])
+            return path
+    raise BadInputError(f"{path} exists and is not a bundle of {request}: choose another folder")
 
 
 def _make_safe_file_name(request: str) -> str:
