@@ -136,12 +136,20 @@ class Archive:
     async def _fetch_from(self, peer: str, first: str) -> None:
         wanted = sorted(self.absent, key=lambda digest: digest != first)
         until = trio.current_time() + FETCHING
+        lacking = []
         while wanted and trio.current_time() < until:
             contents = await self.transfer.request(peer, wanted[:FETCHED])
             await self.store_from_peer(contents)
             for digest in wanted[: len(contents)]:
                 if digest in self.store:
                     self.absent.pop(digest, None)  # another task may have fetched it too
+                else:
+                    lacking.append(digest)
             del wanted[: len(contents)]
             if first in self.store:
                 return
+        if wanted:
+            # Documents that the peer lacks go to the end, so that the next call reaches the others.
+            for digest in lacking:
+                if digest in self.absent:
+                    self.absent[digest] = self.absent.pop(digest)

@@ -101,9 +101,10 @@ class Transfer:
         except trio.TooSlowError:
             link.record_timeout()
             raise
+        seconds = trio.current_time() - began
         match reply:
             case ("pieces", tuple(pieces), bool(cut)):
-                link.record_reply(trio.current_time() - began, full=cut)
+                link.record_reply(seconds, full=cut)
                 contents = list(pieces)
                 if contents[0] is not None:
                     contents[0] = beginning + contents[0]
@@ -115,6 +116,7 @@ class Transfer:
                 return contents
             case ("refused", _):
                 return await self._request_whole(peer, digests, link.timeout)  # A read-only node of an earlier release still serves.
+        link.record_reply(seconds, full=False)
         try:
             return await self._request_whole(peer, digests, link.whole_timeout)
         except trio.TooSlowError:

@@ -163,9 +163,9 @@ class _PeerLink:
         # A large frame is slow to send, so each piece has its own deadline.
         view = memoryview(data)
         try:
-            for start in range(0, len(view), _PIECE * 16):
+            for start in range(0, len(view), _PIECE):
                 with trio.fail_after(STUCK):
-                    await self._stream.send_all(view[start : start + _PIECE * 16])
+                    await self._stream.send_all(view[start : start + _PIECE])
         except (trio.TooSlowError, trio.BrokenResourceError, trio.ClosedResourceError):
             await self._close_connection()
 

@@ -17,6 +17,8 @@ class Relays:
 
     def __init__(self, targets: dict[tuple[str, str], tuple[str, int]]) -> None:
         self.ports: dict[tuple[str, str], int] = {}
+        self.rates: dict[tuple[str, str], float] = {}
+        """The bytes per second of the slow links."""
         self._targets = targets
         self._open: dict[tuple[str, str], trio.Event] = {}
         self._started = threading.Event()
@@ -64,6 +66,8 @@ class Relays:
                 try:
                     while data := await source.receive_some(65536):
                         await self._open[link].wait()
+                        if link in self.rates:
+                            await trio.sleep(len(data) / self.rates[link])
                         await sink.send_all(data)
                 except (trio.BrokenResourceError, trio.ClosedResourceError):
                     pass
