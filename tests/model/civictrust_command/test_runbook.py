@@ -32,7 +32,7 @@ from killpoint.real.disk import RealDisk
 pytestmark = pytest.mark.slow
 
 RUNBOOK = Path(__file__).parents[3] / "docs" / "recovery-runbook.txt"
-CASES = ("CRASH", "PARTITION", "KEY COMPROMISE", "HANG", "RESTORE", "STOLEN FOLDER")
+CASES = ("CRASH", "PARTITION", "KEY COMPROMISE", "HANG", "RESTORE", "STOLEN FOLDER", "LOST LOG")
 PAGE = 66
 """The number of lines on a printed page."""
 
