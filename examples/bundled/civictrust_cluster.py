@@ -19,7 +19,8 @@ REPLACEABLE = ("n2", "n4")
 """The nodes that may leave.  Only n2 loses its disk, so the intact members are always a majority."""
 
 ROLES = {role: rf"role={role}(?: term=(?P<term>\d+))?" for role in ("leader", "follower", "candidate")}
-SERVE = app("killpoint.model.civictrust.command:main", args=["serve", "/node"], roles=ROLES)
+ENV = {"CIVICTRUST_CLUSTER": "/trust", "LANG": "C"}  # in other locales, argparse spends half of a run looking for translations
+SERVE = app("killpoint.model.civictrust.command:main", args=["serve", "/node"], env=ENV, roles=ROLES)
 CONFIGURATION = Path("/node/node.json")
 
 
@@ -87,7 +88,7 @@ class Operated(Scenario):
     spares = {"n4": boot}
     outsiders = {
         "log": boot,
-        "workstation": app("civictrust_workstation.py", args=["registry", *REVOCABLE], env={"CIVICTRUST_CLUSTER": "/trust"}),
+        "workstation": app("civictrust_workstation.py", args=["registry", *REVOCABLE], env=ENV),
     }
     roles = tuple(ROLES)
     faults = (
@@ -105,6 +106,7 @@ class Operated(Scenario):
         Durable("issue", "list_documents"),
         NoDuplicates("list_documents"),
     )
+    calm = 1.5
     recovery_time = 30.0
 
     @set_up(timeout=0.5)

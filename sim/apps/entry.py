@@ -283,6 +283,8 @@ class AppRunner(Protocol):
 class App:
     """The program that `app` returns.  `folder` has the file that called `app`, and `package` has the entry point."""
 
+    is_app = True
+
     def __init__(self, command: Command) -> None:
         self.folder = command.folder
         self._command = command

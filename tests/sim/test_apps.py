@@ -16,7 +16,7 @@ import sys
 import pytest
 from sim_apps import play
 
-from killpoint import Scenario, Schedule, Session, app
+from killpoint import Inject, Scenario, Schedule, Session, app, faults
 from killpoint.explore.explain.shared_state import explain_shared_state
 from killpoint.sim.scenario import ScenarioError
 from killpoint.sim.session import run
@@ -565,3 +565,18 @@ def test_the_traceback_of_an_import_has_the_same_frames_as_in_python(write, tmp_
     environment = {"PYTHONPATH": str(tmp_path / "site-packages")}
     real = subprocess.run([sys.executable, "-B", script], env=environment, capture_output=True, text=True, check=True)
     assert play({"a": app(script)}, reload=reload)["a"][:6] == real.stdout.splitlines()
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("emit", ["print", "logging.warning"])
+def test_a_fault_strikes_the_app_whose_output_shows_the_role(write, emit):
+    script = write("member.py", f"import logging, sys, time\n{emit}(sys.argv[1])\ntime.sleep(100)")
+    patterns = {"leader": r"leads (?P<term>\d+)", "follower": "follows"}
+    lines = {"a": "leads 9", "b": "leads 10", "c": "follows"}
+
+    class Members(Scenario):
+        hosts = {name: app(script, args=[line], roles=patterns) for name, line in lines.items()}  # noqa: RUF012
+
+    record = run(Schedule(scenario="Members", seed=0, actions=(Inject(1.0, faults.Kill(target="leader")),)), Members)
+    assert Members.roles == ("leader", "follower")
+    assert [strike.hosts for strike in record.strikes] == [("b",)]
