@@ -10,7 +10,8 @@ write took less than 0.2 ms, the writer task skips the thread, which would be sl
 and skips the task too.  That happens on a RAM disk, without fsync, and on a simulated host.  The caller also writes directly if no other
 client could be kept waiting.
 
-**Snapshots** are written by a separate task, every `snapshot_interval` commits.  Commits wait only while the log is truncated.
+**Snapshots** are written by a separate task, every `snapshot_interval` commits or `snapshot_bytes`.  The same task compacts the log every
+`compaction_bytes`, which frees the memory of old versions.  Commits wait while the log is truncated, and while that task is far behind.
 
 **Defects.**  An unexpected exception in the writer or snapshot task may leave the in-memory state half updated.  The engine then stops
 committing and fails all waiting commits.  Its owner must exit, and the next start recovers from disk.
@@ -46,8 +47,8 @@ from .records import (
 )
 from .recovery import CommitMark, DirectoryLock, Recovery, explain
 from .settings import Settings
-from .snapshots import Snapshots, encode_snapshot
-from .storage import DamageError, DirectoryError, MemoryStorage, Storage, StorageError, UnknownOutcomeError
+from .snapshots import Snapshots, encode_snapshot_parts
+from .storage import BATCH_BYTES, DamageError, DirectoryError, MemoryStorage, Storage, StorageError, UnknownOutcomeError
 from .storage_log import EventLog
 from .transactions import (
     REMEMBERED,
@@ -119,6 +120,10 @@ class Engine:
     transactions_type = Transactions
     at_once = 0.00005
     """Write directly in the caller if the last write took less than this many seconds."""
+    compaction_bytes = BATCH_BYTES
+    """Compact the log after commits of this many bytes."""
+    snapshot_bytes = 4 * BATCH_BYTES
+    """Write a snapshot after commits of this many bytes, or of the last snapshot's size if that is more."""
 
     def __init__(self, settings: Settings, log: Callable[[str], None]) -> None:
         self.settings = settings
@@ -150,6 +155,8 @@ class Engine:
         self._names = count(1)
         self._prefix = uuid.uuid4().hex[:16]
         self._snapshot_ts = 0
+        self._bytes_since_snapshot = 0
+        self._bytes_since_compaction = 0
         self._keeping: trio.Event | None = None
         self._directory = Path(settings.data_dir)
         self._storage: Storage = MemoryStorage()
@@ -350,6 +357,8 @@ class Engine:
         if self._flushing:
             if self._gathered is not None and len(self._queue) >= self._expected:
                 self._gathered.set()
+        elif self._is_compaction_behind():
+            pass  # the snapshot task wakes the writer when it ends
         elif (self._duration < self.at_once or (self._duration < ALONE and self.is_alone())) and len(waiting.staged.writes) < LARGE:
             self._flushing = True
             self._write_at_once()
@@ -471,6 +480,9 @@ class Engine:
     def succeed(self, batch: list[_PendingCommit], transactions: list[Transaction], changes: Changes | None) -> None:
         """Make durable transactions visible, then acknowledge them."""
         self._transactions.clear_undecided()
+        size = sum(item.staged.size for item in batch)
+        self._bytes_since_snapshot += size
+        self._bytes_since_compaction += size
         if changes is not None:
             self._records.install_changes(changes, transactions[-1].commit_ts)
         for transaction in transactions:
@@ -500,11 +512,12 @@ class Engine:
 
     def _release_storage_access(self) -> None:
         """Give up access to the storage and wake the next user.  A waiting task goes before queued commits, except during `close`."""
-        self._flushing = bool(self._queue) or self._other is not None
-        if self._other is not None and not (self._queue and self._closed):
+        writable = bool(self._queue) and not self._is_compaction_behind()
+        self._flushing = writable or self._other is not None
+        if self._other is not None and not (writable and self._closed):
             other, self._other = self._other, None
             reschedule(other)
-        elif self._queue:
+        elif writable:
             self._wake_writer()
 
     # ---- defects
@@ -546,26 +559,47 @@ class Engine:
     # ---- snapshots
 
     def _start_snapshot_if_due(self) -> None:
-        """Start a snapshot if one is due."""
+        """Start a snapshot, or only a compaction, if one is due."""
+        if self._snapshots is None or self._keeping is not None or self._closed:
+            return
         interval = self.settings.snapshot_interval
-        due = interval and self.commit_ts - self._snapshot_ts >= interval
-        if due and self._snapshots is not None and self._keeping is None and not self._closed:
-            self._keeping = trio.Event()
-            spawn_system_task(self._snapshot_or_log_failure)
+        many_commits = self.commit_ts - self._snapshot_ts >= interval
+        many_bytes = self._bytes_since_snapshot >= max(self.snapshot_bytes, self._snapshots.size)
+        with_snapshot = interval > 0 and (many_commits or many_bytes)
+        if with_snapshot:
+            self._bytes_since_snapshot = 0
+        elif self.settings.storage != "log" or self._bytes_since_compaction < self.compaction_bytes:
+            return
+        self._bytes_since_compaction = 0
+        self._keeping = trio.Event()
+        spawn_system_task(self._snapshot_or_log_failure, with_snapshot)
 
-    async def _snapshot_or_log_failure(self) -> None:
-        """Write a snapshot and compact the storage.  Only log a storage failure, because the events are still intact."""
+    def _is_compaction_behind(self) -> bool:
+        """Return whether commits must wait for the snapshot task.  A large state takes longer to write, so it allows more commits."""
+        if self._keeping is None or self._snapshots is None:
+            return False
+        return self._bytes_since_compaction >= max(self.compaction_bytes, self._snapshots.size)
+
+    async def _snapshot_or_log_failure(self, with_snapshot: bool) -> None:
+        """Compact the storage, with or without a snapshot.  Only log a storage failure, because the events are still intact."""
         assert self._keeping is not None
         try:
-            await self.snapshot()
+            if with_snapshot:
+                await self.snapshot()
+            else:
+                commit_ts = self.commit_ts
+                await self.run_blocking(self._storage.archive, commit_ts)
+                await self._run_between_commits(self._storage.compact, commit_ts)
         except (OSError, StorageError, DamageError) as error:
-            self._log(f"no snapshot at commit_ts {self.commit_ts}: {error}")
+            self._log(f"no {'snapshot' if with_snapshot else 'compaction'} at commit_ts {self.commit_ts}: {error}")
             self._snapshot_ts = self.commit_ts  # retry when the next snapshot is due
         except Exception as error:  # noqa: BLE001  # logged here, and raised by the engine's owner
             self._stop_after_defect(error)
         finally:
             keeping, self._keeping = self._keeping, None
             keeping.set()
+            if not self._flushing:
+                self._release_storage_access()
 
     async def snapshot(self) -> int:
         """Write a snapshot of the current state, compact the storage, and return the snapshot's `commit_ts`.
@@ -578,24 +612,32 @@ class Engine:
         records = self._records.copy()
         created_at = int(time.time())
         commit_ts = self.snapshot_label(records)
+        # Without fsync, SQLite archives through the connection that commits use.
+        exclusive = self.settings.storage == "sqlite" and not self.settings.fsync_on_commit
+        if exclusive:
+            await self._run_between_commits(self._storage.archive, commit_ts)
 
         def write() -> None:
             assert self._snapshots is not None
-            self._storage.archive(commit_ts)  # a snapshot must not be ahead of the events
-            self._snapshots.write(commit_ts, encode_snapshot(records, created_at, commit_ts))
+            if not exclusive:
+                self._storage.archive(commit_ts)  # a snapshot must not be ahead of the events
+            self._snapshots.write(commit_ts, encode_snapshot_parts(records, created_at, commit_ts))
             self._snapshots.remove_old()
 
         await self.run_blocking(write)
         self._snapshot_ts = commit_ts
+        await self._run_between_commits(self._storage.compact, commit_ts)
+        self._log(f"snapshot written, commit_ts {commit_ts}, {len(records)} records")
+        return commit_ts
+
+    async def _run_between_commits(self, step: Callable[[int], None], commit_ts: int) -> None:
         await self._take_turn()
         try:
             if self._refusal:
                 raise StorageError(self._refusal)
-            await self.run_blocking(self._storage.compact, commit_ts)
+            await self.run_blocking(step, commit_ts)
         finally:
             self._release_storage_access()
-        self._log(f"snapshot written, commit_ts {commit_ts}, {len(records)} records")
-        return commit_ts
 
     def snapshot_label(self, records: Records) -> int:
         """Return the `commit_ts` for a snapshot of `records`, which is the number of their last transaction."""

@@ -6,17 +6,22 @@ the transactions.  All are MessagePack, and the last two are compressed.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from io import BytesIO
+from pathlib import Path
+from typing import BinaryIO
 
 import msgspec
 import zstandard
 
-from ..wal.framing import Ending, encode, scan
+from ..wal.framing import Ending, check_frame, encode, scan
 from .records import Agent, Operation, Transaction
+from .storage import BATCH_BYTES
 
 __all__ = [
     "Archive",
     "ArchiveHead",
+    "LargeArchive",
     "check_format",
     "decode_operations",
     "decode_transactions",
@@ -26,6 +31,7 @@ __all__ = [
 
 VERSION = 1
 ARCHIVE = "statehouse history"
+_ZSTANDARD_HEADER = 18
 
 
 class ArchiveHead(msgspec.Struct, frozen=True, array_like=True):
@@ -87,6 +93,9 @@ class Archive:
         if found.ending is not Ending.CLEAN or len(found.records) != 3:
             raise ValueError(found.reason or "it is incomplete")
         head, self._ids, self._transactions = found.records
+        self._read_head(head, first, last)
+
+    def _read_head(self, head: bytes, first: int, last: int) -> None:
         self.head = _decode_archive_head(head)
         check_format(self.head.format, self.head.version, ARCHIVE)
         if (self.head.first, self.head.last) != (first, last):
@@ -98,7 +107,90 @@ class Archive:
 
     def transactions(self) -> list[Transaction]:
         """Return the transactions in order."""
-        return _decode_transactions(_decompress(self._transactions))
+        return [transaction for batch in self.read_batches() for transaction in batch]
+
+    def read_size(self) -> int:
+        """Return the size in bytes of the decompressed transactions."""
+        with self._open_transactions() as file:
+            try:
+                return zstandard.frame_content_size(file.read(_ZSTANDARD_HEADER))
+            except zstandard.ZstdError as error:
+                raise ValueError(f"it cannot be decompressed: {error}") from error
+
+    def read_batches(self) -> Iterator[list[Transaction]]:
+        """Yield the transactions in order, without decompressing much more than `BATCH_BYTES` at once."""
+        with self._open_transactions() as file:
+            if self.read_size() <= BATCH_BYTES:
+                yield _decode_transactions(_decompress(file.read()))
+                return
+            try:
+                yield from self._split_array(zstandard.ZstdDecompressor().read_to_iter(file, write_size=2**20))
+            except zstandard.ZstdError as error:
+                raise ValueError(f"it cannot be decompressed: {error}") from error
+
+    def _open_transactions(self) -> BinaryIO:
+        return BytesIO(self._transactions)
+
+    def _split_array(self, parts: Iterator[bytes]) -> Iterator[list[Transaction]]:
+        """Decode the array of transactions from its consecutive parts.
+
+        msgspec has no incremental decoder.  So search for the number and the id with which the next transaction starts.  A match inside a
+        transaction does no harm, because a truncated MessagePack value never decodes.
+        """
+        ids = self.ids()
+        header_size = len(pack([None] * len(ids))) - len(ids)
+        buffer = bytearray(next(parts, b"")[header_size:])
+        batch: list[Transaction] = []
+        for commit_ts, txn_id in enumerate(ids[1:], self.head.first + 1):
+            opening = pack(Transaction(commit_ts, txn_id, ()))[:-1]
+            searched = 0
+            while (transaction := _pop_transaction(buffer, opening, searched)) is None:
+                if batch:
+                    yield batch
+                    batch = []
+                searched = max(len(buffer) - len(opening), 0)
+                part = next(parts, None)
+                if part is None:
+                    raise ValueError(f"it lacks event {commit_ts}")
+                buffer += part
+            batch.append(transaction)
+        yield [*batch, _decode_transaction(b"".join((buffer, *parts)))]
+
+
+class LargeArchive(Archive):
+    """An archive whose compressed transactions stay in its file."""
+
+    def __init__(self, path: Path, first: int, last: int) -> None:
+        self._path = path
+        with path.open("rb") as file:
+            places = [check_frame(file, sequence) for sequence in range(3)]
+            if file.read(1):
+                raise ValueError("it has bytes after its last record")
+            records = []
+            for offset, length in places[:2]:
+                file.seek(offset)
+                records.append(file.read(length))
+        head, self._ids = records
+        self._offset = places[2][0]
+        self._read_head(head, first, last)
+
+    def _open_transactions(self) -> BinaryIO:
+        file = self._path.open("rb")
+        file.seek(self._offset)
+        return file
+
+
+def _pop_transaction(buffer: bytearray, following: bytes, start: int) -> Transaction | None:
+    """Remove and return the first transaction of `buffer`, if the bytes `following` come right after it and not before offset `start`."""
+    while (end := buffer.find(following, start)) >= 0:
+        try:
+            transaction = _decode_transaction(buffer[:end])
+        except msgspec.DecodeError:
+            start = end + 1
+        else:
+            del buffer[:end]
+            return transaction
+    return None
 
 
 def _decompress(data: bytes) -> bytes:

@@ -196,6 +196,10 @@ class Records:
             for key, cell in cells.items():
                 yield agent, key, cell
 
+    def cells_by_agent(self) -> Iterable[tuple[Agent, dict[str, Cell]]]:
+        """Return each agent with its cells by key, in the order of `cells`.  The caller must not change them."""
+        return self._agents.items()
+
     def put(self, record: RecordKey, cell: Cell) -> None:
         """Set a record's cell without checks, as when loading a snapshot."""
         self._agents.setdefault((record.namespace, record.agent_id), {})[record.key] = cell

@@ -19,6 +19,7 @@ from pathlib import Path
 from zlib import crc32
 
 from ..wal.ordinary import make_directory, read_file, try_lock
+from ..wal.reading import find_segments
 from .records import Records
 from .snapshots import Snapshots
 from .storage import END_MARK, MARK, DamageError, DirectoryError, ForeignDirectoryError, Storage
@@ -96,6 +97,9 @@ class DirectoryLock:
     def _check_directory_kind(self) -> None:
         """Refuse a directory of another program, or of another kind of storage."""
         names = sorted(path.name for path in self._directory.iterdir())
+        if "lock" not in names and not self._has_events(names):
+            # No daemon has run here, so content under one of its names belongs to another program too.
+            self._refuse_foreign([name for name in names if name not in FILES or _has_content(self._directory / name)])
         if any(name in names for name in STORES[self._kind]):
             return
         for kind, known in STORES.items():
@@ -103,11 +107,24 @@ class DirectoryLock:
                 raise DirectoryError(
                     f"{self._directory} holds a storage of the kind {kind!r}, not {self._kind!r}: set STATEHOUSE_STORAGE={kind}"
                 )
-        foreign = [name for name in names if name not in FILES and name != "lost+found"]
+        self._refuse_foreign([name for name in names if name not in FILES])
+
+    def _has_events(self, names: list[str]) -> bool:
+        """Return whether the directory has a file of a storage, whose content the storage checks."""
+        if any(name.startswith(("events.wal", "statehouse.db")) for name in names if name in FILES):
+            return True
+        return bool(find_segments(self._directory / "events"))
+
+    def _refuse_foreign(self, names: list[str]) -> None:
+        foreign = [name for name in names if name != "lost+found"]
         if foreign:
             raise ForeignDirectoryError(
                 f"{self._directory} holds files of another program, such as {foreign[0]!r}: set STATEHOUSE_DATA_DIR to an empty directory"
             )
+
+
+def _has_content(path: Path) -> bool:
+    return any(path.iterdir()) if path.is_dir() else path.stat().st_size > 0
 
 
 class CommitMark:

@@ -24,7 +24,7 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
         data_dir: The data directory.
         use_memory: Keep nothing on disk.
         fsync_on_commit: Sync each commit.  If False, a power loss may lose the last commits.
-        snapshot_interval: Commits between snapshots, or 0 for no snapshots.
+        snapshot_interval: The most commits between snapshots, or 0 for no snapshots.
         tx_timeout_ms: The default transaction timeout in milliseconds.
         storage: `log` or `sqlite`.  This setting is specific to Killpoint's daemon.
     """

@@ -15,8 +15,10 @@ The latest two snapshots are kept.  An unreadable snapshot costs only time: reco
 
 from __future__ import annotations
 
+import errno
+import os
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from zlib import crc32
 
@@ -25,18 +27,19 @@ import msgspec
 from ..wal.ordinary import make_directory, read_file, replace_file_atomically
 from .records import Cell, RecordKey, Records
 
-__all__ = ["Snapshots", "decode_snapshot", "encode_snapshot"]
+__all__ = ["Snapshots", "decode_snapshot", "encode_snapshot", "encode_snapshot_parts"]
 
 KEPT = 2
 PORTION = 5000
 """Records to encode in one call.  No other thread runs during the call."""
 
-_NAME = re.compile(r"snapshot-(\d{1,19})\.json")
+_NAME = re.compile(r"snapshot-(0|[1-9][0-9]{0,18})\.json")
+_START = b'{"version":1,"created_at":'
+_PART_BYTES = 2**20
 _END = re.compile(rb',"checksum":"crc32:([0-9a-f]{8})"}\s*\Z')
 _END_SIZE = 40
 
 _text = msgspec.json.Encoder().encode
-_DELETED = msgspec.Raw(b"null")
 
 
 class _Entry(msgspec.Struct, frozen=True, gc=False):
@@ -56,20 +59,27 @@ _decode = msgspec.json.Decoder(_Snapshot).decode
 
 def encode_snapshot(records: Records, created_at: int, commit_ts: int) -> bytes:
     """Return the content of a snapshot file for `records`."""
-    parts: list[bytes] = []
+    return b"".join(encode_snapshot_parts(records, created_at, commit_ts))
+
+
+def encode_snapshot_parts(records: Records, created_at: int, commit_ts: int) -> Iterator[bytes]:
+    """Yield the content of a snapshot file in parts, so that the state is never in memory twice."""
+    prefix = _START + b'%d,"commit_ts":%d,"state":{' % (created_at, commit_ts)
     entries: dict[str, _Entry] = {}
-    agent, name = None, ""
-    for owner, key, cell in records.cells():
-        if len(entries) == PORTION:
-            parts.append(_text(entries)[1:-1])
-            entries = {}
-        if owner != agent:
-            agent, name = owner, ":".join(map(_escape_name, owner))
-        entries[f"{name}:{key}"] = _Entry(_DELETED if cell.value is None else msgspec.Raw(cell.value), cell.version, cell.commit_ts)
-    if entries:
-        parts.append(_text(entries)[1:-1])
-    data = b'{"version":1,"created_at":%d,"commit_ts":%d,"state":{%b}' % (created_at, commit_ts, b",".join(parts))
-    return data + b',"checksum":"crc32:%08x"}' % crc32(data)
+    checksum = size = 0
+    for agent, cells in records.cells_by_agent():
+        name = ":".join(map(_escape_name, agent)) + ":"
+        for key, cell in cells.items():
+            if size >= _PART_BYTES or len(entries) == PORTION:
+                part = prefix + memoryview(_text(entries))[1:-1]
+                checksum = crc32(part, checksum)
+                yield part
+                prefix, entries, size = b",", {}, 0
+            value = cell.value or b"null"
+            size += len(value)
+            entries[name + key] = _Entry(msgspec.Raw(value), cell.version, cell.commit_ts)
+    part = prefix + memoryview(_text(entries))[1:]
+    yield part + b',"checksum":"crc32:%08x"}' % crc32(part, checksum)
 
 
 def decode_snapshot(data: bytes, commit_ts: int) -> Records:
@@ -111,6 +121,8 @@ class Snapshots:
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory / "snapshots"
+        self.size = 0
+        """The size in bytes of the snapshot that was last loaded or written."""
 
     def open(self) -> None:
         """Create the snapshot directory if necessary."""
@@ -133,17 +145,34 @@ class Snapshots:
             except (OSError, ValueError) as error:
                 problems.append(f"{path} is not used: {error}")
             else:
+                self.size = path.stat().st_size
                 yield path, records
 
-    def write(self, commit_ts: int, data: bytes) -> None:
+    def write(self, commit_ts: int, data: bytes | Iterable[bytes]) -> None:
         """Write a snapshot atomically and durably.
 
         Raises:
             OSError: The file cannot be written.
         """
-        replace_file_atomically(self.path(commit_ts), data)
+        path = self.path(commit_ts)
+        if path.exists() and not _is_snapshot(path):
+            raise FileExistsError(errno.EEXIST, "another program's file has the snapshot's name", str(path))
+        replace_file_atomically(path, data)
+        self.size = path.stat().st_size
 
     def remove_old(self) -> None:
-        """Remove all but the latest two snapshots."""
-        for commit_ts in self.list_newest_first()[KEPT:]:
-            self.path(commit_ts).unlink()
+        """Remove all but the latest two snapshots.  Leave files that only have the name of a snapshot."""
+        paths = [path for path in map(self.path, self.list_newest_first()) if _is_snapshot(path)]
+        for path in paths[KEPT:]:
+            path.unlink()
+
+
+def _is_snapshot(path: Path) -> bool:
+    """Return whether a file starts or ends like a snapshot.  One end suffices, so that a damaged snapshot counts too."""
+    if not path.is_file():
+        return False
+    with path.open("rb") as file:
+        if file.read(len(_START)) == _START:
+            return True
+        file.seek(max(file.seek(0, os.SEEK_END) - _END_SIZE, 0))
+        return _END.search(file.read()) is not None

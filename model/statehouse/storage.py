@@ -20,7 +20,11 @@ MARK = "committed"
 END_MARK = "events.end"
 """The file that names the newest segment of the event log."""
 
+BATCH_BYTES = 4 * 2**20
+"""The approximate number of bytes of history to hold in memory at once."""
+
 __all__ = [
+    "BATCH_BYTES",
     "END_MARK",
     "MARK",
     "DamageError",
@@ -136,7 +140,9 @@ class Storage(Protocol):
         ...
 
     def archive(self, commit_ts: int) -> None:
-        """Make the transactions up to `commit_ts` durable before a snapshot, and prepare for `compact`.  Commits may continue meanwhile.
+        """Make the transactions up to `commit_ts` durable before a snapshot, and prepare for `compact`.
+
+        Commits may continue meanwhile, except in SQLite without fsync.
 
         Raises:
             OSError: A write failed.  No transaction is lost.
@@ -144,7 +150,7 @@ class Storage(Protocol):
         ...
 
     def compact(self, commit_ts: int) -> None:
-        """Remove the transactions up to `commit_ts` from the data that the next start reads.  Their snapshot must be durable.
+        """Remove the transactions up to `commit_ts` from the log and from memory.  `archive` must come first.
 
         Raises:
             OSError: A write failed.  No transaction is lost.

@@ -4,7 +4,7 @@
 - `events.end` names the newest segment of the log (see `wal.end_mark`).
 - `history/FIRST-LAST.events` are immutable archives, named after the transactions that they hold.
 
-**Compaction** moves the transactions that a snapshot covers from the log to an archive.  First the archive becomes durable, then the log
+**Compaction** moves transactions from the log, and so out of memory, to an archive.  First the archive becomes durable, then the log
 drops the segments that hold only archived transactions.  An event can therefore be in both places, and recovery uses the archived copy.
 Ten small archives are merged into one.  Each compaction removes the archives that are no longer in use.
 
@@ -16,22 +16,24 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from itertools import islice
 from pathlib import Path
 
 from ..wal import EndMark, SegmentedLog, WalCorruptionError
 from ..wal.ordinary import make_directory, read_file, replace_file_atomically, sync_directory
-from .events import Archive, decode_transactions, encode_archive, pack
+from ..wal.reading import find_segments
+from .events import Archive, LargeArchive, decode_transactions, encode_archive, pack
 from .old_log import ADVICE, OldLog
 from .records import Agent, Operation, RecordKey, Transaction
-from .storage import END_MARK, DamageError, Tail, UnknownOutcomeError, check_committed, check_order, find_write
+from .storage import BATCH_BYTES, END_MARK, DamageError, Tail, UnknownOutcomeError, check_committed, check_order, find_write
 
 __all__ = ["EventLog"]
 
 LARGE = 4 * 2**20
-"""Archives with this many bytes, or more than 5000 transactions, are not merged.  Reading one event decompresses its whole archive."""
+"""Archives with this many bytes, or more than 5000 transactions, are not merged.  Such a file is read in parts."""
 
 PORTION = 10_000
-"""Transactions to append at once when an old log is converted."""
+"""The most transactions to decode or convert at once during a start."""
 
 _NAME = re.compile(r"(\d{16,19})-(\d{16,19})\.events")
 
@@ -56,6 +58,8 @@ class EventLog:
         self._end = directory / END_MARK
         self._log: SegmentedLog | None = None
         self._archived = 0
+        self._unmergeable = 0
+        """The last event of the newest archive that was too large for a merge once decompressed."""
         self._history = directory / "history"
         self._view: tuple[tuple[Span, ...], Tail] = ((), Tail())
         """The archives in order, and the unarchived transactions.  They share one attribute so that replay threads see a consistent pair.
@@ -85,13 +89,16 @@ class EventLog:
         self._view = (archives, self._view[1])
         if archives:
             sync_directory(self._history)  # after a process kill, the newest archive's name may be only in the page cache
+        if self._view[1].base + len(self._view[1].transactions) < self.last:
+            self._archive_long_log()
+        if archives:
             self.append_missing_transactions()
 
     def _list_archive_spans(self) -> list[Span]:
         return sorted((int(match[1]), int(match[2])) for path in self._history.iterdir() if (match := _NAME.fullmatch(path.name)))
 
     def _load_log(self, log: SegmentedLog, archived: int) -> None:
-        """Load the log's transactions after number `archived`.
+        """Check the whole log, and load its first batch of transactions after number `archived`.
 
         Raises:
             DamageError: Transactions are missing or cannot be decoded.
@@ -104,17 +111,51 @@ class EventLog:
             self.repairs.append(f"{self._end} is missing or damaged, so the log was not checked against it; it is written anew")
         if log.report.torn is not None:
             self.repairs.append(f"{log.report.torn.file}: dropped a write that never ended, at offset {log.report.torn.offset}")
-        try:
-            transactions = self.join(decode_transactions([record for _, record in log.records()]))
-            check_order(transactions)
-        except ValueError as error:
-            raise DamageError(f"{self._directory} has valid checksums but invalid content: {error}; {ADVICE}") from error
-        first = transactions[0].commit_ts if transactions else log.next_sequence
+        tail = Tail(archived)
+        self._view = ((), tail)
+        self.last = archived
+        first = log.next_sequence
+        for transactions in self._read_log(log):
+            first = min(first, transactions[0].commit_ts)
+            if tail.transactions:
+                self.last += len(transactions)
+            else:
+                self.add_to_tail(self.unarchived(transactions, archived))
         if first > archived + 1:
             raise DamageError(f"{self._directory} begins with event {first}, but {self._history} lacks event {archived + 1}: {ADVICE}")
-        self._view = ((), Tail(archived))
-        self.last = archived
-        self.add_to_tail(self.unarchived(transactions, archived))
+
+    def _read_log(self, log: SegmentedLog, first: int | None = None) -> Iterator[Sequence[Transaction]]:
+        """Yield the log's transactions in batches, from number `first` on."""
+        records = log.records(first)
+        while batch := _take_batch(records):
+            try:
+                transactions = self.join(decode_transactions(batch))
+                check_order(transactions, first)
+            except ValueError as error:
+                raise DamageError(f"{self._directory} has valid checksums but invalid content: {error}; {ADVICE}") from error
+            first = transactions[-1].commit_ts + 1
+            yield transactions
+
+    def _archive_long_log(self) -> None:
+        """Load the log's other batches, and archive each one before the next.  Keep them in memory if no archive can be written."""
+        loaded = self._view[1].transactions[-1].commit_ts
+        writable = True
+        try:
+            for transactions in self._read_log(self._open_log, loaded + 1):
+                if writable:
+                    writable = self._try_compaction(transactions[0].commit_ts - 1)
+                self._view[1].add(transactions)
+        except WalCorruptionError as error:
+            raise DamageError(f"{error}; {ADVICE}") from error
+
+    def _try_compaction(self, commit_ts: int) -> bool:
+        try:
+            self.archive(commit_ts)
+        except OSError as error:  # a full disk must not prevent reads
+            self.repairs.append(f"{self._directory} is held in memory, because it cannot be archived: {error}")
+            return False
+        self.compact(commit_ts)
+        return True
 
     def join(self, records: Sequence[Transaction]) -> Sequence[Transaction]:
         """Convert decoded records to transactions.  Each record is already a whole transaction."""
@@ -135,8 +176,8 @@ class EventLog:
         check_committed(path, old.base + len(old.transactions), committed)
         if old.base > archived:
             raise DamageError(f"{path} starts after event {old.base}, but {self._history} lacks event {archived + 1}: {ADVICE}")
-        for left in self._directory.iterdir() if self._directory.exists() else ():
-            left.unlink()
+        for segment in find_segments(self._directory):  # left by an interrupted conversion
+            segment.path.unlink()
         with SegmentedLog.open(self._directory, segment_size=self.segment_size) as log:
             log.truncate_before(old.base + 1)
             for start in range(0, len(old.transactions), PORTION):
@@ -223,7 +264,7 @@ class EventLog:
             yield from transactions
 
     def agent_transactions(self, agent: Agent, start: int, end: int) -> Iterator[Sequence[Transaction]]:
-        """Iterate over an agent's transactions, with one batch for each relevant archive and one for the log."""
+        """Iterate over an agent's transactions, in batches."""
         return self._read_batches(max(start, 1), end, agent)
 
     def _read_batches(self, start: int, end: int, agent: Agent | None) -> Iterator[Sequence[Transaction]]:
@@ -238,8 +279,9 @@ class EventLog:
             if archive is None:
                 continue
             if agent is None or agent in archive.head.agents:
-                inside = (item for item in archive.transactions() if start <= item.commit_ts <= end)
-                yield [item for item in inside if agent is None or _changes_agent(item, agent)]
+                for batch in self._decode_archive(archive):
+                    inside = (item for item in batch if start <= item.commit_ts <= end)
+                    yield [item for item in inside if agent is None or _changes_agent(item, agent)]
             start = span[1] + 1
 
     def find_write(self, record: RecordKey, version: int) -> tuple[Operation, int] | None:
@@ -253,7 +295,8 @@ class EventLog:
             if archive is None:
                 return self.find_write(record, version)
             if (record.namespace, record.agent_id) in archive.head.agents:
-                found = find_write(archive.transactions(), record, version)
+                matches = (find_write(batch, record, version) for batch in self._decode_archive(archive))
+                found = next(filter(None, matches), None)
         return found
 
     def recent(self, number: int) -> Iterator[tuple[str, int]]:
@@ -272,10 +315,19 @@ class EventLog:
         """Read an archive.  Return None if a merge has replaced it meanwhile."""
         path = self._archive_path(span)
         try:
+            if path.stat().st_size >= LARGE:
+                return LargeArchive(path, *span)
             return Archive(read_file(path), *span)
         except (OSError, ValueError) as error:
             if span not in self._view[0]:
                 return None
+            raise DamageError(f"{path} cannot be read: {error}; restore it from a copy") from error
+
+    def _decode_archive(self, archive: Archive) -> Iterator[list[Transaction]]:
+        try:
+            yield from archive.read_batches()
+        except ValueError as error:
+            path = self._archive_path((archive.head.first, archive.head.last))
             raise DamageError(f"{path} cannot be read: {error}; restore it from a copy") from error
 
     def _archive_path(self, span: Span) -> Path:
@@ -310,35 +362,59 @@ class EventLog:
 
     def merge_small_archives(self) -> None:
         """Merge the newest small archives if there are at least `merge_at`, and remove unused archive files."""
-        archives, tail = self._view
+        archives = self._view[0]
         place = len(archives)
         while place and self._is_small(archives[place - 1]):
             place -= 1
         small = archives[place:]
         if len(small) >= self.merge_at:
-            with suppress(DamageError):  # leave a damaged archive alone, because reading it reports the damage
-                transactions = list(self._read_archives(small))
-                merged = (small[0][0], small[-1][1])
-                replace_file_atomically(self._archive_path(merged), encode_archive(transactions))
-                self._view = ((*archives[:place], merged), tail)
+            with suppress(DamageError, ValueError):  # leave a damaged archive alone, because reading it reports the damage
+                self._merge_newest(small)
         for span in self._list_archive_spans():
             if span not in self._view[0]:
                 self._archive_path(span).unlink()
 
     def _is_small(self, span: Span) -> bool:
+        if span[1] <= self._unmergeable:
+            return False
         return span[1] - span[0] < 5000 and self._archive_path(span).stat().st_size < LARGE
 
-    def _read_archives(self, archives: Sequence[Span]) -> Iterator[Transaction]:
-        for span in archives:
+    def _merge_newest(self, spans: Sequence[Span]) -> None:
+        """Merge as many of the newest archives as fit into one batch.  The size of a compressed file does not show that."""
+        chosen: list[Archive] = []
+        size = 0
+        for span in reversed(spans):
             archive = self._read_archive(span)
             assert archive is not None, "only merging replaces archives"
-            yield from archive.transactions()
+            size += archive.read_size()
+            if size > BATCH_BYTES:
+                self._unmergeable = span[1]
+                break
+            chosen.insert(0, archive)
+        if len(chosen) > 1:
+            merged = (chosen[0].head.first, chosen[-1].head.last)
+            transactions = [transaction for archive in chosen for transaction in archive.transactions()]
+            replace_file_atomically(self._archive_path(merged), encode_archive(transactions))
+            archives, tail = self._view
+            self._view = ((*archives[: -len(chosen)], merged), tail)
 
     def close(self) -> None:
         """Close the log.  A disk error is ignored, and leaves the log as a crash would."""
         if self._log is not None:
             with suppress(OSError):
                 self._log.close()
+
+
+def _take_batch(records: Iterator[tuple[int, bytes]]) -> list[bytes]:
+    """Return the next log records, until there are `PORTION` of them or they have `BATCH_BYTES`."""
+    batch = []
+    size = 0
+    for _, record in islice(records, PORTION):
+        batch.append(record)
+        size += len(record)
+        if size >= BATCH_BYTES:
+            break
+    return batch
 
 
 def _select_archives(archives: Sequence[Span]) -> tuple[Span, ...]:

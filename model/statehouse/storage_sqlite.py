@@ -13,9 +13,11 @@ from __future__ import annotations
 
 import errno
 import os
+from array import array
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
-from itertools import zip_longest
+from contextlib import closing, contextmanager, suppress
+from heapq import merge
+from itertools import groupby, islice
 from pathlib import Path
 from typing import Any
 from zlib import crc32
@@ -26,7 +28,7 @@ from ...sqlite import connect
 from ..wal.ordinary import sync_directory
 from .events import decode_operations, pack
 from .records import Agent, Operation, RecordKey, Transaction
-from .storage import DamageError, UnknownOutcomeError, check_committed, find_write
+from .storage import BATCH_BYTES, DamageError, UnknownOutcomeError, check_committed, find_write
 
 __all__ = ["SqliteStorage"]
 
@@ -189,32 +191,34 @@ class SqliteStorage:
             commit_ts = portion[-1].commit_ts
 
     def agent_transactions(self, agent: Agent, start: int, end: int) -> Iterator[Sequence[Transaction]]:
-        """Yield an agent's transactions from `start` to `end`, in batches of 500."""
-        writes = self._count_writes_by_commit(agent)
-        numbers = sorted(commit_ts for commit_ts in writes if start <= commit_ts <= end)
-        for place in range(0, len(numbers), PORTION):
-            wanted = numbers[place : place + PORTION]
-            query = "select events.* from json_each(?) as wanted join events on commit_ts = wanted.value order by commit_ts"
-            portion = self._query_transactions(query, f"[{','.join(map(str, wanted))}]")
-            for commit_ts, item in zip_longest(wanted, portion):
-                if item is None or sum((write.namespace, write.agent_id) == agent for write in item.operations) != writes[commit_ts]:
+        """Yield an agent's transactions from `start` to `end`, in batches of at most 500."""
+        counts = self._count_writes_by_commit(agent, start, end)
+        query = "select * from events where commit_ts in (select value from json_each(?)) order by commit_ts"
+        wanted: dict[int, int] = {}
+        while wanted := wanted or dict(islice(counts, PORTION)):
+            portion = self._query_transactions(query, str(list(wanted)))
+            if not portion:
+                raise self._build_missing_error(f"transaction {min(wanted)}")
+            for commit_ts, item in zip(list(wanted), portion, strict=False):
+                writes = sum((write.namespace, write.agent_id) == agent for write in item.operations)
+                if (item.commit_ts, writes) != (commit_ts, wanted.pop(commit_ts)):
                     raise self._build_missing_error(f"transaction {commit_ts}")
             yield portion
 
-    def _count_writes_by_commit(self, agent: Agent) -> dict[int, int]:
-        """Return, by `commit_ts`, how many of `agent`'s records each transaction wrote."""
+    def _count_writes_by_commit(self, agent: Agent, start: int, end: int) -> Iterator[tuple[int, int]]:
+        """Yield each `commit_ts` from `start` to `end` with its number of writes to `agent`'s records.  Cost: 8 bytes for each write."""
         query = "select key, version, commit_ts from writes where namespace = ? and agent_id = ? order by key, version"
-        with self._borrow_reader() as database:
-            rows: list[Any] = database.execute(query, agent).fetchall()
-        found: dict[int, int] = {}
-        last, versions = None, 0
-        for key, version, commit_ts in rows:
-            versions = versions + 1 if key == last else 1
-            last = key
-            if version != versions:
-                raise self._build_missing_error(f"version {versions} of {key!r}")
-            found[commit_ts] = found.get(commit_ts, 0) + 1
-        return found
+        commits_by_key: dict[str, array[int]] = {}
+        rows: Any
+        with self._borrow_reader() as database, closing(database.execute(query, agent)) as rows:
+            for key, version, commit_ts in rows:
+                commits = commits_by_key.setdefault(key, array("q"))
+                if version != len(commits) + 1 or not isinstance(commit_ts, int):
+                    raise self._build_missing_error(f"version {len(commits) + 1} of {key!r}")
+                commits.append(commit_ts)
+        for commit_ts, writes in groupby(merge(*commits_by_key.values())):
+            if start <= commit_ts <= end:
+                yield commit_ts, len(list(writes))
 
     def _build_missing_error(self, what: str) -> DamageError:
         return DamageError(f"{self._path} is damaged: it lacks {what[:200]}; restore the directory from a copy")
@@ -255,9 +259,17 @@ class SqliteStorage:
             self._writer = None
 
     def _query_transactions(self, query: str, *arguments: object) -> list[Transaction]:
-        with self._borrow_reader() as database:
-            rows: list[Any] = database.execute(query, arguments).fetchall()
-        return [self._decode_transaction(*row) for row in rows]
+        """Return the first transactions of a query's result, until they have `BATCH_BYTES`."""
+        batch = []
+        size = 0
+        rows: Any
+        with self._borrow_reader() as database, closing(database.execute(query, arguments)) as rows:
+            for row in rows:
+                batch.append(row)
+                size += len(row[2])
+                if size >= BATCH_BYTES:
+                    break
+        return [self._decode_transaction(*row) for row in batch]
 
     def _decode_transaction(self, commit_ts: int, txn_id: str, operations: bytes, checksum: int) -> Transaction:
         if checksum != _compute_checksum(commit_ts, txn_id, operations):

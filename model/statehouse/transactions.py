@@ -132,6 +132,8 @@ class Transactions:
         self._reserve_bytes(staged, OVERHEAD)
         self._staged[txn_id] = staged
         heappush(self._deadlines, (now + timeout, txn_id))
+        if len(self._deadlines) > 2 * len(self._staged) + 1000:  # a finished transaction would otherwise stay until its deadline
+            self._deadlines = sorted(entry for entry in self._deadlines if entry[1] in self._staged)
 
     def get_open(self, txn_id: str, now: float) -> Staged:
         """Return the open transaction with this id.
@@ -230,7 +232,7 @@ class Transactions:
         self._forget_old_commits()
 
     def _forget_old_commits(self) -> None:
-        if len(self._committed) > 2 * REMEMBERED:
+        if len(self._committed) > REMEMBERED + REMEMBERED // 10:
             for txn_id in tuple(islice(self._committed, len(self._committed) - REMEMBERED)):
                 del self._committed[txn_id]
 

@@ -30,11 +30,12 @@ from __future__ import annotations
 
 import struct
 from enum import StrEnum
+from typing import BinaryIO
 from zlib import crc32
 
 import msgspec
 
-__all__ = ["HEADER_SIZE", "Ending", "Scan", "WalCorruptionError", "encode", "scan"]
+__all__ = ["HEADER_SIZE", "Ending", "Scan", "WalCorruptionError", "check_frame", "encode", "scan"]
 
 VERSION = 1
 MARK = b"KWL"
@@ -110,6 +111,25 @@ def scan(data: bytes) -> Scan:
         records.append(record)
         offset = end
     return Scan(tuple(records), Ending.CLEAN, offset) if offset == size else _classify_bad_frame(data, offset, records)
+
+
+def check_frame(file: BinaryIO, sequence: int) -> tuple[int, int]:
+    """Check the next frame of a file without holding it in memory.  Return the offset and the length of its record.
+
+    Raises:
+        ValueError: The frame is damaged or incomplete.
+    """
+    offset = file.tell()
+    header = file.read(HEADER_SIZE).ljust(HEADER_SIZE, b"\0")
+    magic, length, number, expected = _HEADER.unpack(header)
+    checksum = _compute_checksum(header[: _HEAD.size], b"", offset)
+    left = length
+    while part := file.read(min(left, 2**20)):
+        checksum = crc32(part, checksum)
+        left -= len(part)
+    if (magic, number, checksum, left) != (MAGIC, sequence, expected, 0):
+        raise ValueError(f"record {sequence} at offset {offset} is damaged")
+    return offset + HEADER_SIZE, length
 
 
 def _compute_checksum(head: bytes, record: bytes | memoryview, offset: int) -> int:

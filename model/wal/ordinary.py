@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import errno
 import os
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -98,8 +98,8 @@ def read_file(path: Path) -> bytes:
     return b"".join(parts)
 
 
-def replace_file_atomically(path: Path, data: bytes) -> None:
-    """Replace the content of a file atomically and durably.
+def replace_file_atomically(path: Path, data: bytes | Iterable[bytes]) -> None:
+    """Replace the content of a file atomically and durably.  `data` is the content, or its consecutive parts.
 
     Cost: a write, two fsyncs and a rename.  A crash may leave `path` + ".partial" behind, which the next call overwrites.
 
@@ -109,7 +109,11 @@ def replace_file_atomically(path: Path, data: bytes) -> None:
     partial = path.with_name(f"{path.name}.partial")
     descriptor = os.open(partial, os.O_RDWR | os.O_CREAT | os.O_TRUNC, 0o600)
     try:
-        write_at(descriptor, data, 0)
+        parts = [bytes(data)] if isinstance(data, bytes | bytearray | memoryview) else data
+        offset = 0
+        for part in parts:
+            write_at(descriptor, part, offset)
+            offset += len(part)
         os.fsync(descriptor)
         partial.replace(path)
     except OSError:

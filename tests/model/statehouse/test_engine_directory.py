@@ -95,6 +95,33 @@ def test_files_of_other_programs_are_left_alone(tmp_path):
     assert [path.name for path in tmp_path.iterdir()] == ["CURRENT"]
 
 
+@pytest.mark.parametrize("name", ["committed", "events.end", "events/new.partial", "snapshots/snapshot-1.json", "history/notes"])
+def test_another_programs_directory_with_a_familiar_name_is_left_alone(tmp_path, name):
+    (tmp_path / name).parent.mkdir(exist_ok=True)
+    (tmp_path / name).write_text("mine")
+    assert "another program" in refused(tmp_path)
+    assert [path.read_text() for path in tmp_path.rglob("*") if path.is_file()] == ["mine"]
+
+
+def test_files_that_were_put_into_the_directory_are_kept(tmp_path):
+    async def write(engine):
+        for number in range(1, 7):
+            await commit(engine, number)
+            if number == 2:
+                with pytest.raises(FileExistsError):
+                    await engine.snapshot()
+            else:
+                await engine.snapshot()
+
+    opened(nothing, tmp_path)
+    added = [tmp_path / "snapshots" / f"snapshot-{number}.json" for number in (2, 98, 99)]
+    for path in added:
+        path.write_text("mine")
+    opened(write, tmp_path)
+    assert [path.read_text() for path in added] == ["mine"] * 3
+    assert sorted(path.stem for path in (tmp_path / "snapshots").iterdir() if path not in added) == ["snapshot-5", "snapshot-6"]
+
+
 def test_a_directory_has_one_kind_of_storage(tmp_path):
     for kind, other in (KINDS, KINDS[::-1]):
         opened(nothing, tmp_path / kind, storage=kind)

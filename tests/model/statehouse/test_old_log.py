@@ -60,6 +60,15 @@ def test_its_events_are_converted_to_segments(tmp_path):
     assert events(tmp_path, committed=7) == [event(number) for number in range(1, 8)]
 
 
+@pytest.mark.parametrize("name", ["notes.txt", "key.spare"])
+def test_the_conversion_keeps_other_files(tmp_path, name):
+    make(tmp_path)
+    (tmp_path / "events").mkdir()
+    (tmp_path / "events" / name).write_text("mine")
+    assert len(events(tmp_path)) == 6
+    assert (tmp_path / "events" / name).read_text() == "mine"
+
+
 @pytest.mark.smoke
 @pytest.mark.slow
 def test_a_crash_at_any_disk_operation_of_the_conversion_costs_nothing():
