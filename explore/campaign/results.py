@@ -13,6 +13,7 @@ Several processes may write to one file.  Version 1 has these tables:
 
 from __future__ import annotations
 
+import os
 import sqlite3
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -220,7 +221,7 @@ class Results:
 
 def _create_database(path: Path, campaign: Campaign, code: str) -> None:
     """Create an empty results database under a temporary name, and rename it to `path`."""
-    draft = path.with_name(f".{path.name}.new")
+    draft = path.with_name(f".{path.name}.{os.getpid()}.tmp")
     try:
         draft.unlink(missing_ok=True)
         base = sqlite3.connect(draft)

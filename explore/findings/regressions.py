@@ -122,7 +122,7 @@ class SavedFailure:
 
     def discard_draft(self) -> None:
         """Delete the file after shrinking, if an interrupted shrinking had left it."""
-        if self.path.name.endswith(UNSHRUNK) and not self.notice:
+        if self.path.name.endswith(UNSHRUNK) and not self.shrunk and not self.notice:
             self.path.unlink(missing_ok=True)
 
     def lines(self, *, verbose: bool = False) -> list[str]:

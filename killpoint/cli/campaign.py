@@ -14,7 +14,7 @@ from ..report.campaigns.campaign import CampaignReport, campaign_page, failure_l
 from ..report.campaigns.stats import as_json
 from ..report.campaigns.summary import summary_table
 from ..report.formatting import format_count
-from .console import exit_code_for, print_json, refuse_unwritable, result_console, show
+from .console import exit_code_for, print_json, refuse_foreign, refuse_unwritable, result_console, show
 
 __all__ = ["run", "show_report"]
 
@@ -59,6 +59,7 @@ def _write_failures(results: Results, folder: Path) -> int:
     written = 0
     for seed, failed in results.failures():
         path = folder / f"seed-{seed}-number-{failed.number}.json"
+        refuse_foreign(path)
         try:
             folder.mkdir(parents=True, exist_ok=True)
             write_atomically(path, [failed.schedule.encode()])

@@ -25,6 +25,7 @@ import time
 import traceback
 from argparse import Namespace
 from collections.abc import Callable, Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from ..checking import Question, examine, fitting, models, none_fits
@@ -93,6 +94,7 @@ def _validate_and_check(name: str, model: str, options: Namespace) -> Verdict:
         raise UsageError(f"--model is missing: {_suggest_models(name, options)}")
     if options.html is not None:  # now, so that a long check does not end with a page that cannot be saved
         refuse_unwritable(options.html, options.file)
+        refuse_unwritable(options.html, Path(model.rpartition(":")[0]))
     return _check_file(model, options)
 
 

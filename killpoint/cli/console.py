@@ -29,8 +29,10 @@ __all__ = [
     "ProgressLog",
     "bind_stderr",
     "exit_code_for",
+    "is_foreign",
     "print_json",
     "progress_bar",
+    "refuse_foreign",
     "refuse_unwritable",
     "report_slow_checks",
     "result_console",
@@ -66,6 +68,23 @@ def refuse_unwritable(page: Path, read: Path | None = None, *, option: str = "--
         raise UsageError(f"{option}{page} cannot be written: there is no folder {folder}")
     if read is not None and page.exists() and read.exists() and page.samefile(read):
         raise UsageError(f"{option}{page} is also the input file: choose another output path")
+
+
+def is_foreign(path: Path, signature: bytes) -> bool:
+    """Return True if `path` is a file whose first 64 MiB lack the pattern `signature`, or cannot be read."""
+    try:
+        if not path.is_file():
+            return False
+        with path.open("rb") as file:
+            return re.search(signature, file.read(64 << 20)) is None
+    except OSError:
+        return True
+
+
+def refuse_foreign(path: Path, signature: bytes = rb'"killpoint\.schedule/') -> None:
+    """Raise UsageError if another file has a name that Killpoint chose.  The default signature is that of a schedule."""
+    if is_foreign(path, signature):
+        raise UsageError(f"{path} is not an earlier output, and would be overwritten: move it, or choose another folder")
 
 
 class _ResultConsole(Console):

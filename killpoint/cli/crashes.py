@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import shlex
 import time
 from argparse import Namespace
@@ -40,7 +41,7 @@ from ..sim.record import Record
 from ..sim.schedule import Inject
 from ..sim.session import run as run_schedule
 from .arguments import FAILED, INTERRUPTED, UNKNOWN, VALID, UsageError
-from .console import ProgressLog, print_json, progress_bar, show, verdict_to_dict
+from .console import ProgressLog, is_foreign, print_json, progress_bar, show, verdict_to_dict
 from .explore import refuse_unwritable_folder
 from .interrupt import Interruptible, is_interrupted
 from .scenarios import load_valid_scenario
@@ -56,6 +57,8 @@ ASKED = (
 
 LISTED = 20
 """The most reasons that are listed in one line each, after those with a full report."""
+
+_STATE_SIGNATURE = rb'"killpoint\.crashes/\d+",\s*"asked"'
 
 SAVE_EVERY = 2.0
 """Wall-clock seconds between saves of the partial results."""
@@ -184,7 +187,7 @@ class _Sweep:
             progress.stop_task(task)
         if interrupt or self._failed_fast:
             self._save_progress()
-        else:
+        elif not is_foreign(self.path, _STATE_SIGNATURE):
             with suppress(OSError):
                 self.path.unlink()
 
@@ -233,6 +236,8 @@ class _Sweep:
 
     def _save_progress(self) -> None:
         with self._progress_save:
+            if is_foreign(self.path, _STATE_SIGNATURE):
+                raise FileExistsError(errno.EEXIST, f"{self.path.name} is not the state of a sweep")
             save_sweep_state(self.path, self.asked, self.tally)
 
     # -- doubts, once all crashes have run --------------------------------------------------------

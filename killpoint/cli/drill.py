@@ -39,7 +39,7 @@ from ..sim.record import Record
 from ..sim.scenario import Scenario
 from ..sim.schedule import Schedule
 from .arguments import FAILED, INTERRUPTED, VALID, UsageError
-from .console import ProgressLog, exit_code_for, print_json, progress_bar, show
+from .console import ProgressLog, exit_code_for, print_json, progress_bar, refuse_foreign, show
 from .interrupt import Interruptible
 from .run import HISTORY
 from .scenarios import load_valid_scenario
@@ -98,6 +98,7 @@ class _Drills:
             return self._list()
         if options.report is not None:
             _prepare_folder(options.report)
+            self._refuse_foreign_reports(options.report)
         if options.real is not None:
             self._refuse_used_folders()
         abandoning = abandon_runs(self.interrupt) if options.real is None else nullcontext()  # a real run must end its processes
@@ -152,6 +153,17 @@ class _Drills:
             mutant=self.mutant,
             reference=self.reference,
         )
+
+    def _refuse_foreign_reports(self, folder: Path) -> None:
+        """Check that the reports will replace only earlier reports."""
+        if len(self.drills) > 1:
+            refuse_foreign(folder / "summary.md", rb"(?s)^# Drills of .*killpoint drill ")
+        for drill in self.drills:
+            name = _file_name(drill.name)
+            refuse_foreign(folder / f"{name}.schedule.json")
+            refuse_foreign(folder / f"{name}.json", rb'"platform": "(simulation|operating-system processes)"')
+            refuse_foreign(folder / f"{name}.md", rb"(?s)^# Drill.*killpoint drill ")
+            refuse_foreign(folder / f"{name}.html", rb'(?s)<h1><span class="badge .*killpoint drill ')
 
     def _refuse_used_folders(self) -> None:
         """Check the folders of all drills before the first one starts."""

@@ -46,6 +46,7 @@ def run(options: Namespace) -> int:
     scenario, schedule = _select_schedule(options)
     if options.html is not None:
         refuse_unwritable(options.html, Path(options.scenario))
+        refuse_unwritable(options.html, Path(options.scenario.partition(":")[0]))
     interrupted = False
     if options.real is None:
         drawn = options.html is not None

@@ -268,7 +268,8 @@ class MarkedSearch:
         if saved.shrunk:
             return self._reporter.report_saved(saved, evidence=self.error is None)
         failed = self._shrink(saved.record)
-        saved.path.unlink(missing_ok=True)
+        if not self._reporter.unsaved:
+            saved.discard_draft()
         return failed
 
     # -- with noise -------------------------------------------------------------------------------

@@ -140,3 +140,17 @@ def test_drills_are_listed(capsys: pytest.CaptureFixture[str]) -> None:
     code, out, _ = drilled(capsys, "drill", "drilled.py:Planned", "--list")
     assert code == 0
     assert [line.split()[0] for line in out.splitlines()] == ["node-crash", "partition", "outage", "refusal"]
+
+
+@pytest.mark.parametrize("name", ["summary.md", "node-crash.md", "node-crash.json", "node-crash.html", "node-crash.schedule.json"])
+def test_a_report_does_not_overwrite_the_users_file(capsys: pytest.CaptureFixture[str], name: str) -> None:
+    Path(name).write_bytes(b"# Drill notes")
+    code, _, error = drilled(capsys, "drill", "drilled.py:Store", "--report", ".")
+    assert (code, Path(name).read_bytes()) == (3, b"# Drill notes")
+    assert f"{name} is not an earlier output" in error
+
+
+@pytest.mark.medium
+def test_reports_replace_earlier_reports(capsys: pytest.CaptureFixture[str]) -> None:
+    codes = [drilled(capsys, "drill", "drilled.py:Crashing", "--report", "out")[0] for _ in range(2)]
+    assert codes[0] == codes[1] != 3
