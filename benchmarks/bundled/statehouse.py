@@ -1,6 +1,6 @@
 """Measure the throughput, startup time and simulation speed of Statehouse.
 
-    python -m benchmarks.bundled.statehouse [--folder FOLDER] [--redis redis-server] [--seconds 2]
+    python -m benchmarks.bundled.statehouse [--folder FOLDER] [--redis redis-server] [--seconds 2] [--only-commits]
 
 - Durable commits of two records per second, compared with Redis with `appendfsync always`.  The servers alternate on loopback and on the
   same disk, with the same trio client program.  The ratio is the median of three rounds.
@@ -252,6 +252,7 @@ def main() -> int:
     parser.add_argument("--folder", type=Path, help="an existing folder on the disk to measure; nothing is left in it")
     parser.add_argument("--redis", default="redis-server", help="the name or path of the Redis executable")
     parser.add_argument("--seconds", type=float, default=2.0, help="the duration of each throughput measurement")
+    parser.add_argument("--only-commits", action="store_true", help="measure only the durable commits")
     options = parser.parse_args()
     program = shutil.which(options.redis)
     if program is None:
@@ -262,11 +263,12 @@ def main() -> int:
         for clients, (ours, theirs, ratio) in beside_redis(program, Path(name), options.seconds).items():
             who = "one client" if clients == 1 else f"{clients} clients"
             rows.append((f"durable commits, {who}", f"{ours:,.0f} a second; Redis {theirs:,.0f}; ratio {ratio:.2f}"))
-        seconds = start(Path(name) / "long")
-        rows.append((f"start with {EVENTS:,} events", f"{seconds:.2f} s"))
-    for what, engine in (("simulated transactions", ThreadlessEngine), ("the same, with threads", Engine)):
-        rate = statistics.median(simulated(engine) for _ in range(ROUNDS))
-        rows.append((what, f"{rate:,.0f} per CPU second"))
+        if not options.only_commits:
+            seconds = start(Path(name) / "long")
+            rows.append((f"start with {EVENTS:,} events", f"{seconds:.2f} s"))
+            for what, engine in (("simulated transactions", ThreadlessEngine), ("the same, with threads", Engine)):
+                rate = statistics.median(simulated(engine) for _ in range(ROUNDS))
+                rows.append((what, f"{rate:,.0f} per CPU second"))
     table = Table("measure", "result")
     for row in rows:
         table.add_row(*row)

@@ -450,7 +450,7 @@ class Transaction:
                 answer = await self._client._send_with_retries(self._client._request_headers("Commit"), request, TransactionError)
             else:
                 answer = await self._client._send_with_retries(self._client._request_headers(PATH), self._encode_apply(), TransactionError)
-            self.commit_ts = m.decode(m.CommitResponse, answer).commit_ts
+            self.commit_ts = m.decode_commit_ts(answer)
         except ConnectionError as error:
             raise UnknownOutcomeError(f"nobody can say whether transaction {txn_id} was committed: {error}") from None
         except TransactionError as error:

@@ -154,8 +154,10 @@ class Channel:
             received = None
             while received is None:
                 await trio.lowlevel.wait_readable(sock)
-                with suppress(BlockingIOError):
+                try:
                     received = sock.recv(READ)
+                except BlockingIOError:
+                    continue
         except (OSError, trio.ClosedResourceError) as error:
             raise LostError("nothing came" if self._late else f"the connection broke: {error}") from None
         if not received:

@@ -226,8 +226,10 @@ class Http2:
             fields = len(block)
             self.out += b"".join(
                 (
-                    *(_pack(fields >> 8, fields & 255, HEADERS, END_HEADERS, stream), block),
-                    *(_pack(size >> 8, size & 255, DATA, END_STREAM, stream), body),
+                    _pack(fields >> 8, fields & 255, HEADERS, END_HEADERS, stream),
+                    block,
+                    _pack(size >> 8, size & 255, DATA, END_STREAM, stream),
+                    body,
                 )
             )
         else:
@@ -246,9 +248,12 @@ class Http2:
             fields, last = len(block), len(trailers)
             self.out += b"".join(
                 (
-                    *(_pack(fields >> 8, fields & 255, HEADERS, END_HEADERS, stream), block),
-                    *(_pack(size >> 8, size & 255, DATA, 0, stream), body),
-                    *(_pack(last >> 8, last & 255, HEADERS, END_HEADERS | END_STREAM, stream), trailers),
+                    _pack(fields >> 8, fields & 255, HEADERS, END_HEADERS, stream),
+                    block,
+                    _pack(size >> 8, size & 255, DATA, 0, stream),
+                    body,
+                    _pack(last >> 8, last & 255, HEADERS, END_HEADERS | END_STREAM, stream),
+                    trailers,
                 )
             )
             self._end_local_side(stream, state)

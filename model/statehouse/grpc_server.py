@@ -478,7 +478,7 @@ class _Connection:
             return
         if type(method) is Lasting:
             try:
-                method.answer(request, lambda answer: self._reply_and_flush(call, answer))
+                method.answer(request, partial(self._reply_and_flush, call))
             except Exception as error:  # noqa: BLE001
                 self._fail_call(call, self._to_rpc_error(call, error))
         elif type(method) is Streaming:

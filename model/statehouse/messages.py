@@ -293,6 +293,18 @@ def decode(kind: type[M], data: bytes) -> M:
     return _from_wire(kind, _parse_protobuf(kind, data))
 
 
+def encode_commit_ts(commit_ts: int) -> bytes:
+    """Return the bytes of a `CommitResponse`.  Every commit needs one, so this skips the dataclass."""
+    data: bytes = _LAYOUTS[CommitResponse].wire_type(commit_ts=commit_ts).SerializeToString()
+    return data
+
+
+def decode_commit_ts(data: bytes) -> int:
+    """Return the number in a `CommitResponse`.  Raises the same errors as `decode`."""
+    commit_ts: int = _parse_protobuf(CommitResponse, data).commit_ts
+    return commit_ts
+
+
 def encode_event_parts(event: ReplayEvent, limit: int) -> list[bytes]:
     """Encode an event as one message, or as several if it has more than `limit` bytes.
 

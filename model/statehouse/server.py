@@ -130,12 +130,12 @@ class Service:
 
     def _handle_commit(self, data: bytes, reply: Reply) -> None:
         txn_id = m.decode(m.CommitRequest, data).txn_id
-        self._start_commit(txn_id, lambda told: self.engine.submit(txn_id, told), reply)
+        self._start_commit(txn_id, partial(self.engine.submit, txn_id), reply)
 
     def _handle_apply(self, data: bytes, reply: Reply) -> None:
         txn_id, changes = decode_apply(data)
         writes = {RecordKey(namespace or DEFAULT_NAMESPACE, agent, key): value for namespace, agent, key, value in changes}
-        self._start_commit(txn_id, lambda told: self.engine.apply(txn_id, writes, told), reply)
+        self._start_commit(txn_id, partial(self.engine.apply, txn_id, writes), reply)
 
     def _start_commit(self, txn_id: str, commit: Callable[[CommitCallback], object], reply: Reply) -> None:
         """Start a commit.  If the same transaction is already being committed, wait for that attempt's result first."""
@@ -146,7 +146,7 @@ class Service:
         self._commits[txn_id] = []
 
         def on_result(result: int | Exception) -> None:
-            reply(result if isinstance(result, Exception) else m.encode(m.CommitResponse(result)))
+            reply(result if isinstance(result, Exception) else m.encode_commit_ts(result))
             self._resume_duplicates(txn_id)
 
         try:

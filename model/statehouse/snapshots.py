@@ -35,7 +35,7 @@ PORTION = 5000
 
 _NAME = re.compile(r"snapshot-(0|[1-9][0-9]{0,18})\.json")
 _START = b'{"version":1,"created_at":'
-_PART_BYTES = 2**20
+_PART_BYTES = 2**15  # the allocator reuses buffers of this size, while larger ones cause page faults
 _END = re.compile(rb',"checksum":"crc32:([0-9a-f]{8})"}\s*\Z')
 _END_SIZE = 40
 

@@ -181,7 +181,7 @@ def test_a_crash_while_a_start_archives_a_long_log_costs_nothing(monkeypatch):
 def test_a_large_state_is_encoded_in_parts():
     records = Records()
     for key in "abcde":
-        records.put(RecordKey("n", "a", key), Cell(b'{"text":"%b"}' % (b"x" * 600_000), 1, 1))
+        records.put(RecordKey("n", "a", key), Cell(b'{"text":"%b"}' % (b"x" * 20_000), 1, 1))
     parts = list(encode_snapshot_parts(records, 0, 1))
     assert len(parts) == 3
     assert list(decode_snapshot(b"".join(parts), 1).cells()) == list(records.cells())
