@@ -6,9 +6,9 @@ of the last write's duration.  A transaction becomes visible once it is durable,
 callback, so a waiting commit needs no task.
 
 **Blocking.**  Files are normally written in a thread, because an fsync takes milliseconds and readers should not wait for it.  If the last
-write took less than 0.2 ms, the writer task skips the thread, which would be slower.  If it took almost no time, the caller writes directly
-and skips the task too.  That happens on a RAM disk, without fsync, and on a simulated host.  The caller also writes directly if no other
-client could be kept waiting.
+write took less than 0.2 ms, or up to 2 ms for a batch of many commits, the writer task skips the thread, which would be slower.  If it took
+almost no time, the caller writes directly and skips the task too.  That happens on a RAM disk, without fsync, and on a simulated host.  The
+caller also writes directly if no other client could be kept waiting.
 
 **Snapshots** are written by a separate task, every `snapshot_interval` commits or `snapshot_bytes`.  The same task compacts the log every
 `compaction_bytes`, which frees the memory of old versions.  Commits wait while the log is truncated, and while that task is far behind.
@@ -87,6 +87,9 @@ __all__ = [
 
 IN_PLACE = 0.0002
 """Skip the worker thread if the last write took less than this many seconds."""
+
+_IN_PLACE_PER_COMMIT = 0.00004
+"""Seconds that each commit of a batch may block instead, up to ten times `IN_PLACE`.  Handling its request takes about three times that."""
 
 ALONE = 0.05
 """Write directly for a sole client if the last write took less than this many seconds."""
@@ -457,7 +460,8 @@ class Engine:
     async def persist(self, batch: list[_PendingCommit]) -> tuple[list[Transaction], Changes | None]:
         """Make a batch durable and return its transactions.  For a large batch, also return the precomputed changes to the records."""
         large = sum(len(item.staged.writes) for item in batch) >= LARGE
-        if self._duration < IN_PLACE and not large:
+        allowed = min(len(batch) * _IN_PLACE_PER_COMMIT, 10 * IN_PLACE)
+        if self._duration < max(allowed, IN_PLACE) and not large:
             return self._append_batch(batch), None
         transactions = await self.run_blocking(self._append_batch, batch)
         return transactions, await self.run_blocking(self._records.compute_changes, transactions) if large else None
