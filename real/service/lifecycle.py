@@ -10,7 +10,7 @@ import fcntl
 import os
 import signal
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import trio
@@ -76,7 +76,8 @@ async def run_service(program: Program, host: ServiceHost, address: Address, rea
             nursery.start_soon(host.send_heartbeats)
             nursery.start_soon(trio.serve_listeners, host.door.serve, listeners)
             host.journal.write("start", process=os.getpid(), address=address, incarnation=host.incarnation)
-            ready()
+            with suppress(OSError):  # the output may be a full disk or a closed pipe
+                ready()
             await program(host)
             host.journal.write("end")
             nursery.cancel_scope.cancel()

@@ -31,6 +31,9 @@ STRANGERS = 10.0
 CONNECTIONS = 512
 """The maximum number of concurrent client connections.  Further clients are asked to retry."""
 
+SPARE = 128
+"""The number of connections beyond `CONNECTIONS` at which the oldest silent one is closed, to leave file descriptors for the disk."""
+
 AT_ONCE = 64
 """The maximum number of concurrent requests per connection.  Later requests stay unread."""
 
@@ -85,32 +88,50 @@ class ServiceListener:
         self._from_member = from_member
         self._from_client = from_client
         self._clients = 0
+        self._silent: list[trio.CancelScope] = []
         self.refused = 0
         self.heard: dict[str, float] = {}
 
     async def serve(self, stream: trio.SocketStream) -> None:
-        """Serve one connection until it closes."""
+        """Serve one connection until it closes.  An error ends only this connection."""
+        try:
+            await self._serve_connection(stream)
+        except* (trio.BrokenResourceError, trio.ClosedResourceError, OSError):
+            pass
+        except* (WireError, msgspec.MsgspecError, UnicodeDecodeError) as errors:
+            self._refuse_connection(stream, f"it sent a malformed message: {errors.exceptions[0]}")
+        except* Exception as errors:  # noqa: BLE001  # the program runs in other tasks, so its state is intact
+            self._refuse_connection(stream, f"its message could not be handled: {errors.exceptions[0]!r}")
+        finally:
+            await trio.aclose_forcefully(stream)
+
+    async def _serve_connection(self, stream: trio.SocketStream) -> None:
         greeting = make_greeting(self._cluster.name, self._name)
         frames = Frames(REQUEST)
         # Without keepalive, a client that lost power would hold its connection slot forever.
         stream.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-        try:
-            with trio.fail_after(STRANGERS):
-                await stream.send_all(frame(msgspec.msgpack.encode(greeting)))
-                data = await _receive_frame(stream, frames)
-            if data is None:
-                return
-            match _opening(data):
-                case Introduction(name, nonce, proof):
-                    await self._serve_member(stream, greeting, frames, name, nonce, proof)
-                case ask:
-                    await self._serve_client(stream, greeting, frames, ask)
-        except (trio.BrokenResourceError, trio.ClosedResourceError, trio.TooSlowError):
+        data = await self._greet(stream, greeting, frames)
+        if data is None:
             return
-        except (WireError, msgspec.MsgspecError) as error:
-            self._refuse_connection(stream, f"it sent a malformed message: {error}")
-        finally:
-            await trio.aclose_forcefully(stream)
+        match _opening(data):
+            case Introduction(name, nonce, proof):
+                await self._serve_member(stream, greeting, frames, name, nonce, proof)
+            case ask:
+                await self._serve_client(stream, greeting, frames, ask)
+
+    async def _greet(self, stream: trio.SocketStream, greeting: Greeting, frames: Frames) -> bytes | None:
+        """Send the greeting and return the first frame, or None if it does not arrive in time."""
+        if self._clients + len(self._silent) >= CONNECTIONS + SPARE:
+            self._silent.pop(0).cancel()
+        with trio.move_on_after(STRANGERS) as scope:
+            self._silent.append(scope)
+            try:
+                await stream.send_all(frame(msgspec.msgpack.encode(greeting)))
+                return await _receive_frame(stream, frames)
+            finally:
+                if scope in self._silent:
+                    self._silent.remove(scope)
+        return None
 
     def _refuse_connection(self, stream: trio.SocketStream, why: str, **facts: Value) -> None:
         self.refused += 1

@@ -113,14 +113,14 @@ class PeerConnections:
                 return None
             try:
                 checksums = await self._authenticate(to, stream)
-            except (trio.BrokenResourceError, trio.ClosedResourceError, WireError, msgspec.MsgspecError) as error:
+                _set_user_timeout(stream)
+            except (trio.BrokenResourceError, trio.ClosedResourceError, OSError, ValueError, msgspec.MsgspecError) as error:
                 self._journal.write("not-a-member", expected=to, address=address, why=error)
                 await trio.aclose_forcefully(stream)
                 return None
             except trio.Cancelled:
                 await trio.aclose_forcefully(stream)
                 raise
-            _set_user_timeout(stream)
             assert self._nursery is not None
             link = _PeerLink(stream, checksums)
             self._nursery.start_soon(link.wait_for_peer_close)
