@@ -77,17 +77,20 @@ class ServiceDisk(LargeDisk):
         self._synced: _Marks = {}
         self._noted: _Marks = {}
 
-    def describe_shrunken_logs(self) -> dict[str, str]:
-        """Return an error message for each log that is shorter than its recorded synced size.  Call this once, at startup."""
+    def read_marks(self) -> _Marks:
+        """Return the saved inode number and synced size of each log."""
         try:
-            noted = msgspec.json.decode(self._marks.read_bytes(), type=_Marks)
+            return msgspec.json.decode(self._marks.read_bytes(), type=_Marks)
         except FileNotFoundError:
             return {}
         except (msgspec.MsgspecError, UnicodeDecodeError):
             self._journal.write("repaired", file=self._marks.name, how="it was damaged, and begins anew")
             return {}
+
+    def describe_shrunken_logs(self) -> dict[str, str]:
+        """Return an error message for each log that is shorter than its recorded synced size.  Call this once, at startup."""
         lost = {}
-        for path, (file, size) in noted.items():
+        for path, (file, size) in self.read_marks().items():
             found = self._stat(path)
             if found is not None and found[0] == file and found[1] < size:
                 lost[path] = f"{path} has lost data: {size:,} bytes were durable, and {found[1]:,} are left"

@@ -24,8 +24,9 @@ from ...wal.ordinary import make_directory
 from ...wal.segment import FIRST_FRAME, VERSION, Header
 from ..anchoring import GuardedLog
 from ..damaged import DamagedNode
-from ..node import CivicTrustNode, program
+from ..node import program
 from ..store import ContentStore
+from .admission import EmptyNode, ServedNode, had_log, has_log
 from .arguments import GOOD, INTERRUPTED
 from .errors import BadInputError, UnhealthyError
 from .installation import DATA, LOCK, LOG, NODE, Node, parse_address, read, refuse_retired
@@ -109,7 +110,7 @@ async def _serve(node: Node, folder: Path, options: Namespace) -> signal.Signals
     members = {name: parse_address(address) for name, address in (*node.nodes.items(), (LOG, node.log))}
     identity = ServiceConfig(
         name=node.name,
-        system=node.founders,
+        system=tuple(node.nodes),
         cluster=ClusterConfig(node.cluster, members, bytes.fromhex(node.secret)),
         operators={name: bytes.fromhex(key) for name, key in node.operators.items()},
         settings=node.settings,
@@ -123,10 +124,10 @@ async def _serve(node: Node, folder: Path, options: Namespace) -> signal.Signals
         show(options, {"name": node.name, "address": node.listen}, f"{node.name} serves at {node.listen}")
         sys.stdout.flush()
 
-    return await run_service(_choose_program(node, host.disk), host, parse_address(node.listen), announce_ready)
+    return await run_service(_choose_program(node, host.disk, folder / DATA), host, parse_address(node.listen), announce_ready)
 
 
-def _choose_program(node: Node, disk: ServiceDisk) -> Program:
+def _choose_program(node: Node, disk: ServiceDisk, data: Path) -> Program:
     """Return the program to run, after checking whether any log file has shrunk.
 
     A node whose Raft log shrank is treated as damaged and is replaced.  A transparency log that shrank refuses to start, because it would
@@ -139,18 +140,18 @@ def _choose_program(node: Node, disk: ServiceDisk) -> Program:
                 f"{next(iter(lost.values()))}; the log would contradict itself: restore the file from a copy that is complete"
             )
         return transparency_log(bytes.fromhex(node.log_secret), log=GuardedLog)
-    joining = node.name not in node.founders
-    usual = program(CivicTrustNode, node.make_key_ring(), bytes.fromhex(node.log_key), joining=joining)
-
+    keys = node.make_key_ring()
     damage = next((what for name, what in lost.items() if name == f"{RAFT}.wal" or name.startswith(f"{RAFT}-")), None)
-    if damage is None:
-        return usual
 
-    async def run_after_data_loss(host: Host) -> None:
-        await DamagedNode(host, damage, ContentStore(host.disk)).serve_until_replaced()
-        await usual(host)
+    async def run_node(host: Host) -> None:
+        joining = node.name not in node.founders
+        if damage is not None:
+            await DamagedNode(host, damage, ContentStore(host.disk)).serve_until_replaced()
+        elif not has_log(data):
+            joining = await EmptyNode(host, node.founders, founded=had_log(data, disk)).wait_for_admission()
+        await program(ServedNode, keys, bytes.fromhex(node.log_key), joining=joining, founders=node.founders)(host)
 
-    return run_after_data_loss
+    return run_node
 
 
 def _refuse_newer(data: Path) -> None:

@@ -1,0 +1,168 @@
+"""Decide how a node without a Raft log enters its cluster.
+
+Such a node is new, or has lost its votes and acknowledged entries.  A fresh copy of its folder looks the same in both cases, so the node
+ignores Raft until its peers have answered:
+
+- If a majority, counting this node, has no entry and no node shows an earlier one, the founders start the cluster.
+- If the leader lists this node, the node has itself removed and added again, as in `damaged.py`.  A late founder does this too.
+- If the leader does not list it, the node waits for `members add`.
+
+Limit: a majority of fresh folders that reaches no other node looks like a new cluster.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+
+import trio
+
+from ....properties.history import Value
+from ....real.service.disk import ServiceDisk
+from ....sim.host import Host
+from ...wal.segment import FIRST_FRAME, FRAME_SIZE
+from ..damaged import LOG, MARK, SNAPSHOT, DamagedNode
+from ..health import Mode
+from ..node import SWEEP, CivicTrustNode
+from ..store import ContentStore
+
+EMPTY = FIRST_FRAME + FRAME_SIZE
+"""The largest size in bytes of a log without records."""
+
+TIMEOUT, PAUSE = 0.5, 0.05
+"""Seconds to wait for a peer's status, and between two rounds of requests."""
+
+ROUNDS = 3
+"""The number of rounds after which a majority of new founders starts without the silent ones."""
+
+ADVICE = (
+    "it has no log, so it does not vote; start the other nodes, and it rejoins once they have a leader; "
+    "if they are no majority, follow RESTORE in recovery-runbook.txt"
+)
+
+
+def has_log(data: Path) -> bool:
+    """Return True if the data folder has a Raft log with a record."""
+    return (data / LOG).exists() and sum(path.stat().st_size for path in data.glob("raft*.wal")) > EMPTY
+
+
+def had_log(data: Path, disk: ServiceDisk) -> bool:
+    """Return True if the node's other files show that its cluster is not new."""
+    _, size = disk.read_marks().get(LOG, (0, 0))
+    return size > EMPTY or any((data / name).exists() for name in (MARK, SNAPSHOT, "store"))
+
+
+class EmptyNode(DamagedNode):
+    """The program of a node without a log.  `founded` is True if the cluster is known to have had entries."""
+
+    def __init__(self, host: Host, founders: Sequence[str], *, founded: bool) -> None:
+        super().__init__(host, ADVICE, ContentStore(host.disk))
+        self._founders = founders
+        self._founded = founded
+
+    async def wait_for_admission(self) -> bool:
+        """Wait until Raft may run.  Return True if this node must be added, or False if it founds the cluster."""
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._serve_all, nursery)
+            await self._poll_peers()
+            nursery.cancel_scope.cancel()
+        return self._founded
+
+    async def serve(self, body: Value) -> Value:
+        """Answer a status request, and refuse the rest."""
+        if body != ("status",):
+            return ("refused", ADVICE if self._founded else "it waits for a majority of the nodes to start")
+        if self._founded:
+            return await super().serve(body)
+        return (("name", self._host.name), ("mode", "starting"), ("log", 0))
+
+    async def _poll_peers(self) -> None:
+        rounds = 0
+        while True:
+            reports = await self._collect_reports()
+            rounds += 1
+            if any(facts.get("log") or facts.get("damage") for facts in reports.values()):
+                self._founded = True
+            if self._founded:
+                if await self._leave(reports):
+                    return
+                self._host.observe(mode=Mode.READ_ONLY.value, damaged=(LOG, ADVICE))
+            elif self._may_found(reports, rounds):
+                return
+            await trio.sleep(PAUSE)
+
+    async def _collect_reports(self) -> dict[str, dict[str, Value]]:
+        reports = {}
+
+        async def collect(peer: str) -> None:
+            reports[peer] = await _request_status(self._host, peer)
+
+        async with trio.open_nursery() as nursery:
+            for peer in self._host.peers:
+                nursery.start_soon(collect, peer)
+        return reports
+
+    def _may_found(self, reports: dict[str, dict[str, Value]], rounds: int) -> bool:
+        if self._host.name not in self._founders:
+            return False
+        if rounds < ROUNDS and not all(reports.values()):
+            return False
+        empty = [name for name in self._founders if reports.get(name, {}).get("log") == 0]
+        return 1 + len(empty) > len(self._founders) // 2
+
+    async def _leave(self, reports: dict[str, dict[str, Value]]) -> bool:
+        """Ask the leader to remove this node.  Return True once a majority has confirmed that it is not a member."""
+        host = self._host
+        for peer, facts in reports.items():
+            if facts.get("role") != "leader":
+                continue
+            if _leads_member(facts, host.name):
+                await self._quarantine_log()  # Its marker makes the node ask to be added, even after a crash.
+            with suppress(trio.TooSlowError):
+                match await host.request(peer, ("replace-member", host.name), timeout=5.0):
+                    case ("members", _):
+                        return True
+        return False
+
+
+class ServedNode(CivicTrustNode):
+    """A node in a cluster whose members an operator changes."""
+
+    async def _join_cluster(self) -> None:
+        """Ask to be added.  Then delete the marker, so that a restart does not undo a later `members remove`."""
+        host = self.host
+
+        async def request_addition(peer: str) -> None:
+            while True:
+                with suppress(trio.TooSlowError):
+                    await host.request(peer, ("add-member", host.name), timeout=2.0)
+                facts = await _request_status(host, peer)
+                if _leads_member(facts, host.name) and self._is_committed_member():
+                    nursery.cancel_scope.cancel()
+                await trio.sleep(SWEEP)
+
+        async with trio.open_nursery() as nursery:
+            for peer in (host.name, *host.peers):
+                nursery.start_soon(request_addition, peer)
+        await host.disk.remove(MARK)
+        await host.disk.fsync_directory()
+
+    def _is_committed_member(self) -> bool:
+        return self.host.name in self.raft.members and not self.raft.core.change_is_under_way()
+
+
+async def _request_status(host: Host, peer: str) -> dict[str, Value]:
+    """Return a node's status, which is empty if it does not answer."""
+    with suppress(trio.TooSlowError):
+        status = await host.request(peer, ("status",), timeout=TIMEOUT)
+        if isinstance(status, tuple):
+            return dict(status)
+    return {}
+
+
+def _leads_member(facts: dict[str, Value], name: str) -> bool:
+    match facts:
+        case {"role": "leader", "members": tuple(members)}:
+            return name in members
+    return False
