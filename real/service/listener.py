@@ -144,8 +144,11 @@ class ServiceListener:
     ) -> None:
         secret = self._cluster.secret
         expected = member_proof(secret, "member", greeting, name, nonce)
-        if name not in self._cluster.members or not hmac.compare_digest(proof, expected):
+        if not hmac.compare_digest(proof, expected):
             self._refuse_connection(stream, "it claims to be a member and does not know the cluster's secret", claimed=name)
+            return
+        if name not in self._cluster.members:
+            self._refuse_connection(stream, "its address is not configured here; add it and restart this process", member=name)
             return
         await stream.send_all(frame(member_proof(secret, "listener", greeting, name, nonce)))
         checksums = Checksums(member_proof(secret, "messages", greeting, name, nonce))

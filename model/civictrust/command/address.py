@@ -5,6 +5,7 @@ An unknown name creates a folder for a new node.  Running processes keep their o
 
 from __future__ import annotations
 
+import os
 from argparse import Namespace
 from collections.abc import Mapping
 from typing import TypeVar
@@ -13,7 +14,7 @@ import msgspec
 
 from .arguments import GOOD
 from .errors import BadInputError
-from .installation import CLUSTER, LOG, NODE, Cluster, Node, parse_address, read, write
+from .installation import CLUSTER, DATA, LOG, NODE, Cluster, Node, parse_address, read, write
 from .output import show
 
 Kind = TypeVar("Kind", Cluster, Node)
@@ -27,7 +28,8 @@ def run(options: Namespace) -> int:
         _refuse_shared({**cluster.nodes, LOG: cluster.log, **changes})
         folders = [path.parent for path in sorted(options.cluster.glob(f"*/{NODE}"))]
         found = {folder.name: read(folder / NODE, Node) for folder in folders}
-        pattern = next((node for name, node in found.items() if name != LOG), None)
+        found = {name: node for name, node in found.items() if node.log_key == cluster.log_key}  # Leave other clusters alone.
+        pattern = next((node for node in found.values() if node.name != LOG), None)
         fresh = [name for name in changes if name != LOG and name not in cluster.nodes]
         if pattern is None and fresh:
             raise BadInputError(
@@ -35,6 +37,10 @@ def run(options: Namespace) -> int:
             )
         for name in fresh:
             assert pattern is not None
+            if name in found and found[name].name == name:
+                continue  # An interrupted attempt created it.
+            if os.path.lexists(options.cluster / name / NODE) or any((options.cluster / name / DATA).glob("*")):
+                raise BadInputError(f"nothing was changed: {options.cluster / name} holds other data; move it, or choose another name")
             found[name] = msgspec.structs.replace(pattern, name=name)
         for name, node in found.items():
             write(

@@ -20,6 +20,7 @@ import trio
 
 from ....properties.history import Value
 from ....real.service.disk import ServiceDisk
+from ....real.service.host import ServiceHost
 from ....sim.host import Host
 from ...wal.segment import FIRST_FRAME, FRAME_SIZE
 from ..damaged import LOG, MARK, SNAPSHOT, DamagedNode
@@ -38,7 +39,7 @@ ROUNDS = 3
 
 ADVICE = (
     "it has no log, so it does not vote; start the other nodes, and it rejoins once they have a leader; "
-    "if they are no majority, follow RESTORE in recovery-runbook.txt"
+    "if they are not a majority, follow RESTORE in recovery-runbook.txt"
 )
 
 
@@ -118,6 +119,7 @@ class EmptyNode(DamagedNode):
             if facts.get("role") != "leader":
                 continue
             if _leads_member(facts, host.name):
+                host.observe(damaged=(LOG, "it has no log, so it leaves the cluster and rejoins"))
                 await self._quarantine_log()  # Its marker makes the node ask to be added, even after a crash.
             with suppress(trio.TooSlowError):
                 match await host.request(peer, ("replace-member", host.name), timeout=5.0):
@@ -128,6 +130,20 @@ class EmptyNode(DamagedNode):
 
 class ServedNode(CivicTrustNode):
     """A node in a cluster whose members an operator changes."""
+
+    async def _run_maintenance(self) -> None:
+        """Also keep removed nodes out of the host's peers, which are asked for documents and compared with the clock."""
+        host = self.host
+        assert isinstance(host, ServiceHost)
+        configured = host.peers
+        try:
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(super()._run_maintenance)
+                while True:
+                    await trio.sleep(SWEEP)
+                    host.peers = tuple(name for name in configured if name in self.raft.members) or configured
+        finally:
+            host.peers = configured
 
     async def _join_cluster(self) -> None:
         """Ask to be added.  Then delete the marker, so that a restart does not undo a later `members remove`."""

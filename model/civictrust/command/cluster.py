@@ -11,6 +11,8 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from time import monotonic, sleep
 
+import msgspec
+
 from ....properties.history import Value
 from ....real.service.auth import Signer
 from ....real.service.client import NoAnswerError, RefusedError, ServiceConnection, UnreachableError
@@ -18,7 +20,7 @@ from .errors import UnknownOutcomeError
 from .installation import CLUSTER, LOG, OPERATOR, Cluster, Operator, parse_address, read
 from .output import rows_of
 
-__all__ = ["Asked", "Client"]
+__all__ = ["Asked", "Client", "find_members"]
 
 ATTEMPT = 3.0
 """Seconds to wait for one node's reply."""
@@ -44,6 +46,24 @@ class Client:
         self.cluster = read(options.cluster / CLUSTER, Cluster)
         self._timeout = options.timeout
         self._signer: Signer | None = None
+
+    def skip_non_members(self, *, keep_running: bool = False) -> list[str]:
+        """Stop asking the nodes that the leader does not list, and return their names.
+
+        A running node may be about to join.  It is skipped only if its removal is recorded, and never with `keep_running`.
+        """
+        answers = self.request_from_each(("status",))
+        removed = [name for name, member in self.cluster.member_changes.items() if not member]
+        members = find_members(answers) or [name for name in answers if name not in removed]
+        gone = [name for name, answer in answers.items() if isinstance(answer, Exception)]
+        if not keep_running:
+            gone += removed
+        skipped = [name for name in answers if name in gone and name not in members]
+        if len(skipped) == len(answers):
+            return []
+        nodes = {name: address for name, address in self.cluster.nodes.items() if name not in skipped}
+        self.cluster = msgspec.structs.replace(self.cluster, nodes=nodes)
+        return skipped
 
     def load_signer(self) -> Signer:
         """Load the operator's key, which signs requests."""
@@ -166,6 +186,15 @@ class Client:
             if monotonic() > until:
                 return
             sleep(PAUSE)
+
+
+def find_members(statuses: Asked) -> tuple[str, ...]:
+    """Return the members according to the leader of the highest term, or () if no node leads."""
+    reports = [dict(status) for status in statuses.values() if isinstance(status, tuple)]
+    leaders = [facts for facts in reports if facts.get("role") == "leader"]
+    if not leaders:
+        return ()
+    return tuple(max(leaders, key=lambda facts: facts.get("term", 0))["members"])
 
 
 _REASONS = {"redirect": "knows no leader", "retry": "does not know the outcome", "PARTITION_MINORITY": "is cut off from the majority"}

@@ -94,6 +94,8 @@ class Cluster(msgspec.Struct, frozen=True, tag="cluster", tag_field="kind"):
     registrar: str
     issuers: Mapping[str, str]
     rotations: tuple[Rotation, ...] = ()
+    member_changes: Mapping[str, bool] = {}
+    """The nodes that `civictrust members` added (True) or removed (False) from this folder."""
 
 
 class Node(msgspec.Struct, frozen=True, tag="node", tag_field="kind"):

@@ -194,6 +194,7 @@ def mark_suspects(client: Client, suspects: SuspectRangeStart, clocks: Mapping[s
 
 def _all_understand_version_3(client: Client, clocks: Mapping[str, NodeClock]) -> bool:
     """Return True if every member has confirmed version 3 of the commands.  A member that ignored one would diverge."""
+    client.skip_non_members()
     members = set(client.cluster.nodes)
     for status in client.request_from_each(("status",)).values():
         for fact in status if isinstance(status, tuple) else ():

@@ -17,6 +17,7 @@ COUNTS = ("completed", "rolled_back", "aborted", "left")
 def run(options: Namespace) -> int:
     """Run recovery on every node and print the counts."""
     client = Client(options)
+    client.skip_non_members()
     nodes: dict[str, object] = {}
     rows = []
     whole = True

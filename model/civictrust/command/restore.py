@@ -34,6 +34,7 @@ from .cluster import Client
 from .errors import BadInputError
 from .installation import CLUSTER, DATA, LOCK, LOG, NODE, REVOCATIONS, Cluster, Node, read, refuse_retired
 from .log_backup import fetch_leaves, find_missing_leaves, read_leaves, write_log
+from .members import choose_restored_members
 from .output import count, show
 from .revocations import find_lost, find_unknown, format_revoke_command, read_revocations
 from .verify import build_trust
@@ -75,12 +76,13 @@ def run(options: Namespace) -> int:
             if leaves is not None and (missing := find_missing_leaves(leaves, ledger)):
                 problem = problem or f"the transparency log lacks {count(len(missing), 'anchored document')}: {REBUILD}"
             if not problem and not standing.problem:
+                members = choose_restored_members(options.cluster, snapshot.members, [node.name for node in nodes])
                 if rebuild:
                     notes = _rebuild_log(log, checkpoint.leaves, ledger)
                     notes.append("leaves after the checkpoint are lost: their bundles still verify, but the log will reuse their numbers")
-                for folder, node in zip(folders, nodes, strict=True):
+                for folder in folders:
                     _, documents = read_checkpoint(file)
-                    trio.run(_write_data, folder, msgspec.structs.replace(snapshot, members=tuple(node.nodes)), documents)
+                    trio.run(_write_data, folder, msgspec.structs.replace(snapshot, members=members), documents)
     except ValueError as error:
         raise BadInputError(f"{options.file}: {error}") from None
     problem = problem or standing.problem

@@ -6,15 +6,17 @@ import signal
 import sys
 import time
 from argparse import Namespace
+from contextlib import suppress
 from pathlib import Path
 
 import trio
 
 from ....properties._support.atomic_write import write_atomically
+from ....properties.history import Value
 from ....real.service import background
 from ....real.service.client import NoAnswerError, ServiceConnection, UnreachableError
 from ....real.service.disk import ServiceDisk
-from ....real.service.host import ServiceConfig, ServiceHost
+from ....real.service.host import ServiceConfig, ServiceHost, UnknownMember
 from ....real.service.lifecycle import locked, run_service
 from ....real.service.peers import ClusterConfig
 from ....real.service.status_log import StatusLog
@@ -40,6 +42,14 @@ RAFT = "raft"
 
 JOURNAL = ("role", "term", "leader", "mode", "members", "revoked", "snapshot", "damaged", "partial")
 """The observations that are written to the process's output when they change."""
+
+
+class _Host(ServiceHost):
+    """A host that treats a member without an address as unreachable.  The Raft log may name nodes that `node.json` lacks."""
+
+    def transmit(self, to: str, body: Value, form: int, request: int) -> None:
+        with suppress(UnknownMember):
+            super().transmit(to, body, form, request)
 
 
 def run(options: Namespace) -> int:
@@ -118,7 +128,7 @@ async def _serve(node: Node, folder: Path, options: Namespace) -> signal.Signals
         incarnation=_increment_incarnation(folder / INCARNATION),
         memory_limit=options.memory and options.memory * 1_000_000,
     )
-    host = ServiceHost(identity, Rules(), StatusLog(node.name, sys.stderr, JOURNAL), Dialect())
+    host = _Host(identity, Rules(), StatusLog(node.name, sys.stderr, JOURNAL), Dialect())
 
     def announce_ready() -> None:
         show(options, {"name": node.name, "address": node.listen}, f"{node.name} serves at {node.listen}")

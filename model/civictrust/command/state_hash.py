@@ -16,6 +16,7 @@ from .output import show
 def run(options: Namespace) -> int:
     """Compare the nodes' state hashes and print the result."""
     client = Client(options)
+    client.skip_non_members()
     names = [*client.cluster.nodes]
     hashes: dict[int, dict[str, str]] = {}
     latest: dict[str, str] = {}

@@ -58,6 +58,7 @@ def run(options: Namespace) -> int:
 def _collect_status(options: Namespace) -> tuple[list[str], dict[str, object], int]:
     """Query every process once.  Return the output lines, the JSON document and the exit code."""
     client = Client(options)
+    skipped = client.skip_non_members(keep_running=True)
     processes = client.request_from_each(SERVICE, log=True)
     nodes = {**client.request_from_each(("status",)), LOG: processes[LOG]}
     if not isinstance(processes[LOG], Exception):
@@ -91,8 +92,9 @@ def _collect_status(options: Namespace) -> tuple[list[str], dict[str, object], i
         for name in reachable
     ]
     heads = ["NODE", *(name.upper().replace("_", " ") for name in SHOWN), "HEARS"]
-    text = [*(table(heads, rows).split("\n") if rows else []), *(problems or [well])]
-    document: dict[str, object] = {"well": not problems, "problems": problems, "processes": reports}
+    notes = [f"{name} is not a member, and was not checked" for name in skipped]
+    text = [*(table(heads, rows).split("\n") if rows else []), *notes, *(problems or [well])]
+    document: dict[str, object] = {"well": not problems, "problems": problems, "processes": reports, "not_members": skipped}
     return text, document, GOOD if not problems else FAILED if reachable else UNKNOWN
 
 

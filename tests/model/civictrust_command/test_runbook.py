@@ -32,15 +32,15 @@ from killpoint.real.disk import RealDisk
 pytestmark = pytest.mark.slow
 
 RUNBOOK = Path(__file__).parents[3] / "docs" / "recovery-runbook.txt"
-CASES = ("CRASH", "PARTITION", "KEY COMPROMISE", "HANG", "RESTORE", "STOLEN FOLDER", "LOST LOG")
+CASES = ("CRASH", "PARTITION", "KEY COMPROMISE", "HANG", "RESTORE", "STOLEN FOLDER", "LOST LOG", "DEAD DISK", "REMOVE NODE", "ADD NODE")
 PAGE = 66
 """The number of lines on a printed page."""
 
 
 def procedures() -> dict[str, list[str]]:
     """Return the lines of each case's page."""
-    parts = re.split(r"\n={20,}\n(\d\. .*)\n={20,}\n", RUNBOOK.read_text("utf-8"))
-    titles = [re.match(r"\d\. ([A-Z ]+):", title) for title in parts[1::2]]
+    parts = re.split(r"\n={20,}\n(\d+\. .*)\n={20,}\n", RUNBOOK.read_text("utf-8"))
+    titles = [re.match(r"\d+\. ([A-Z ]+):", title) for title in parts[1::2]]
     return {title[1]: body.strip("\n").split("\n") for title, body in zip(titles, parts[2::2], strict=True) if title}
 
 
@@ -154,7 +154,7 @@ def test_all_cases_are_named_at_the_top_and_each_fits_on_a_page():
     pages = procedures()
     assert tuple(pages) == CASES
     for case, lines in pages.items():
-        assert re.search(rf"^  \d\. {case} ", top, re.MULTILINE), f"{case} is not named in the first 50 lines"
+        assert re.search(rf"^ +\d+\. {case} ", top, re.MULTILINE), f"{case} is not named in the first 50 lines"
         assert len(lines) + 3 <= PAGE, f"{case} has {len(lines) + 3} lines"
         assert max(map(len, lines)) <= 80
         order = [line for line in lines if line in ("SYMPTOMS", "STEPS", "VERIFICATION", "PREVENTION")]

@@ -1,0 +1,100 @@
+"""Run the runbook's procedures for disks and members on real processes."""
+
+from __future__ import annotations
+
+import shutil
+from argparse import Namespace
+
+import pytest
+from clusters import cluster, until
+from test_runbook import Operator, issue
+
+from killpoint.model.civictrust.command.cluster import Client
+from killpoint.model.civictrust.command.init import _choose_ports
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def made(tmp_path):
+    with cluster(tmp_path / "cluster") as started:
+        started.until_well()
+        issue(started, "first")
+        assert started.run("state-hash").code == 0
+        yield started
+
+
+def members(made):
+    return made.run("members", "list").output.split()
+
+
+@pytest.mark.real_time
+@pytest.mark.smoke("*")
+@pytest.mark.parametrize("lost", ["data/raft.wal", "data", "*"])
+def test_a_node_without_its_log_does_not_elect_one_that_missed_a_revocation(made, lost):
+    made.kill("n3")
+    assert made.run("keys", "revoke", "registry").code == 0
+    made.kill("n1")
+    made.kill("n2")
+    for path in list((made.folder / "n2").glob(lost)):
+        if path.is_dir():
+            shutil.rmtree(path)
+        elif path.name != "node.json":
+            path.unlink()
+    made.start("n2", "n3")
+    until(lambda: "does not vote; start the other nodes" in made.run("status").output, "n2 says how to rejoin")
+    assert made.run("keys", "list", "--timeout", 2).code == 2
+    made.start("n1")
+    made.until_well()
+    assert "revoked" in made.run("keys", "list").output
+    until(lambda: not (made.folder / "n2/data/joining").exists(), "n2 no longer asks to be added")
+
+
+@pytest.mark.real_time
+def test_dead_disk(made, tmp_path):
+    victim = made.leader()
+    copy = shutil.copy(made.folder / victim / "node.json", tmp_path)
+    made.kill(victim)
+    Operator(made, tmp_path, NODE=victim, COPY=str(copy)).follow("DEAD DISK", replace=lambda: shutil.rmtree(made.folder / victim))
+    assert members(made) == ["n1", "n2", "n3"]
+
+
+@pytest.mark.real_time
+@pytest.mark.smoke("dead")
+@pytest.mark.parametrize("state", ["dead", "leading"])
+def test_a_node_is_replaced_and_an_older_checkpoint_does_not_bring_it_back(made, tmp_path, state):
+    assert made.run("checkpoint", tmp_path / "checkpoint").code == 0
+    victim = made.leader()
+    others = [name for name in members(made) if name != victim]
+    if state == "dead":
+        made.kill(victim)
+        made.leader()
+        assert "no majority would be running" in made.run("members", "remove", others[0], "--timeout", 1).output
+    Operator(made, tmp_path, NODE=victim, PLACE=str(tmp_path / "retired")).follow("REMOVE NODE")
+    (port,) = _choose_ports(Namespace(nodes=0, port=0, host="127.0.0.1"))
+
+    class Hasty(Operator):
+        def look(self, command: str, _said: str) -> None:
+            if command.startswith("civictrust address"):
+                assert "started without the address of n4" in made.run("members", "add", "n4").output
+                client = Client(Namespace(cluster=made.folder, key=None, timeout=20.0))
+                assert client.ask(("add-member", "n4"), client.load_signer(), attempt=20)[0] == "rejected"
+
+    Hasty(made, tmp_path, NODE=" ".join(["log", *others]), NEW="n4", ADDRESS=f"127.0.0.1:{port}").follow("ADD NODE")
+    for name in (*others, "n4"):
+        made.kill(name)
+        shutil.rmtree(made.folder / name / "data")
+    assert made.run("restore", tmp_path / "checkpoint").code == 0
+    made.start()
+    made.until_well()
+    assert members(made) == [*others, "n4"]
+
+
+@pytest.mark.smoke
+def test_address_leaves_the_folder_of_another_cluster_alone(tmp_path):
+    with cluster(tmp_path / "a", start=False) as ours, cluster(tmp_path / "b", start=False) as theirs:
+        file = (theirs.folder / "n1").rename(ours.folder / "n4") / "node.json"
+        before = file.read_bytes()
+        assert ours.run("address", "n4=127.0.0.1:7104").code == 3
+        assert ours.run("address", "n1=127.0.0.1:7101").code == 0
+        assert file.read_bytes() == before
