@@ -46,7 +46,7 @@ def procedures() -> dict[str, list[str]]:
 
 def steps(case: str) -> Iterator[tuple[str, str]]:
     """Yield a case's steps in order: (command, expected output), or ("", instruction) for a manual step in capitals."""
-    lines = procedures()[case]
+    lines = [*procedures()[case], ""]
     for number, line in enumerate(lines):
         if match := re.match(r"\s+\$ (.+)", line):
             shown = re.match(r"\s+=> (.+)", lines[number + 1])
