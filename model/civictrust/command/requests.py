@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import re
-
 from ....properties.history import Value
 from ....real.service.listener import Permission
 from ...raft import RaftMessage, decode_message, encode_message
@@ -61,17 +59,11 @@ class Rules:
     def required_permission(self, body: Value) -> Permission:
         """Return the permission that a client needs for this request."""
         match body:
-            case ("contents", *digests) if not all(map(_is_digest, digests)):
-                return Permission.NOBODY  # A digest becomes a file name.
             case (str(name), *_) if name in READS:
                 return Permission.ANYBODY
             case (str(name), *_) if name in PRIVILEGED:
                 return Permission.OPERATOR
         return Permission.NOBODY
-
-
-def _is_digest(value: Value) -> bool:
-    return isinstance(value, str) and re.fullmatch("[0-9a-f]{64}", value) is not None
 
 
 class Dialect:
