@@ -126,14 +126,16 @@ class Archive:
         if not self.absent:
             return
         self._host.observe(absent=tuple(self.absent))
-        for peer in self._host.peers:
+        for peer in sorted(self._host.peers, key=lambda name: name in self.transfer.outdated):
             with suppress(trio.TooSlowError):
-                await self._fetch_from(peer, first)
-            if not self.absent or first in self.store:
+                if not await self._fetch_from(peer, first):
+                    break
+            if not self.absent:
                 break
         self._host.observe(absent=tuple(self.absent))
 
-    async def _fetch_from(self, peer: str, first: str) -> None:
+    async def _fetch_from(self, peer: str, first: str) -> bool:
+        """Fetch from one peer.  Return True if it has nothing more to give, and False to pause."""
         wanted = sorted(self.absent, key=lambda digest: digest != first)
         until = trio.current_time() + FETCHING
         lacking = []
@@ -147,9 +149,10 @@ class Archive:
                     lacking.append(digest)
             del wanted[: len(contents)]
             if first in self.store:
-                return
+                return False
         if wanted:
             # Documents that the peer lacks go to the end, so that the next call reaches the others.
             for digest in lacking:
                 if digest in self.absent:
                     self.absent[digest] = self.absent.pop(digest)
+        return not wanted

@@ -31,7 +31,7 @@ TIMEOUT, LONG_TIMEOUT = 0.5, 4.0
 LONG_EVERY = 16
 """The number of consecutive timeouts after which one request waits longer, in case the peer is distant and not down."""
 
-FIRST_WHOLE_TIMEOUT, LAST_WHOLE_TIMEOUT = 15.0, 480.0
+FIRST_WHOLE_TIMEOUT, LAST_WHOLE_TIMEOUT = 15.0, 60.0
 """Seconds to wait for a whole document from an earlier release.  Each timeout doubles the wait."""
 
 
@@ -68,6 +68,8 @@ class Transfer:
         self._read = read
         self._links: dict[str, _Link] = {}
         self._sending: dict[str, bytes] = {}  # the last document that was cut, so that it is not read again for each piece
+        self.outdated: set[str] = set()
+        """The peers that send only whole documents."""
         self.received: dict[str, bytes] = {}
         """The beginnings of incomplete documents, by digest."""
 
@@ -105,6 +107,7 @@ class Transfer:
         match reply:
             case ("pieces", tuple(pieces), bool(cut)):
                 link.record_reply(seconds, full=cut)
+                self.outdated.discard(peer)
                 contents = list(pieces)
                 if contents[0] is not None:
                     contents[0] = beginning + contents[0]
@@ -117,6 +120,7 @@ class Transfer:
             case ("refused", _):
                 return await self._request_whole(peer, digests, link.timeout)  # A read-only node of an earlier release still serves.
         link.record_reply(seconds, full=False)
+        self.outdated.add(peer)
         try:
             return await self._request_whole(peer, digests, link.whole_timeout)
         except trio.TooSlowError:
