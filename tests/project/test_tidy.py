@@ -25,6 +25,7 @@ SHELLS = {
     "model/civictrust/anchoring.py",
     "model/civictrust/archive.py",
     "model/civictrust/copies.py",
+    "model/civictrust/transfer.py",
     "model/civictrust/damaged.py",
     "model/civictrust/disk_errors.py",
     "model/civictrust/health.py",
