@@ -580,3 +580,24 @@ def test_a_fault_strikes_the_app_whose_output_shows_the_role(write, emit):
     record = run(Schedule(scenario="Members", seed=0, actions=(Inject(1.0, faults.Kill(target="leader")),)), Members)
     assert Members.roles == ("leader", "follower")
     assert [strike.hosts for strike in record.strikes] == [("b",)]
+
+
+ALARMS = """
+    import signal, time, trio
+
+    async def wait_and_set_alarm():
+        await trio.sleep(0.2)
+        signal.setitimer(signal.ITIMER_REAL, 0.1)
+
+    began = time.monotonic()
+    signal.signal(signal.SIGALRM, lambda *_: print(round(time.monotonic() - began, 2)))
+    signal.setitimer(signal.ITIMER_REAL, 0.1)
+    trio.run(wait_and_set_alarm)
+    time.sleep(0.2)
+"""
+
+
+@pytest.mark.medium
+def test_an_alarm_fires_on_time_after_trio_has_started_or_ended(write):
+    write("alarms.py", ALARMS)
+    assert play({"a": app("alarms")}) == {"a": ["0.1", "0.3"]}

@@ -17,8 +17,6 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn
 
-import trio
-
 from ...engines.patches import Patch, for_hosts, patch_each
 from ...threaded import blocking as threads
 from ...threaded.context import here, stop_if_halted
@@ -220,12 +218,8 @@ def _setitimer(machine: Machine, which: int, seconds: float, interval: float = 0
         raise signal.ItimerError(errno.EINVAL, os.strerror(errno.EINVAL))
     before = _getitimer(machine, which)
     _signals_of(machine).timers.pop(which, None)
-    if seconds and here.thread is not None:
-        _start_timer(machine, which, seconds, interval, here.thread.engine.main.interrupt)
-    elif seconds:
-        there = trio.lowlevel.current_trio_token
-        token = there() if threads.current() is None else trio.from_thread.run_sync(there)
-        _start_timer(machine, which, seconds, interval, token.run_sync_soon)
+    if seconds:
+        _start_timer(machine, which, seconds, interval)
     return before
 
 
@@ -234,7 +228,7 @@ def _getitimer(machine: Machine, which: int) -> tuple[float, float]:
     return (max(due - machine.clock.monotonic(), 1e-6) if due else 0.0), interval
 
 
-def _start_timer(machine: Machine, which: int, seconds: float, interval: float, run_soon: Callable[[Callable[[], None]], None]) -> None:
+def _start_timer(machine: Machine, which: int, seconds: float, interval: float) -> None:
     signals, mark = _signals_of(machine), object()
     due = machine.clock.monotonic() + seconds
     signals.timers[which] = due, interval, mark
@@ -244,12 +238,13 @@ def _start_timer(machine: Machine, which: int, seconds: float, interval: float, 
         if signals.timers.get(which, (0.0, 0.0, None))[2] is mark:
             del signals.timers[which]
             if interval:
-                _start_timer(machine, which, interval, interval, run_soon)
+                _start_timer(machine, which, interval, interval)
             _raise(machine, _INTERVALS[which])
 
     def later() -> None:
         if machine.handle is signals.handle and signals.timers.get(which, (0.0, 0.0, None))[2] is mark:
-            run_soon(ring)
+            assert machine.handle is not None
+            machine.handle.engine.interrupt_main(ring)  # `trio.run` may have switched the engine since the timer was set
             machine.world.run(machine)
 
     machine.world.schedule_timer(machine.world.now + seconds / machine.clock.rate, machine, later)
