@@ -10,6 +10,7 @@ Exit codes: 0 for a clean shutdown, 1 for a failure while running, 3 for unusabl
 from __future__ import annotations
 
 import argparse
+import atexit
 import os
 import signal
 import socket
@@ -80,13 +81,7 @@ async def live(
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the command and return its exit code."""
-    try:
-        return _run_command(arguments)
-    finally:
-        _drop_unwritten_lines()
-
-
-def _run_command(arguments: Sequence[str] | None) -> int:
+    atexit.register(_drop_unwritten_lines)
     parser = argparse.ArgumentParser(
         prog="statehoused",
         description="A transactional state daemon.",
@@ -184,14 +179,14 @@ def _notify_systemd(_: str) -> None:
 
 
 def _log(line: str) -> None:
-    with suppress(OSError):  # a full disk or a closed pipe must not end the service
+    with suppress(OSError, ValueError):  # a full disk, a closed pipe or a closed stream must not end the service
         print(f"statehoused: {line}", file=sys.stderr, flush=True)  # noqa: T201  # the daemon's log, to which systemd adds timestamps
 
 
 def _drop_unwritten_lines() -> None:
     """Close standard error if it cannot be flushed.  Python would otherwise replace the exit code with 120."""
     try:
-        if sys.stderr:
+        if sys.stderr and not sys.stderr.closed:
             sys.stderr.flush()
     except OSError:
         with suppress(OSError):
