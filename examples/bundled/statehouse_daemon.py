@@ -1,10 +1,10 @@
 """The promises of `statehoused`, tested on the program as it is shipped.
 
-    killpoint explore examples/bundled/statehouse_daemon.py:Daemon --examples 50        # passes, like Sqlite
-    killpoint explore examples/bundled/statehouse_daemon.py:Backups --examples 50       # passes, like SqliteBackups
-    killpoint explore examples/bundled/statehouse_daemon.py:Supervised --examples 10    # passes
-    killpoint explore examples/bundled/statehouse_daemon.py:Unsynced --examples 50      # fails
-    killpoint explore examples/bundled/statehouse_daemon.py:PartialBackups --examples 50    # fails
+killpoint explore examples/bundled/statehouse_daemon.py:Daemon --examples 50        # passes, like Sqlite
+killpoint explore examples/bundled/statehouse_daemon.py:Backups --examples 50       # passes, like SqliteBackups
+killpoint explore examples/bundled/statehouse_daemon.py:Supervised --examples 10    # passes
+killpoint explore examples/bundled/statehouse_daemon.py:Unsynced --examples 50      # fails
+killpoint explore examples/bundled/statehouse_daemon.py:PartialBackups --examples 50    # fails
 """
 
 from collections.abc import Iterator
@@ -12,7 +12,7 @@ from contextlib import contextmanager
 
 import trio
 
-from killpoint import Client, Failed, Scenario, Unknown, any_key, app, faults, operation, unique
+from killpoint import Client, Failed, Scenario, Unknown, any_key, app, faults, operation, set_up, unique
 from killpoint.model.statehouse.client import Statehouse, StatehouseError, TransactionError
 from killpoint.properties import Durable, KeyValue, Linearizable, NoDuplicates, Operation, Progress
 
@@ -44,6 +44,12 @@ class Daemon(Scenario):
     faults = CRASHES | NETWORK | faults.full_disks()
     properties = [Linearizable(KeyValue(), functions=frozenset({"put", "get"})), Durable("put", "replay"), NoDuplicates("replay")]
     liveness = [Progress()]
+
+    @set_up(timeout=1)
+    async def await_first_start(self, client: Client) -> None:
+        """Let the daemon create its directory, for which it needs free space. `Backups` has first starts under faults."""
+        async with Statehouse("db:50051") as db:
+            await db.health()
 
     @operation(key=any_key, value=unique, timeout=5, weight=4)
     async def put(self, client: Client, key: str, value: int) -> None:

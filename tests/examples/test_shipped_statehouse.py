@@ -53,7 +53,6 @@ def test_a_lost_disk_returns_to_its_backup(scenarios, name):
         assert cluster.call("replay") == saved
 
 
-@pytest.mark.smoke
 @pytest.mark.parametrize("name", ["Daemon", "Sqlite", "Backups"])
 @pytest.mark.parametrize("stop", [faults.PowerLoss, faults.GracefulStop])
 def test_the_daemon_recovers_from_a_restart_on_a_full_disk(scenarios, name, stop):
