@@ -49,7 +49,10 @@ def install(content: bytes) -> None:
 
 
 def boot(host: Host) -> object:
-    """Copy the current configuration from the workstation if it answers, and serve."""
+    """Copy the current configuration from the workstation if it answers, and serve.
+
+    These are also the runbook's steps after a dead disk: put back only `node.json`, and start the node.
+    """
     while True:
         if content := fetch_configuration(host.name):
             install(content)
