@@ -11,15 +11,15 @@ import time
 from contextlib import ExitStack, suppress
 from http.client import HTTPException
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from importlib.metadata import entry_points
 from io import BytesIO
 from pathlib import Path
 from urllib.request import urlopen
 from zipfile import ZipFile
 
-from killpoint.model.statehouse.daemon import main as statehoused
-
 DATA = Path("data")
 UNUSABLE = 3
+statehoused = entry_points(group="console_scripts")["statehoused"].load()
 
 
 class Vault(BaseHTTPRequestHandler):
