@@ -29,6 +29,7 @@ reply                              meaning
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
 import trio
@@ -584,15 +585,20 @@ def program(
     *,
     joining: bool = False,
     founders: tuple[str, ...] = (),
+    admit: Callable[[Host], Awaitable[bool]] | None = None,
 ) -> Program:
-    """Return a node's host program.  `founders` are the initial members, by default this host and its peers."""
+    """Return a node's host program.  `founders` are the initial members, by default this host and its peers.
+
+    `admit` waits until Raft may run, and returns `joining`.  It also runs after each disk error, since the disk may have been replaced.
+    """
 
     async def run_node(host: Host) -> None:
         """Run the node.  If its log is corrupt, have it replaced and start it again."""
+        must_join = joining if admit is None else await admit(host)
         while True:
             replaced = await is_joining(host)
             try:
-                member = node(host, keys, log_key, joining=joining, replaced=replaced)
+                member = node(host, keys, log_key, joining=must_join, replaced=replaced)
                 if founders and member.raft.peers is not None:
                     member.raft.peers = tuple(name for name in founders if name != host.name)
                 await member.run()

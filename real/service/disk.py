@@ -77,7 +77,12 @@ class ServiceDisk(LargeDisk):
         self._synced: _Marks = {}
         self._noted: _Marks = {}
 
-    def read_marks(self) -> _Marks:
+    def read_synced_size(self, path: str) -> int:
+        """Return the last size at which this process or an earlier one synced a log, or 0."""
+        _, size = (self._read_marks() | self._synced).get(path, (0, 0))
+        return size
+
+    def _read_marks(self) -> _Marks:
         """Return the saved inode number and synced size of each log."""
         try:
             return msgspec.json.decode(self._marks.read_bytes(), type=_Marks)
@@ -90,7 +95,7 @@ class ServiceDisk(LargeDisk):
     def describe_shrunken_logs(self) -> dict[str, str]:
         """Return an error message for each log that is shorter than its recorded synced size.  Call this once, at startup."""
         lost = {}
-        for path, (file, size) in self.read_marks().items():
+        for path, (file, size) in self._read_marks().items():
             found = self._stat(path)
             if found is not None and found[0] == file and found[1] < size:
                 lost[path] = f"{path} has lost data: {size:,} bytes were durable, and {found[1]:,} are left"

@@ -29,7 +29,8 @@ def run(options: Namespace) -> int:
         folders = [path.parent for path in sorted(options.cluster.glob(f"*/{NODE}"))]
         found = {folder.name: read(folder / NODE, Node) for folder in folders}
         found = {name: node for name, node in found.items() if node.log_key == cluster.log_key}  # Leave other clusters alone.
-        pattern = next((node for node in found.values() if node.name != LOG), None)
+        nodes = [node for node in found.values() if node.name != LOG]
+        pattern = max(nodes, key=lambda node: node.generation, default=None)  # A stolen node keeps its old secrets.
         fresh = [name for name in changes if name != LOG and name not in cluster.nodes]
         if pattern is None and fresh:
             raise BadInputError(

@@ -50,8 +50,7 @@ def has_log(data: Path) -> bool:
 
 def had_log(data: Path, disk: ServiceDisk) -> bool:
     """Return True if the node's other files show that its cluster is not new."""
-    _, size = disk.read_marks().get(LOG, (0, 0))
-    return size > EMPTY or any((data / name).exists() for name in (MARK, SNAPSHOT, "store"))
+    return disk.read_synced_size(LOG) > EMPTY or any((data / name).exists() for name in (MARK, SNAPSHOT, "store"))
 
 
 class EmptyNode(DamagedNode):
@@ -109,8 +108,10 @@ class EmptyNode(DamagedNode):
             return False
         if rounds < ROUNDS and not all(reports.values()):
             return False
-        empty = [name for name in self._founders if reports.get(name, {}).get("log") == 0]
-        return 1 + len(empty) > len(self._founders) // 2
+        empty = {self._host.name, *(name for name, facts in reports.items() if facts.get("log") == 0)}
+        if 2 * len(empty) <= 1 + len(reports):
+            return False  # In a cluster that has grown, a majority of the founders may be a minority of the members.
+        return 2 * len(empty.intersection(self._founders)) > len(self._founders)
 
     async def _leave(self, reports: dict[str, dict[str, Value]]) -> bool:
         """Ask the leader to remove this node.  Return True once a majority has confirmed that it is not a member."""

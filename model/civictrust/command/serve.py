@@ -153,13 +153,15 @@ def _choose_program(node: Node, disk: ServiceDisk, data: Path) -> Program:
     keys = node.make_key_ring()
     damage = next((what for name, what in lost.items() if name == f"{RAFT}.wal" or name.startswith(f"{RAFT}-")), None)
 
+    async def admit(host: Host) -> bool:
+        if has_log(data):
+            return node.name not in node.founders
+        return await EmptyNode(host, node.founders, founded=had_log(data, disk)).wait_for_admission()
+
     async def run_node(host: Host) -> None:
-        joining = node.name not in node.founders
         if damage is not None:
             await DamagedNode(host, damage, ContentStore(host.disk)).serve_until_replaced()
-        elif not has_log(data):
-            joining = await EmptyNode(host, node.founders, founded=had_log(data, disk)).wait_for_admission()
-        await program(ServedNode, keys, bytes.fromhex(node.log_key), joining=joining, founders=node.founders)(host)
+        await program(ServedNode, keys, bytes.fromhex(node.log_key), founders=node.founders, admit=admit)(host)
 
     return run_node
 

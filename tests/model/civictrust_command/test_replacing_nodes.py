@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import resource
 import shutil
 from argparse import Namespace
+from contextlib import suppress
 
 import pytest
 from clusters import cluster, until
@@ -11,6 +13,7 @@ from test_runbook import Operator, issue
 
 from killpoint.model.civictrust.command.cluster import Client
 from killpoint.model.civictrust.command.init import _choose_ports
+from killpoint.real.service.client import NoAnswerError
 
 pytestmark = pytest.mark.slow
 
@@ -98,3 +101,37 @@ def test_address_leaves_the_folder_of_another_cluster_alone(tmp_path):
         assert ours.run("address", "n4=127.0.0.1:7104").code == 3
         assert ours.run("address", "n1=127.0.0.1:7101").code == 0
         assert file.read_bytes() == before
+
+
+@pytest.mark.real_time
+@pytest.mark.smoke
+def test_the_only_founder_of_a_grown_cluster_does_not_found_it_again(tmp_path):
+    with cluster(tmp_path / "cluster", "--nodes", 1, start=False) as made:
+        first, second = _choose_ports(Namespace(nodes=1, port=0, host="127.0.0.1"))
+        assert made.run("address", f"n2=127.0.0.1:{first}", f"n3=127.0.0.1:{second}").code == 0
+        made.start("n1")  # Its folder is the same as after DEAD DISK.
+        assert made.run("keys", "list", "--timeout", 4).code == 2
+        made.start("n2")
+        assert made.leader() == "n1"
+
+
+@pytest.mark.real_time
+@pytest.mark.smoke
+@pytest.mark.skipif(not hasattr(resource, "prlimit"), reason="needs prlimit")
+def test_a_node_whose_disk_is_replaced_while_it_runs_does_not_vote(tmp_path):
+    with cluster(tmp_path / "cluster", "--nodes", 1) as made:
+        assert made.run("keys", "revoke", "registry").code == 0
+        client = Client(Namespace(cluster=made.folder, key=None, timeout=20.0))
+        process = made.process("n1")
+        limits = resource.prlimit(process, resource.RLIMIT_NOFILE)
+        with client._create_connection("n1", client.load_signer(), 5.0) as connection:
+            connection.ask(("status",), timeout=5.0)
+            resource.prlimit(process, resource.RLIMIT_NOFILE, (3, limits[1]))  # Opening any file now fails.
+            with suppress(NoAnswerError):
+                connection.ask(("snapshot",), timeout=0.5)
+        until(lambda: "disk-error" in made.output("n1"), "n1 waits for its disk")
+        (made.folder / "n1/data").rename(tmp_path / "old")
+        (made.folder / "n1/data").mkdir()
+        resource.prlimit(process, resource.RLIMIT_NOFILE, limits)
+        assert "active" not in made.run("keys", "list", "--timeout", 3).output
+        until(lambda: "does not vote" in made.run("status").output, "n1 says how to rejoin")

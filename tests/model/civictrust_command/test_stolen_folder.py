@@ -202,3 +202,10 @@ def test_a_key_file_that_others_can_read_gets_one_warning(stopped, capsys, mode,
     assert capsys.readouterr().err.count("chmod 600") == warnings
     (stopped.folder / "n1" / NODE).chmod(mode)
     assert stopped.run("stop", "n1").complaint.count("chmod 600") == warnings
+
+
+def test_a_new_node_does_not_get_the_secrets_of_the_stolen_one(stopped, tmp_path):
+    succeed(stopped, "secrets", "new", tmp_path / "new", "--since", "1h")
+    succeed(stopped, "secrets", "install", "n2", tmp_path / "new")
+    succeed(stopped, "address", "n4=127.0.0.1:7104")
+    assert read(stopped.folder / "n4" / NODE, Node).generation == 1
