@@ -27,7 +27,7 @@ from .replay import SHARDS, Progress
 from .search import View
 from .settings import Config
 
-__all__ = ["SHARD_FILE", "has_used_shards", "write_new_index"]
+__all__ = ["SHARD_FILE", "has_shards", "has_used_shards", "write_new_index"]
 
 SHARD_FILE = re.compile(r"[0-9]{8,}-[0-9]{5,}\.shard(\.partial)?")
 """The names that a flush writes.  Any other file among the shards is the user's."""
@@ -66,9 +66,14 @@ def write_new_index(directory: Path, config: Config, rows: Rows | None = None, p
         lock.release()
 
 
+def has_shards(directory: Path) -> bool:
+    """Return whether the directory has a complete shard.  The user's files do not count."""
+    return any(SHARD_FILE.fullmatch(path.name) for path in (directory / SHARDS).glob("*.shard"))
+
+
 def has_used_shards(directory: Path) -> bool:
     """Return whether the directory has shards that are not left from an unfinished build."""
-    return any((directory / SHARDS).glob("*.shard")) and _read_mark(directory) != LogEnd()
+    return has_shards(directory) and _read_mark(directory) != LogEnd()
 
 
 def _read_mark(directory: Path) -> LogEnd | None:

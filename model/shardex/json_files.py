@@ -26,6 +26,7 @@ _LONGEST_TOKEN = 32
 
 _ARRAY_OF_POSTINGS = re.compile(r"\s*\[\s*[\[{]")
 _SPACE = re.compile(r"\s*")
+_ZSTD_FRAME = re.compile(rb"\x28\xb5\x2f\xfd|[\x50-\x5f]\x2a\x4d\x18")  # pzstd starts with a skippable frame
 
 
 def read_values(path: Path, progress: Callable[[int, int], None] | None) -> Iterator[tuple[str, Any]]:
@@ -67,6 +68,8 @@ class _ZstdFile(io.RawIOBase):
         try:
             data = self._reader.read(len(buffer))
         except ValueError as error:
+            if "too much memory" in str(error):  # the library has no error codes
+                raise InputError(f"{self._path} must be decompressed first: its window exceeds 128 MiB; use zstd -d --long=31") from None
             raise InputError(f"{self._path} is damaged: {error}; copy or compress it again") from None
         buffer[: len(data)] = data
         return len(data)
@@ -78,10 +81,12 @@ def _open_text(path: Path, file: io.BufferedReader) -> io.TextIOBase:
     magic = file.peek(4)[:4]
     if magic.startswith(b"\x1f\x8b"):
         stream = io.BufferedReader(gzip.GzipFile(fileobj=file))
-    elif magic == b"\x28\xb5\x2f\xfd":
+    elif _ZSTD_FRAME.match(magic):
         stream = io.BufferedReader(_ZstdFile(path, file))
     magic = stream.peek(4)[:4]
-    if magic.startswith((b"\x89HDF", b"PAR1")):
+    if magic.startswith((b"\x93NUM", b"PK\x03\x04", b"BZh", b"\xfd7zX")):
+        raise InputError(f"{path} must be decompressed first; a numpy file also needs the suffix .npy or .npz")
+    if magic.startswith((b"\x89HDF", b"PAR1", b"ARRO")):
         raise InputError(f"{path} is a binary file: save its vectors as .npy or JSON Lines")
     marked = magic.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
     encoding = "utf-16" if marked else "utf-16-le" if magic[1:4:2] == b"\0\0" else "utf-8-sig"

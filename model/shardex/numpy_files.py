@@ -102,7 +102,7 @@ def _open_arrays(path: Path, stack: ExitStack) -> dict[str, _NumpyArrayFile]:
 def _choose_table(path: Path, arrays: dict[str, _NumpyArrayFile]) -> _NumpyArrayFile:
     """Return the table of vectors."""
     if any(array.dtype.hasobject for array in arrays.values()):
-        raise InputError(f"{path} holds Python objects, not numbers: save it again with np.save(path, np.stack(vectors))")
+        raise InputError(f"{path} holds Python objects, not numbers: save np.stack(vectors), and any ids as np.array(ids, str)")
     tables = [array for array in arrays.values() if len(array.shape) == 2]
     if not tables and len(arrays) == 1:
         (only,) = arrays.values()

@@ -21,6 +21,7 @@ from ..wal.ordinary import make_directory
 from ..wal.reading import find_segments
 from ..wal.report import Damage
 from ..wal.report import DamageError as LogDamageError
+from .creation import has_shards
 from .errors import DamageError, DirectoryError, StorageError, UnknownOutcomeError
 from .index import Shardex, explain_os_error
 from .lock import Lock, read_crashed_activity
@@ -129,7 +130,7 @@ class CrashRecovery:
     def _has_only_log(self) -> bool:
         """Return whether the directory has a log, but no manifest and no shards."""
         missing = not any((self.directory / name).exists() for name in FILES)
-        return missing and bool(find_segments(self.directory / LOG)) and not any((self.directory / SHARDS).glob("*.shard"))
+        return missing and bool(find_segments(self.directory / LOG)) and not has_shards(self.directory)
 
     # ---- recovery
 
@@ -184,7 +185,7 @@ class CrashRecovery:
 
     def _is_new(self) -> bool:
         """Return whether the directory has no manifest, log or shard, as before or early in the creation of an index."""
-        return not any((self.directory / name).exists() for name in (*FILES, LOG)) and not any((self.directory / SHARDS).glob("*.shard"))
+        return not any((self.directory / name).exists() for name in (*FILES, LOG)) and not has_shards(self.directory)
 
     def _restore_manifest(self) -> None:
         """Create an empty manifest if only the log is left, so that the whole log is replayed."""

@@ -167,3 +167,12 @@ def test_build_keeps_the_remains_of_an_index(shardex, lost):
     for path in [*Path("index").glob("manifest*"), *Path("index").glob(lost)]:
         path.unlink()
     assert "that lost its manifest" in shardex("build", "index", "a.jsonl")[2]
+
+
+def test_build_does_not_take_a_users_file_for_a_shard(shardex):
+    path = Path("index/shards/mine.shard")
+    path.parent.mkdir(parents=True)
+    path.write_bytes(b"[1, 0]")
+    assert shardex("build", "index", str(path))[0] == 0
+    assert shardex("verify", "index")[0] == 0
+    assert path.read_bytes() == b"[1, 0]"

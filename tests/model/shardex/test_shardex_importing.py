@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import bz2
 import gzip
 import io
 import json
+import lzma
 
 import numpy as np
 import pytest
@@ -116,6 +118,19 @@ def test_numpy_files_that_hold_something_else(tmp_path):
     (tmp_path / "v.npy").write_bytes((tmp_path / "v.npy").read_bytes()[:-5])
     with pytest.raises(InputError, match="is not a complete numpy file"):
         read_postings(tmp_path / "v.npy", None, first=0)
+
+
+def test_zstandard_may_start_with_a_skippable_frame(tmp_path):
+    (tmp_path / "v.zst").write_bytes(b"\x50\x2a\x4d\x18\x04\0\0\0size" + zstandard.compress(LINES.encode()))
+    assert np.allclose(read_postings(tmp_path / "v.zst", None, first=0).vectors, UNITS)
+
+
+def test_unsupported_compression_is_not_reported_as_damage(tmp_path):
+    large_window = b"\x28\xb5\x2f\xfd\x00\xa0\x19\0\0[1]"
+    for data in (bz2.compress(b"[1]"), lzma.compress(b"[1]"), gzip.compress(b"\x93NUMPY"), large_window):
+        (tmp_path / "v").write_bytes(data)
+        with pytest.raises(InputError, match="must be decompressed first"):
+            read_postings(tmp_path / "v", None, first=0)
 
 
 def test_names_of_documents():
