@@ -39,7 +39,7 @@ def run(options: Namespace) -> int:
     lines = (
         f"{options.file} has {len(ledger.entries)} documents and the state {checkpoint.state_hash} at index {checkpoint.index}",
         *warnings,
-        "a restore also needs cluster.json, operator.key, any revocations.json, and the node.json of each node and of the log",
+        "a restore also needs operator.key, the .json files of the cluster's folder, and the node.json of each node and of the log",
     )
     show(options, {**facts, "leaves": len(leaves), "warnings": warnings}, lines)
     return GOOD
