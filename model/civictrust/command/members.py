@@ -47,10 +47,10 @@ def run(options: Namespace) -> int:
 
 
 def choose_restored_members(folder: Path, saved: Sequence[str], present: Sequence[str]) -> tuple[str, ...]:
-    """Return a checkpoint's `saved` members with the recorded changes.  An added node counts only if its folder is `present`."""
+    """Return a checkpoint's `saved` members with the recorded changes.  Every machine gets the same ones.  One must be `present`."""
     changes = read(folder / CLUSTER, Cluster).member_changes if (folder / CLUSTER).exists() else {}
     members = {name for name in saved if changes.get(name, True)}
-    members.update(name for name in present if changes.get(name))
+    members.update(name for name, added in changes.items() if added)
     if members.isdisjoint(present):
         raise BadInputError(f"{folder} has the folder of no member; use a newer checkpoint, or the {CLUSTER} with which nodes were added")
     return tuple(sorted(members))

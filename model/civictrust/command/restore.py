@@ -54,8 +54,6 @@ def run(options: Namespace) -> int:
             f"{options.cluster} has no node folder: restore needs the folders that civictrust init made, without their data"
         )
     nodes = [read(folder / NODE, Node) for folder in folders]
-    for node in nodes:
-        refuse_retired(node, options.cluster)
     recorded = read_revocations(options.cluster)
     for folder in folders:
         _require_empty(folder, "; if only the transparency log is lost, use --log-only")
@@ -162,6 +160,7 @@ def _check_keys(home: Path) -> None:
     cluster = read(home / CLUSTER, Cluster)
     for path in sorted(home.glob(f"*/{NODE}")):
         node = read(path, Node)
+        refuse_retired(node, home)
         registrar = cluster.registrar if node.name == LOG else node.make_key_ring().registrar_public.hex()
         if (node.log_key, registrar) != (cluster.log_key, cluster.registrar):
             raise BadInputError(f"{path} has other keys than {CLUSTER}, so no document would verify: take both from the newest backup")
