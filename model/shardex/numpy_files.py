@@ -124,10 +124,12 @@ def _choose_ids(path: Path, arrays: dict[str, _NumpyArrayFile], rows: int) -> _N
     fitting = {name: array for name, array in others.items() if array.shape == (rows,)}
     columns = [array for name, array in fitting.items() if _ID_NAME.fullmatch(name)]
     if not columns:
+        columns = [array for array in fitting.values() if array.dtype.kind in "iuUS"]
         for name, array in others.items():
+            if columns and "id" not in name.lower():
+                continue  # beside a column of ids, `keys` or `documents` may be a lookup table
             if _ID_NAME.fullmatch(name) and array.shape:
                 raise InputError(f"{path} has {rows} vectors, but {name} of shape {array.shape}: give one id for each vector")
-        columns = [array for array in fitting.values() if array.dtype.kind in "iuUS"]
     if len(columns) > 1:
         raise InputError(f"{path} has {len(columns)} columns that may be ids: keep one")
     if columns:
@@ -139,8 +141,10 @@ def _choose_ids(path: Path, arrays: dict[str, _NumpyArrayFile], rows: int) -> _N
 
 
 def _may_be_ids(floats: np.ndarray) -> bool:
-    """Return whether the floats are whole or missing, and are not just flags or the norms of unit vectors."""
+    """Return whether the floats are whole and distinct, unlike ratings, flags or the norms of unit vectors.  Ignore missing ones."""
     known = floats[np.isfinite(floats)]
+    if len(np.unique(known)) < len(known):
+        return False
     return bool((known == known.round()).all() and (known > 1).any())
 
 

@@ -14,6 +14,7 @@ import zstandard
 
 from killpoint.model.shardex import InputError
 from killpoint.model.shardex.importing import document_id, read_postings, read_vectors
+from killpoint.model.shardex.numpy_files import read_portions
 from killpoint.model.shardex.postings import join_document_id
 
 TABLE = np.array([[3, 4, 0], [0, 5, 12], [1, 0, 0]], float)
@@ -218,3 +219,11 @@ def test_a_second_table_in_one_file_is_not_dropped(tmp_path):
     (tmp_path / "v.npy").write_bytes(encode_table(np.save) * 2)
     with pytest.raises(InputError, match="bytes after its table"):
         read_postings(tmp_path / "v.npy", None, first=0)
+
+
+@pytest.mark.parametrize(("ids", "unrelated"), [({}, {"rating": [5.0, 3, 5]}), ({"row": [7, 8, 9]}, {"keys": ["a", "b"]})])
+def test_unrelated_arrays_do_not_change_the_postings(tmp_path, ids, unrelated):
+    np.savez(tmp_path / "plain.npz", vectors=TABLE, **ids)
+    np.savez(tmp_path / "more.npz", vectors=TABLE, **ids, **unrelated)
+    (plain,), (more,) = (read_portions(tmp_path / name) for name in ("plain.npz", "more.npz"))
+    assert more.ids == plain.ids == ids.get("row")
