@@ -9,8 +9,10 @@ Concurrent tasks share one frame and one fsync.
 from __future__ import annotations
 
 from contextlib import suppress
+from math import inf
 
 import msgspec
+import trio
 
 from ...sim.host import Disk
 from ..wal import WalCorruptionError, WalFile, list_log_files
@@ -18,6 +20,12 @@ from .document import Document
 from .sharing import SharedSync
 
 __all__ = ["Intent", "IntentLog"]
+
+BUSY = 16
+"""The number of open intents from which new ones wait for each other, as with PostgreSQL's `commit_siblings`."""
+
+BATCH_SECONDS = 0.01
+"""The longest such wait.  A batch shares every later sync and message of its issuances, on all nodes."""
 
 
 class Intent(msgspec.Struct, frozen=True):
@@ -49,6 +57,7 @@ class IntentLog:
         self._unwritten: list[_Record] = []
         self._flushed = SharedSync(self._flush)
         self._open: dict[str, Intent] = {}
+        self._batch_ends = -inf
 
     async def recover(self) -> tuple[str, str] | None:
         """Load the open intents from disk.  Return None, or (path, error message) if the log was damaged.
@@ -81,6 +90,11 @@ class IntentLog:
         if digest not in self._open:
             self._open[digest] = Intent(document, digest)
             self._unwritten.append(_Record(digest, document))
+        if len(self._open) >= BUSY:
+            now = trio.current_time()
+            if self._batch_ends <= now:
+                self._batch_ends = now + BATCH_SECONDS
+            await trio.sleep_until(self._batch_ends)
         await self._flushed()
 
     async def end(self, digest: str, how: str) -> None:

@@ -18,7 +18,7 @@ class SharedSync:
 
     def __init__(self, sync: Callable[[], Awaitable[None]]) -> None:
         self._sync = sync
-        self._lock = trio.Lock()
+        self._running: trio.Event | None = None
         self._asked = 0
         self._served = 0
 
@@ -26,8 +26,20 @@ class SharedSync:
         """Return once everything written before this call is durable."""
         self._asked += 1
         mine = self._asked
-        async with self._lock:
-            if self._served < mine:
-                serves = self._asked
-                await self._sync()
-                self._served = serves
+        await trio.lowlevel.checkpoint()  # lets the other tasks of this batch join
+        while self._served < mine:
+            if self._running is None:
+                await self._run_sync()
+            else:
+                await self._running.wait()
+
+    async def _run_sync(self) -> None:
+        """Sync for all calls so far.  Wake them together, because a lock would release them one by one and split their next batch."""
+        running = self._running = trio.Event()
+        serves = self._asked
+        try:
+            await self._sync()
+            self._served = serves
+        finally:
+            self._running = None
+            running.set()
