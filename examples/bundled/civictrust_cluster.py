@@ -66,7 +66,7 @@ def run(client: Client, command: str) -> tuple[int, dict, str]:
     path = "/".join([*command.split(), "--json", "--timeout=2"])
     code, output, errors = client.http.post(f"http://workstation/{path}").json()
     if code == 2:
-        raise Unknown(errors)
+        raise Unknown(errors or output)
     return code, json.loads(output or "{}"), errors
 
 

@@ -29,6 +29,7 @@ def test_a_fixed_failure_stays_fixed(operated, path):
     record = run(codec.read(path).schedule, operated)
     assert [str(verdict) for verdict in record.verdicts if verdict.status is not Status.VALID] == []
     assert {strike.effect for strike in record.strikes} == {"struck"}
+    assert all(call.ok for call in record.history.operations if call.function == "inspect")
 
 
 @pytest.mark.smoke("2")

@@ -48,7 +48,7 @@ def run(options: Namespace) -> int:
                 options.cluster / name / NODE,
                 _change_addresses(msgspec.structs.replace(node, listen=changes.get(name, node.listen)), changes),
             )
-        cluster = _change_addresses(cluster, changes)
+        cluster = _change_addresses(msgspec.structs.replace(cluster, spares=(*cluster.spares, *fresh)), changes)
         write(options.cluster / CLUSTER, cluster)
     addresses = {**cluster.nodes, LOG: cluster.log}
     text = "\n".join(f"{name:6}{address}" for name, address in addresses.items())

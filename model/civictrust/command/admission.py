@@ -39,7 +39,7 @@ ROUNDS = 3
 
 ADVICE = (
     "it has no log, so it does not vote; start the other nodes, and it rejoins once they have a leader; "
-    "if they are not a majority, follow RESTORE in recovery-runbook.txt"
+    "for a new node, follow ADD NODE; if they are not a majority, follow RESTORE in recovery-runbook.txt"
 )
 
 

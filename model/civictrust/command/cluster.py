@@ -50,7 +50,7 @@ class Client:
     def skip_non_members(self, *, keep_running: bool = False) -> list[str]:
         """Stop asking the nodes that the leader does not list, and return their names.
 
-        A running node may be about to join.  It is skipped only if its removal is recorded, and never with `keep_running`.
+        A running node may be about to rejoin.  It is skipped only if it was removed or not yet added, and never with `keep_running`.
         """
         answers = self.request_from_each(("status",))
         removed = [name for name, member in self.cluster.member_changes.items() if not member]
@@ -58,6 +58,7 @@ class Client:
         gone = [name for name, answer in answers.items() if isinstance(answer, Exception)]
         if not keep_running:
             gone += removed
+            gone += [name for name in self.cluster.spares if name not in self.cluster.member_changes]
         skipped = [name for name in answers if name in gone and name not in members]
         if len(skipped) == len(answers):
             return []

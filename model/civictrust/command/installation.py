@@ -96,6 +96,8 @@ class Cluster(msgspec.Struct, frozen=True, tag="cluster", tag_field="kind"):
     rotations: tuple[Rotation, ...] = ()
     member_changes: Mapping[str, bool] = {}
     """The nodes that `civictrust members` added (True) or removed (False) from this folder."""
+    spares: tuple[str, ...] = ()
+    """The nodes that `civictrust address` created.  Each is a member only after `members add`."""
 
 
 class Node(msgspec.Struct, frozen=True, tag="node", tag_field="kind"):
