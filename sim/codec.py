@@ -84,7 +84,7 @@ FORMAT_WITH_LOADS = "killpoint.schedule/2"
 """The format of a file with a `Load`, `catch_up` or `keeps_fault`.  Other files keep format 1, so that earlier releases can read them."""
 FORMAT_WITH_CHOICES = "killpoint.schedule/3"
 """The format of a file in which a fault has a `choice_key`."""
-BEHAVIOUR = 12
+BEHAVIOUR = 13
 """The version of the simulator's behaviour.  Increase it with every change that gives an existing schedule another run digest."""
 
 _NOTES = ("failure", "made_by", "code")
