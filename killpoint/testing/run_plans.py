@@ -1,0 +1,153 @@
+"""Plan the runs of a `ClusterMachine`: the schedule that each follows, its number of steps, and the rules that get them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import TYPE_CHECKING
+
+from ..explore.nemeses.context import Context
+from ..explore.nemeses.default import find_share
+from ..explore.nemeses.director.nemesis import hand_overs, play_phases
+from ..explore.nemeses.lasting_fault import lasting_fault
+from ..explore.nemeses.long_runs.nemesis import long_runs
+from ..explore.nemeses.rehearsed.nemesis import REHEARSED, play_rounds
+from ..sim.recovery import list_promises
+from ..sim.scenario import Scenario, ScenarioError
+from ..sim.schedule import QUORUM_SAFE, Schedule
+from .cluster_strategies import (
+    NUMBERS,
+)
+from .following import Follower
+from .overrides import (
+    create_drawer,
+    has_all_calls,
+    has_user_rules,
+    is_generated,
+    is_plain,
+)
+from .stateful import RunPlan
+
+if TYPE_CHECKING:
+    from .cluster_machine import ClusterMachine
+
+__all__ = [
+    "find_player",
+    "find_shares",
+    "hands_over",
+    "is_long",
+    "list_rehearsed",
+    "make_lasting_context",
+    "may_follow",
+    "plan_header",
+    "plan_run",
+]
+
+__tracebackhide__ = True  # pytest shows the user's frames only
+
+_LASTING_PLANS = 4
+"""The runs that end with a lasting fault repeat this many first plans of a search, because the rules before a plan can spoil it."""
+
+_NEMESIS_STEPS = 15
+"""The steps of a run in which a nemesis plays.  The nemesis adds about as much work as the other runs' further steps."""
+_LONG_SHARE, _HAND_OVER_SHARE = 0.5, 0.25
+"""The share of those steps that is reserved for `run_long` and for `hand_over`, until they have played enough."""
+_OWN_SHARE = 1 / 3
+"""The share of the other steps that is reserved for the user's rules."""
+_SWARM_ONE_IN = 3
+"""One run in this many reserves none for them.  Some bugs show only while a rule stays disabled."""
+
+_FIRST_FREE, _FREE_ONE_IN = 6, 16
+"""The free runs of a machine without rules of its own.  A free run follows no schedule, and Hypothesis picks all its steps."""
+_BETWEEN_SHARE = 0.5
+"""The share of the steps that the user's rules get between the parts of a schedule."""
+
+
+def plan_run(cls: type[ClusterMachine], earlier: int) -> RunPlan:
+    """Return the plan of the run that comes after `earlier` others."""
+    has_own_rules = has_user_rules(cls)
+    free = range(2, earlier + 1, 2) if has_own_rules else range(_FIRST_FREE, earlier + 1, _FREE_ONE_IN)
+    if earlier in free or not is_generated(cls.follow_schedule):
+        return RunPlan(earlier, steps=_limit_steps(cls, earlier))
+    number = earlier - len(free) - 1  # run 0 is free too
+    if has_own_rules or not may_follow(cls, number):
+        return RunPlan(number, follows=True, steps=_NEMESIS_STEPS)
+    return RunPlan(number, follows=True, steps=0 if is_plain(cls) else 2)  # `start` and `follow_schedule`
+
+
+def _limit_steps(cls: type[ClusterMachine], number: int) -> int | None:
+    """Return the steps of a free run, if it should have fewer than Hypothesis's default."""
+    if hands_over(number) and is_generated(cls.hand_over):
+        return _NEMESIS_STEPS
+    if is_long(cls.scenario, number % NUMBERS) and is_generated(cls.run_long):
+        return _NEMESIS_STEPS
+    return None if plan_header(cls, number) is None else _NEMESIS_STEPS
+
+
+def find_shares(scenario: type[Scenario], number: int, follower: Follower | None) -> tuple[float, float, float, float]:
+    """Return the shares of the next step for `run_long`, for `hand_over`, for the user's rules and for `follow_schedule`."""
+    if follower is not None:
+        if not follower.remaining:
+            return 0.0, 0.0, 1.0, 0.0
+        return 0.0, 0.0, _BETWEEN_SHARE if follower.interleaves else 0.0, 1.0
+    long = _LONG_SHARE if is_long(scenario, number) else 0.0
+    directed = _HAND_OVER_SHARE if hands_over(number) else 0.0
+    own = _OWN_SHARE if (number + 1) % _SWARM_ONE_IN else 0.0
+    return long, directed, own, 0.0
+
+
+def may_follow(cls: type[ClusterMachine], number: int) -> bool:
+    """Return True if the machine can follow the schedule with this number without bypassing the user's rules."""
+    if is_long(cls.scenario, number) and not is_generated(cls.run_long):
+        return False
+    is_lasting = find_share(lasting_fault.name).count_earlier(cls.scenario, number) is not None
+    if is_lasting and list_promises(cls.scenario.mutant(cls.mutant)) and not has_all_calls(cls):  # `Available` calls every operation
+        return False
+    return is_generated(cls.follow_schedule)
+
+
+def hands_over(number: int) -> bool:
+    """Return True if the free run with this number may take the rule `hand_over`."""
+    return number % 2 == 1
+
+
+def is_long(scenario: type[Scenario], number: int) -> bool:
+    """Return True if the run with this number is a long run."""
+    return find_share(long_runs.name).count_earlier(scenario, number) is not None
+
+
+def make_lasting_context(cls: type[ClusterMachine], variant: int) -> Context | None:
+    """Return the context that draws the lasting fault of a run, or None if the run ends without one."""
+    scenario = cls.scenario.mutant(cls.mutant)
+    earlier = find_share(lasting_fault.name).count_earlier(cls.scenario, variant % NUMBERS)
+    if earlier is None or not list_promises(scenario):
+        return None
+    drawer = create_drawer(cls)
+    if not drawer.kinds or not has_all_calls(cls):  # the check would bypass the user's rules
+        return None
+    ctx = drawer.make_context(variant)
+    ctx.earlier = earlier % _LASTING_PLANS
+    return ctx
+
+
+def plan_header(cls: type[ClusterMachine], variant: int) -> Schedule | None:
+    """Return the header that the lasting fault of a run needs, or None if Hypothesis is free to draw one."""
+    ctx = make_lasting_context(cls, variant)
+    if ctx is None or cls.budget not in (None, QUORUM_SAFE) or lasting_fault(ctx) is None:
+        return None
+    return ctx.header
+
+
+def list_rehearsed(ctx: Context) -> list[str]:
+    """Return the names of the nemeses that can play in place of the director."""
+    return [name for name, player in REHEARSED.items() if player.applies(ctx)]
+
+
+def find_player(ctx: Context, nemesis: str) -> Callable[..., None]:
+    """Return the function with which a nemesis continues a run.  Raise ScenarioError if it has none, or does not apply."""
+    if nemesis == hand_overs.name:
+        return play_phases
+    names = list_rehearsed(ctx)
+    if nemesis not in names:
+        raise ScenarioError(f"hand_over cannot play {nemesis!r} with this machine's faults; use {' or '.join([hand_overs.name, *names])}")
+    return partial(play_rounds, nemesis)
