@@ -21,6 +21,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from ...sim.interpose.escapes import VARIABLE as ESCAPES
+from ...sim.scenario.hash_seed import OWN_SEED
 from ..catalog import find_scenario
 from ..support.sources import LocalSources, killpoint_digest
 from ..support.workers import Job, Worker, WorkerDiedError, WorkerPool, answer_calls
@@ -73,7 +74,7 @@ class _Job(NamedTuple):
         token: A unique identifier of this use.
         killpoint: The digest of Killpoint's source files on the calling machine.
         escapes: The caller's `--escapes` setting.
-        hash_seed: The scenario's `hash_seed`.  dask gives its workers its own seed.
+        hash_seed: The scenario's `hash_seed`, or else the caller's.  dask gives its workers its own seed.
     """
 
     token: str
@@ -108,7 +109,8 @@ def cluster(address: str, campaign: Campaign, timeout: float = 5.0) -> Iterator[
         threads = client.nthreads()
         if not threads:
             raise PoolError(f"the dask scheduler at {address} has no workers: start some with `dask worker {address}`")
-        job = _Job(client.id, str(Path.cwd()), killpoint_digest(), os.environ.get(ESCAPES, ""), scenario.hash_seed)
+        hash_seed = OWN_SEED if scenario.hash_seed is None else scenario.hash_seed
+        job = _Job(client.id, str(Path.cwd()), killpoint_digest(), os.environ.get(ESCAPES, ""), hash_seed)
         _require_same_killpoint(client, job)
         probes = {worker: client.submit(_run_on_worker, job, campaign, 0, 0, workers=[worker], pure=False) for worker in threads}
         for worker, future in probes.items():

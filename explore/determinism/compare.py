@@ -6,7 +6,7 @@ process always runs the schedules in the same order.
 
 The check therefore runs the schedules in two fresh processes with different hash seeds.  The second process runs them in reverse order,
 with a shuffled heap and more frequent garbage collection.  All digests must match.  FoundationDB and turmoil also rerun a seed; Killpoint
-additionally varies order, addresses and hash seeds.  If the scenario pins a hash seed, both processes use that one.
+additionally varies order, addresses and hash seeds.  If the scenario or the saved file has a hash seed, both processes use that one.
 
 In reverse order, the first comparison comes only after half of the runs.  So a **quick round** goes first: two more processes trace a few
 schedules in the same order, without calibration, and the second runs its first schedule twice.  Most differences show in its first run.
@@ -22,7 +22,7 @@ import sys
 import tempfile
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import islice, product
 from pathlib import Path
@@ -37,12 +37,13 @@ from ..campaign.coverage import make_empty_tally
 from ..catalog import find_scenario, with_faults
 from ..generate import calibrate, generate
 from ..nemeses.default import is_directed
+from ..support.hash_seeds import read_hash_seed
 from ..support.workers import Worker, WorkerDiedError, WorkerError, messages
 from .confirm import foreign_environment, fresh_environment
 from .import_values import describe_differences, find_differences
 from .job import Event, Request, ScheduleResult, run_schedules
 
-__all__ = ["DeterminismReport", "DeterminismWorkerError", "Divergence", "check_determinism"]
+__all__ = ["DeterminismReport", "DeterminismWorkerError", "Divergence", "check_determinism", "find_divergence"]
 
 HASH_SEEDS = (1, 2)
 """The values of `PYTHONHASHSEED` for the two processes, unless the scenario pins one."""
@@ -254,6 +255,8 @@ def check_determinism(
     numbers = tuple(range(first, first + schedules))
     kind = with_faults(find_scenario(scenario), faults)
     pinned = kind.mutant(mutant).hash_seed
+    if pinned is None and saved is not None:
+        pinned = read_hash_seed(saved)
     seeds = HASH_SEEDS if pinned is None else (pinned, pinned)
     undirected = (number for number in numbers if saved or not is_directed(kind, number))  # the director needs calibration
     quick = tuple(islice(undirected, min(_QUICK, max(schedules // _QUICK, 1))))
@@ -290,6 +293,19 @@ def check_determinism(
     return DeterminismReport(last.compared, differing, divergence, *covered, never, pinned)
 
 
+def find_divergence(scenario: str, saved: Path, stop: Callable[[], bool]) -> Divergence | None:
+    """Run the quick round on a saved schedule.  Return None if its runs are equal, or could not be compared before a stop."""
+    seed = read_hash_seed(saved)
+    parameters = _CheckParameters(scenario, 0, None, (0,), (), None, None, HASH_SEEDS if seed is None else (seed, seed), saved=str(saved))
+    found = None
+    with suppress(DeterminismWorkerError):
+        last = _compare(parameters, is_quick=True, each=lambda _runs: None, stop=stop)
+        if last.differs:
+            found = _compare_traces(_UNKNOWN, last.left[-1], last.right[-1])
+            found = _diagnose(parameters, last, lambda _step: None, stop)
+    return found
+
+
 # -- diagnosing a difference ---------------------------------------------------------------------------
 
 
@@ -305,6 +321,9 @@ _GARBAGE = "the runs before it in the same process, or what their garbage does w
 
 _ADDRESS = re.compile(r"\b(\d{14,15}|(0x)?[57f][0-9a-f]{11})\b")
 """An address of a 64-bit process, in decimal or hexadecimal digits."""
+
+_ID_CALLERS = 3
+"""The most callers of `id` that a remedy names."""
 
 _SORT_STRINGS = "Sort the set, or set `hash_seed = 0` in the scenario if the set is in a library."
 _MOVE_STATE = "Create that state inside the host's program, or run the program through killpoint.app."
@@ -377,6 +396,9 @@ def _compare_traces(cause: str, left: ScheduleResult, right: ScheduleResult, inn
     if origin in left.process_hosts and cause in (_WORLD, _MEMORY) and not is_likely:
         cause = _PROCESSES.format(origin)
     leaked = max(right.leaked, left.leaked, key=len)
+    remedies = _suggest_remedies(cause, details, left.generators, blames_import=is_likely, has_leaked=bool(leaked))
+    if cause in (_WORLD, _MEMORY, _GARBAGE) and (setting := _suggest_repeatable_ids(left, events[0])):
+        remedies = (*(remedy for remedy in remedies if remedy != _REPLACE_ID), setting)
     return Divergence(
         left.number,
         (left.digest, right.digest),
@@ -387,9 +409,17 @@ def _compare_traces(cause: str, left: ScheduleResult, right: ScheduleResult, inn
         leaked,
         stacks[0],
         stacks[1],
-        _suggest_remedies(cause, details, left.generators, blames_import=is_likely, has_leaked=bool(leaked)),
+        remedies,
         imported,
     )
+
+
+def _suggest_repeatable_ids(result: ScheduleResult, event: Event | None) -> str:
+    """Return the setting for the latest functions that began to call `id` before `event`, or "" if there are none."""
+    callers = [name for name, place in result.id_callers.items() if event is None or place <= event.place]
+    if not callers:
+        return ""
+    return f"The program calls id().  Use a counter instead, or add {callers[-_ID_CALLERS:]} to the scenario's `repeatable_ids`."
 
 
 def _suggest_remedies(

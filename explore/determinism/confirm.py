@@ -1,8 +1,8 @@
 """Confirm a failure in a fresh process before it is reported.
 
 All hosts share one interpreter, so a failure may depend on state from an earlier run, on set order or on an address.  The saved schedule is
-therefore replayed under another hash seed, with the same command that the user will run.  If the scenario pins a hash seed, that command
-restarts itself with it.  Cost: one interpreter start and one run, about half a second.
+therefore replayed with the same command that the user will run, under the hash seed in the file.
+Cost: one interpreter start and one run, about half a second.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ import msgspec
 
 from ...report.formatting import clean
 from ...sim.record import Record
+from ..support.hash_seeds import read_hash_seed
 
 __all__ = ["INTERRUPTED", "Confirmation", "confirm", "confirm_meanwhile", "foreign_environment", "fresh_environment"]
 
@@ -33,10 +34,14 @@ _SPIN = "crash:NeverYields"
 
 
 class Confirmation(msgspec.Struct, frozen=True):
-    """The result of a replay in a fresh process.  `same` is True if the failure was repeated, and `words` describes the result."""
+    """The result of a replay in a fresh process.  `same` is True if the failure was repeated, and `words` describes the result.
+
+    `differs` is True if the replay finished, but was another run.
+    """
 
     same: bool
     words: str
+    differs: bool = False
 
 
 class _Failure(msgspec.Struct):
@@ -93,8 +98,10 @@ def confirm_meanwhile(
         return
     command = [sys.executable, "-P", "-m", "killpoint", "replay", "--json", "--unexplained", "--", str(path)]
     streams: dict[str, Any] = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
+    seed = read_hash_seed(path)
+    environment = fresh_environment(other_hash_seed() if seed is None else seed)
     try:
-        process = subprocess.Popen(command, env=fresh_environment(other_hash_seed()), text=True, errors="replace", **streams)  # noqa: S603
+        process = subprocess.Popen(command, env=environment, text=True, errors="replace", **streams)  # noqa: S603
     except OSError as error:
         yield partial(Confirmation, False, f"NOT confirmed: a fresh process could not be started ({error.strerror})")
         return
@@ -146,14 +153,18 @@ def _await_confirmation(process: subprocess.Popen[str], record: Record, stop: Ca
         return Confirmation(False, f"NOT confirmed: a fresh process could not replay it ({_describe_end(ended)})")
     failure = seen.failure
     if failure is None:
-        return Confirmation(False, "NOT confirmed: in a fresh process it passes, so runs differ (see `killpoint determinism`)")
+        return Confirmation(
+            False, "NOT confirmed: in a fresh process it passes, so runs differ (see `killpoint determinism`)", differs=True
+        )
     name, kind = record.failure.signature
     if failure.property != name:
         other = failure.property
-        return Confirmation(False, f"NOT confirmed: in a fresh process {other} fails instead (see `killpoint determinism`)")
+        return Confirmation(False, f"NOT confirmed: in a fresh process {other} fails instead (see `killpoint determinism`)", differs=True)
     if failure.kind != kind:
         how = f"{name} fails with {failure.kind} instead of {kind}"
-        return Confirmation(False, f"NOT confirmed: in a fresh process {how} (see `killpoint determinism`)")
+        return Confirmation(False, f"NOT confirmed: in a fresh process {how} (see `killpoint determinism`)", differs=True)
     if seen.digest != record.digest and kind != _SPIN:
-        return Confirmation(False, "it fails in a fresh process too, but the run is NOT identical (see `killpoint determinism`)")
+        return Confirmation(
+            False, "it fails in a fresh process too, but the run is NOT identical (see `killpoint determinism`)", differs=True
+        )
     return Confirmation(True, "confirmed in a fresh process")

@@ -38,6 +38,8 @@ __all__ = ["Event", "Request", "ScheduleResult", "run_schedules"]
 COLLECT_EVERY = 64
 """The number of runs between two garbage collections, unless the request sets `unlike`."""
 
+_SIMULATED_ID = "killpoint.sim.interpose.entropy.object_ids"
+
 
 class Request(msgspec.Struct, frozen=True):
     """A request to run the schedules `numbers` in that order.
@@ -94,6 +96,8 @@ class ScheduleResult(msgspec.Struct, frozen=True, omit_defaults=True):
     stacks: dict[int, tuple[str, ...]] = {}
     values: ImportValues | None = None
     process_hosts: tuple[str, ...] = ()
+    id_callers: dict[str, int] = {}
+    """The functions that got an address from `id`, each with the place of the trace at its first call."""
 
 
 def run_schedules(request: Request, parent: Connection) -> None:
@@ -104,6 +108,14 @@ def run_schedules(request: Request, parent: Connection) -> None:
     scenario.mutant(request.mutant)
     scattered = scatter() if request.unlike else []
     leaks = Leaks() if request.traces_all or request.traced is not None else None
+    trace: _TraceWithStacks | None = None
+
+    def audit(event: str, _arguments: object) -> None:
+        if event == "builtins.id" and trace is not None:
+            trace.note_id_call(sys._getframe().f_back)
+
+    if leaks is not None:
+        sys.addaudithook(audit)
     rebind_imported_names()  # before freezing hides the modules' objects from `gc`
     gc.collect()
     gc.freeze()
@@ -121,6 +133,7 @@ def run_schedules(request: Request, parent: Connection) -> None:
         if leaks is not None:
             leaks.add_imported()
         if leaks is not None and trace is not None:
+            answer = msgspec.structs.replace(answer, id_callers=dict(trace.id_callers))
             stacks = trace.format_stacks()
             stack = () if request.stack_at is None else stacks.get(request.stack_at, ())
             answer = msgspec.structs.replace(answer, events=tuple(_events(record)), stacks=stacks, stack=stack, values=leaks.values)
@@ -162,6 +175,17 @@ class _TraceWithStacks(list[TraceEvent]):
         super().__init__()
         self._numbers: dict[_Stack, int] = {}
         self._stacks: dict[int, int] = {}
+        self.id_callers: dict[str, int] = {}
+
+    def note_id_call(self, frame: FrameType | None) -> None:
+        """Keep the program's function that has called the simulator's `id`, if that is what runs in `frame`."""
+        if frame is None or frame.f_back is None or frame.f_globals.get("__name__") != _SIMULATED_ID:
+            return
+        caller = frame.f_back
+        module = str(caller.f_globals.get("__name__"))
+        package = module.partition(".")[0]
+        if package not in sys.stdlib_module_names and package != "killpoint" and is_program(caller.f_code.co_filename):
+            self.id_callers.setdefault(f"{module}.{caller.f_code.co_qualname}", len(self))
 
     def append(self, event: TraceEvent) -> None:
         frames = []

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from ...properties._secrets.masking import mask
+from ...report.formatting import clean
 from .compare import DeterminismReport, Divergence
 from .job import Event
 
-__all__ = ["describe_first_difference", "describe_replays", "divergence_lines"]
+__all__ = ["describe_first_difference", "describe_replays", "divergence_lines", "summarize_divergence"]
 
 _FIRST_SUSPECTS = 3
 _DETAIL = 160
@@ -40,7 +41,19 @@ def describe_replays(file: str, report: DeterminismReport, *, interrupted: bool 
 
 def describe_first_difference(found: Divergence) -> list[str]:
     """Return the lines that announce a difference while its cause is sought."""
-    lines = ["Two runs differ.  Looking for the cause; Ctrl-C reports what is known."]
+    return ["Two runs differ.  Looking for the cause; Ctrl-C reports what is known.", *_list_difference(found)]
+
+
+def summarize_divergence(found: Divergence | None) -> list[str]:
+    """Return the lines of a failure report that give the cause, the first difference and the remedies."""
+    if found is None:
+        return []
+    details = [*_list_difference(found), *(f"outlives a run: {text}" for text in found.leaked[:_FIRST_SUSPECTS]), *found.remedies]
+    return [f"Replays differ.  The run depends on {found.cause}.", *(f"    {clean(line.strip(), 400)}" for line in details)]
+
+
+def _list_difference(found: Divergence) -> list[str]:
+    lines: list[str] = []
     if found.left is not None or found.right is not None:
         lines += [f"    one   {_describe_event(found.left, found.right)}", f"    other {_describe_event(found.right, found.left)}"]
     lines += [f"    at {line}" for line in found.left_stack[-1:]]

@@ -8,6 +8,7 @@ may have taken hours to find, and Ctrl-C or a CI timeout can end the process at 
 3. Write the final file, and only then delete the `unshrunk` one.  The failure is on disk at every moment.
 4. Explain the failure with further runs.  After an interruption the report has only the story, because a replay can add the rest.
 5. Meanwhile, replay the file in a fresh process.  A failure that depends on state from earlier runs would not replay for the user.
+6. If the replay differs, look for a hash seed under which the failure repeats, and otherwise for the first difference.
 
 A failure that cannot be saved is still shrunk and explained, because the report is then its only trace.
 
@@ -32,17 +33,22 @@ from ...report.run_secrets import note_run_secrets
 from ...report.text import conditions_text, unusual_conditions_text
 from ...sim.record import Record
 from ...sim.scenario import Scenario
+from ...sim.scenario.hash_seed import OWN_SEED
 from ..campaign.abandon import SPARE, RunAbandoned, abandon_after
 from ..campaign.check_timeout import seconds_in
+from ..determinism.compare import find_divergence
 from ..determinism.confirm import Confirmation, confirm_meanwhile
+from ..determinism.report import summarize_divergence
 from ..explain.failed_start import list_crash_cause
 from ..explain.failure import EXT4_LIMIT, FailureReport, command_lines, explain_failure
 from ..shrink.ordering import size
 from ..shrink.shrinker import Shrinker, Shrunk
 from ..shrink.slippage import describe_slippage
 from ..storage.schedule_files import ORIGINALS, UNSHRUNK, SaveAttempt, file_name, save, write_failure
+from ..support.hash_seeds import HASH_SEED
+from .other_seeds import SeededReplays
 
-__all__ = ["Finding", "explain_in_time", "format_saved_notice", "read_shrink_limit", "shrink_and_save"]
+__all__ = ["Finding", "add_first_difference", "explain_in_time", "format_saved_notice", "read_shrink_limit", "shrink_and_save"]
 
 LIMIT = 60.0
 """The default time limit for shrinking and explaining one failure, in seconds of real time.
@@ -56,6 +62,9 @@ _EXPLAINING_SHARE = 1 / 6
 
 _CONFIRMING = 20.0
 """The least seconds of real time for the fresh process, which has to import the program again.  The value is a judgement."""
+
+_DIAGNOSING = 60.0
+"""The most seconds of real time for a replay that differs: once to find a hash seed, and once to find the cause.  It is a judgement."""
 
 BRIEF_TRIALS = 2.0
 """Seconds of real time for each search over disk states when shrinking is off.
@@ -279,6 +288,7 @@ def shrink_and_save(
             backup.unlink()
         backup = None
     path = folder / file_name(name, shrunk.record)
+    notes = {**notes, HASH_SEED: str(OWN_SEED or 0)}  # a random seed cannot be read, so the confirmation tests whether 0 will do
     with SaveAttempt(folder) as attempt:
         save(shrunk.record, scenario, folder, name, upcoming=shrunk.next, original=backup, notes=notes)
         draft.path.unlink(missing_ok=True)
@@ -298,7 +308,50 @@ def shrink_and_save(
                     warning = _describe_other_bug(unshrunk, original, doubt)
                     report = msgspec.structs.replace(report, warnings=(*report.warnings, *warning))
         begin("confirming the failure in a fresh process")
-        return Finding(shrunk, path, seconds, wait_for_confirmation(), report, original, is_off=not limit, unsaved=attempt.problem)
+        finding = Finding(shrunk, path, seconds, wait_for_confirmation(), report, original, is_off=not limit, unsaved=attempt.problem)
+    if finding.confirmation.differs and OWN_SEED is None:
+        begin("looking for a hash seed that repeats the failure")
+        with suppress(OSError):  # the first file is intact
+            finding = _fix_hash_seed(finding, scenario, name, notes, _limit_diagnosis(stop))
+    if finding.confirmation.differs:
+        begin("looking for the first difference between replays")
+        report = add_first_difference(finding.report, finding.record.schedule.scenario, finding.path, stop)
+        finding = msgspec.structs.replace(finding, explanation=report)
+    return finding
+
+
+def _limit_diagnosis(stop: Callable[[], bool]) -> Callable[[], bool]:
+    due = time.monotonic() + _DIAGNOSING
+    return lambda: stop() or time.monotonic() >= due
+
+
+def add_first_difference(report: FailureReport, reference: str, path: Path, stop: Callable[[], bool]) -> FailureReport:
+    """Compare replays of a file in fresh processes, and return the report with their first difference and its remedy."""
+    lines = summarize_divergence(find_divergence(reference, path, _limit_diagnosis(stop)))
+    return msgspec.structs.replace(report, warnings=(*report.warnings, *lines))
+
+
+def _fix_hash_seed(finding: Finding, scenario: type[Scenario], name: str, notes: Mapping[str, str], stop: Callable[[], bool]) -> Finding:
+    """Find the failure again under a fixed hash seed, and replace its file.  Return `finding` if no seed repeats it exactly."""
+    assert finding.record.failure is not None
+    replays = SeededReplays(finding.record.schedule.scenario, explain_in_time, stop)
+    found = replays.find_seed(finding.path, finding.record.failure.signature[0])
+    if found is None:
+        return finding
+    seed, digest = found
+    report = replays.report(finding.path, seed)
+    if report is None:
+        words = f"it fails in a fresh process with PYTHONHASHSEED={seed}; search again with that variable to get a file that replays"
+        return msgspec.structs.replace(finding, confirmation=Confirmation(False, words))
+    if report.record.digest != digest:  # the seed is not the only cause
+        return finding
+    notes = {**notes, HASH_SEED: str(seed)}
+    path = save(report.record, scenario, finding.path.parent, name, upcoming=finding.shrunk.next, original=finding.original, notes=notes)
+    if finding.path not in (path, finding.original):
+        finding.path.unlink(missing_ok=True)
+    shrunk = msgspec.structs.replace(finding.shrunk, record=report.record)
+    confirmation = Confirmation(True, "found again and confirmed in a fresh process")
+    return msgspec.structs.replace(finding, shrunk=shrunk, path=path, confirmation=confirmation, explanation=report)
 
 
 def _describe_other_bug(first: Record, path: Path, doubt: str) -> list[str]:

@@ -16,16 +16,19 @@ from ...sim import codec
 from ...sim.base.doubts import Doubt
 from ...sim.engines.debugging import ignoring_breakpoints
 from ...sim.record import Record
-from ...sim.scenario import Scenario
+from ...sim.scenario import Scenario, ScenarioError
+from ...sim.scenario.hash_seed import OWN_SEED
 from ...sim.schedule import EXT4, Inject, Schedule
 from ...sim.session import run
-from ..catalog import refers_to
+from ..catalog import reference_to, refers_to
 from ..explain.failure import FailureReport, command_lines
 from ..storage.schedule_files import FIRST, ORIGINALS, UNSHRUNK, sanitize_name, save
 from ..storage.stale import describe_moves, stale_warning
 from ..storage.unchanged import list_replay_doubts
+from ..support.hash_seeds import parse_hash_seed
 from .finding import explain_in_time
 from .nearby import list_nearby
+from .other_seeds import SeededReplays
 
 __all__ = ["SavedFailure", "saved_failures"]
 
@@ -39,6 +42,7 @@ class SavedFailure:
         origin: The words that introduce the file in a report.
         shrunk: False if the failure has yet to be shrunk.
         execute: Runs the schedule, instead of `run`.
+        stop: Ends the wait for a fresh process if it returns True.
 
     Raises:
         ScheduleError: The file is not a schedule of the scenario.
@@ -52,6 +56,7 @@ class SavedFailure:
         *,
         shrunk: bool = True,
         execute: Callable[[Schedule], Record] | None = None,
+        stop: Callable[[], bool] = lambda: False,
     ) -> None:
         self.path = path
         self.filed = codec.read(path, scenario)
@@ -60,13 +65,28 @@ class SavedFailure:
         """The result of `try_nearby` in words, if a fault has moved or another timing fails."""
         self._scenario = scenario
         self._origin = origin
+        self._stop = stop
+        self._seeded_report: FailureReport | None = None
         self._report: FailureReport | None = None
         self._execute = execute or (lambda schedule: run(schedule, scenario))
 
     @cached_property
     def record(self) -> Record:
-        """The run of the schedule with the current code."""
-        return self._execute(self.filed.schedule)
+        """The run of the schedule with the current code.  If it passes here, a fresh process tries the hash seed of the file."""
+        record = self._execute(self.filed.schedule)
+        seed, then = parse_hash_seed(self.filed.made_by), self.filed.failure
+        if record.failure is not None or then is None or then.digest == record.digest:
+            return record
+        if seed is None or seed == OWN_SEED or self._scenario.hash_seed is not None:
+            return record
+        replays = SeededReplays(reference_to(self._scenario), explain_in_time, self._stop)
+        if not replays.fails_by_seed(self.path, seed):
+            return record
+        self._seeded_report = replays.report(self.path, seed)
+        if self._seeded_report is None:
+            raise ScenarioError(f"{self.path} still fails with its own hash seed: run again with PYTHONHASHSEED={seed} to see the report")
+        self.shrunk = True  # this process cannot repeat the failure
+        return self._seeded_report.record
 
     @cached_property
     def stale(self) -> str | None:
@@ -117,7 +137,8 @@ class SavedFailure:
 
     def explain(self, stop: Callable[[], bool] = lambda: False) -> FailureReport:
         """Explain the failure within the time limit, and keep the result as `report`."""
-        self._report = explain_in_time(self.record, self._scenario, stop)
+        record = self.record
+        self._report = self._seeded_report or explain_in_time(record, self._scenario, stop)
         return self._report
 
     def discard_draft(self) -> None:
@@ -180,21 +201,23 @@ def saved_failures(
         return saved
 
     for path in filter(belongs, _list_files(corpus)):
-        yield retry(SavedFailure(path, scenario, "A schedule of the regression corpus", execute=execute))
+        yield retry(SavedFailure(path, scenario, "A schedule of the regression corpus", execute=execute, stop=stop))
     originals = []
     for path in _list_files(folder, names):
         if stop():
             return
         with suppress(codec.ScheduleError):
             if belongs(path):
-                saved = SavedFailure(path, scenario, "Has failed before", shrunk=not path.name.endswith(UNSHRUNK), execute=execute)
+                saved = SavedFailure(
+                    path, scenario, "Has failed before", shrunk=not path.name.endswith(UNSHRUNK), execute=execute, stop=stop
+                )
                 if _is_in_scope(saved.filed.schedule, scenario, budget):
                     yield retry(saved)
                     if FIRST in saved.filed.made_by:
                         originals.append(path.parent / ORIGINALS / sanitize_name(saved.filed.made_by[FIRST]))
     for path in dict.fromkeys(originals):
         with suppress(codec.ScheduleError):  # it may have been deleted
-            saved = SavedFailure(path, scenario, "Has failed before", shrunk=False, execute=execute)
+            saved = SavedFailure(path, scenario, "Has failed before", shrunk=False, execute=execute, stop=stop)
             if not stop() and saved.record.failure is not None:
                 yield saved
 

@@ -16,6 +16,8 @@ from ...sim import codec
 from ...sim.processes import find_process_hosts
 from ...sim.record import Record
 from ...sim.scenario import Scenario
+from ...sim.scenario.hash_seed import OWN_SEED
+from ..support.hash_seeds import HASH_SEED
 from ..support.import_path import note_import_path
 from .shared_text import shorten_reason, shorten_reference
 from .stale import strike_notes
@@ -121,6 +123,8 @@ def encode_run(record: Record, scenario: type[Scenario], notes: Mapping[str, str
         failure = codec.Failure(*record.failure.signature, shorten_reason(record.failure.reason), record.digest)
     schedule = record.schedule.replace(scenario=shorten_reference(record.schedule.scenario, path))
     code = scenario.mutant(record.schedule.mutant)._kp_private_hooks().digest_shared_code()
+    if OWN_SEED is not None:
+        notes = {HASH_SEED: str(OWN_SEED), **notes}
     return codec.encode(schedule, failure=failure, code=code, notes={**strike_notes(record), **note_import_path(), **notes})
 
 

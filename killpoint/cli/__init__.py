@@ -22,7 +22,7 @@ from pathlib import Path
 
 from ..errors import INTERNAL_ERROR, is_bad_input
 from .arguments import BAD_INPUT, BROKEN_PIPE, INTERRUPTED, parse
-from .restart import required_hash_seed, restart_with_hash_seed
+from .restart import choose_hash_seed, required_hash_seed, restart_with_hash_seed
 from .streams import abandon_output, escape_unencodable, open_closed, output_fails
 
 __all__ = ["main"]
@@ -95,6 +95,8 @@ def _run(arguments: Sequence[str] | None) -> int:
         from ..sim.base.platform import require_platform  # noqa: PLC0415
 
         require_platform(f"`killpoint {options.command}`")
+        if arguments is None and (seed := choose_hash_seed(options)) is not None:
+            return restart_with_hash_seed(seed, None)  # before the slow imports
     command = import_module(f".{options.command}", __package__)
     if options.command in ("check", "convert"):  # these have their own time limits
         return int(command.run(options))

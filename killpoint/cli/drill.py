@@ -22,6 +22,7 @@ from ..explore.drills.drill import Drill, DrillError, drills_of, resolve_drill_s
 from ..explore.drills.plan import planned
 from ..explore.drills.runner import Ended, StoppedError, conduct, simulated
 from ..explore.storage.schedule_files import sanitize_name
+from ..explore.support.hash_seeds import HASH_SEED
 from ..properties._secrets.masking import mask, mask_document
 from ..properties._support.atomic_write import write_atomically
 from ..properties.readers.jsonl import write_history
@@ -37,6 +38,7 @@ from ..sim import codec
 from ..sim.base.user_errors import SimulatorError
 from ..sim.record import Record
 from ..sim.scenario import Scenario
+from ..sim.scenario.hash_seed import OWN_SEED
 from ..sim.schedule import Schedule
 from .arguments import FAILED, INTERRUPTED, VALID, UsageError
 from .console import ProgressLog, exit_code_for, print_json, progress_bar, refuse_foreign, show
@@ -205,7 +207,7 @@ class _Drills:
         replay = shlex.join(["killpoint", "drill", str(schedule), ended.drill.name])
         report = msgspec.structs.replace(ended.report, replay=replay)
         journal = mask_document(msgspec.to_builtins(drill_journal(report, self.begun[ended.drill.name]), enc_hook=repr))
-        codec.write(schedule, ended.schedule, code=report.code)
+        codec.write(schedule, ended.schedule, code=report.code, notes={} if OWN_SEED is None else {HASH_SEED: str(OWN_SEED)})
         write_atomically(folder / f"{name}.json", [msgspec.json.format(encode_json(journal), indent=1) + b"\n"])
         write_atomically(folder / f"{name}.md", [mask(drill_markdown(report)).encode()])
         write_atomically(folder / f"{name}.html", [drill_page(report).encode()])

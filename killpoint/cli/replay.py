@@ -54,6 +54,11 @@ def run(options: Namespace) -> int:
     if not options.unexplained:
         with Interruptible() as interrupt, abandon_runs(interrupt):
             report = replayed._report = explain_failure(replayed.record, replayed.scenario, interrupt)  # the page shows it too
+            if _differs_without_reason(replayed) and not asks_for_variant(options):
+                from ..explore.findings.finding import add_first_difference  # noqa: PLC0415  # few replays need it
+
+                reference = reference_from(replayed.schedule.scenario, options.file)
+                report = replayed._report = add_first_difference(report, reference, options.file, interrupt)
     if options.html is not None:
         _write("--html", options.html, replayed.timeline(until).save)
     if options.save is not None:
@@ -71,6 +76,10 @@ def run(options: Namespace) -> int:
         options.heartbeat.begin("")
         _debug(replayed, break_at, options.host, options.row)
     return exit_code_for(replayed.record.status)
+
+
+def _differs_without_reason(replayed: Run) -> bool:
+    return replayed.identical is False and not replayed.changes and not replayed._advise_hash_seed()
 
 
 def asks_for_variant(options: Namespace) -> bool:
@@ -127,7 +136,8 @@ def _format_report(replayed: Run, report: FailureReport, asked: float | None, op
     """Return the short report of a failure, or else the timeline, the host states at time `asked`, the schedule and the verdicts."""
     record = report.record
     heading = f"Schedule ({conditions_text(record)})"
-    ending = [_describe_comparison(replayed, variant=asks_for_variant(options)), *filter(None, [replayed.stale])]
+    ending = [replayed._advise_hash_seed(), _describe_comparison(replayed, variant=asks_for_variant(options)), replayed.stale or ""]
+    ending = list(filter(None, ending))
     ending += map(format_doubt, _list_doubts(replayed))
     if replayed._filed is not None and "hypothesis steps" in replayed._filed.made_by and record.failure is None:
         ending.append("A state machine saved this schedule.  Its own rules and invariants were not checked: use pytest --killpoint-replay.")

@@ -1,12 +1,43 @@
-"""Start a command again under the hash seed that its scenario pins.  Its worker processes inherit the seed."""
+"""Start a command again under a fixed hash seed, which Python reads only at startup.  Its worker processes inherit the seed."""
 
 from __future__ import annotations
 
 import os
+import re
 import sys
+from argparse import Namespace
 from collections.abc import Sequence
+from pathlib import Path
 
-__all__ = ["required_hash_seed", "restart_with_hash_seed"]
+__all__ = ["choose_hash_seed", "required_hash_seed", "restart_with_hash_seed"]
+
+_LISTINGS = ("campaign", "faults", "mutants", "nemeses", "scenarios")
+"""The commands that neither save nor replay a run."""
+
+_INTERPRETER_OPTIONS = re.compile(r"(-[XW] ?\S+ |-[bBdOPqsSuv]*m? )*")
+
+
+def choose_hash_seed(options: Namespace) -> int | None:
+    """Return the hash seed of the command's file, or else its `--seed`.  Return None if the process should keep its own.
+
+    Following `--seed` lets different searches try different orders of a set.
+    """
+    if options.command in _LISTINGS or os.environ.get("PYTHONHASHSEED") or not _is_plain_command():
+        return None
+    from ..explore.support.hash_seeds import SEED_LIMIT, read_hash_seed  # noqa: PLC0415  # `check` never imports `explore`
+
+    saved = read_hash_seed(Path(getattr(options, "file", None) or getattr(options, "scenario", None) or ""))
+    if saved is not None:
+        return saved
+    return int(getattr(options, "seed", None) or 0) % SEED_LIMIT
+
+
+def _is_plain_command() -> bool:
+    """Return True if Python was started to run only this command.  A restart would detach a debugger, or repeat a caller of `main`."""
+    launch = sys.orig_argv[1 : len(sys.orig_argv) - len(sys.argv) + 1]
+    if not launch or Path(launch[-1]).name not in ("killpoint", "-mkillpoint"):
+        return False
+    return _INTERPRETER_OPTIONS.fullmatch("".join(f"{word} " for word in launch[:-1])) is not None
 
 
 def required_hash_seed(error: BaseException | None) -> int | None:
@@ -26,14 +57,14 @@ def restart_with_hash_seed(seed: int, arguments: Sequence[str] | None) -> int:
     If `arguments` is None, the command is this process's own, and the process is replaced.  Otherwise a program has called `main`, so the
     command runs in a child process.
     """
-    import subprocess  # noqa: PLC0415  # slow to import
-
-    from ..explore.determinism.confirm import fresh_environment  # noqa: PLC0415  # slow to import
-
     sys.stdout.flush()
     sys.stderr.flush()
     if arguments is None:
         os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], {**os.environ, "PYTHONHASHSEED": str(seed)})  # noqa: S606
+    import subprocess  # noqa: PLC0415  # slow to import
+
+    from ..explore.determinism.confirm import fresh_environment  # noqa: PLC0415  # slow to import
+
     command = [sys.executable, "-P", "-m", "killpoint", *arguments]
     ended = subprocess.run(command, env=fresh_environment(seed), capture_output=True, text=True, check=False)  # noqa: S603
     sys.stderr.write(ended.stderr)

@@ -25,6 +25,7 @@ from ..explore.explain.story import build_story
 from ..explore.storage.schedule_files import encode_run
 from ..explore.storage.stale import has_code_changed, list_server_changes, stale_warning, variant_warning
 from ..explore.storage.unchanged import list_changed_inputs, note_inputs
+from ..explore.support.hash_seeds import parse_hash_seed
 from ..properties._support.atomic_write import write_atomically
 from ..properties.graph import causal_past, history_graph
 from ..properties.graph_check import GraphCheck
@@ -44,6 +45,7 @@ from ..sim.codec import Failure, Filed
 from ..sim.engines.debugging import ignoring_breakpoints
 from ..sim.record import Record
 from ..sim.scenario import Scenario
+from ..sim.scenario.hash_seed import OWN_SEED
 from ..sim.schedule import Schedule
 from ..sim.session import Session, run
 from ..tables import Table
@@ -183,6 +185,15 @@ class Run:
         if self._varies is not None:
             return variant_warning(self._varies, self.record)
         return None if self._filed is None else stale_warning(self._filed, self.record, self.scenario)
+
+    def _advise_hash_seed(self) -> str:
+        """Return advice if this run may differ from the saved one because of the hash seed, or an empty string."""
+        if self._filed is None or self.identical is not False or self.schedule.mutant != self._filed.schedule.mutant:
+            return ""
+        seed = parse_hash_seed(self._filed.made_by)
+        if seed is None or seed == OWN_SEED or self.scenario.hash_seed is not None:
+            return ""
+        return f"The file has another hash seed, so sets may have another order. Start Python or Jupyter with PYTHONHASHSEED={seed}."
 
     # -- variants ---------------------------------------------------------------------------------
 
@@ -525,7 +536,7 @@ class Run:
         lines = [f"{self.schedule.scenario}: {self.record.status.value}, {self.comparison}; digest {self.digest}"]
         if self.failure is not None:
             lines += verdict_lines(self.failure, self.history)
-        return "\n".join([*lines, *run_lines(self.record), *filter(None, [self.stale])])
+        return "\n".join([*lines, *run_lines(self.record), *filter(None, [self.stale, self._advise_hash_seed()])])
 
     def __repr__(self) -> str:
         return f"<Run of {self.schedule.scenario}, {self.record.status.value}, {self.comparison}>"

@@ -11,7 +11,7 @@ import sys
 
 from . import Scenario, ScenarioError
 
-__all__ = ["HashSeedError", "require_hash_seed"]
+__all__ = ["OWN_SEED", "HashSeedError", "require_hash_seed"]
 
 
 def _read_seed() -> int | None:
@@ -22,7 +22,7 @@ def _read_seed() -> int | None:
     return int(text) or None if text.isdecimal() else None
 
 
-_SEED = _read_seed()
+OWN_SEED = _read_seed()
 """The hash seed of this process, or None if it is random."""
 
 
@@ -35,9 +35,10 @@ class HashSeedError(ScenarioError):
 def require_hash_seed(scenario: type[Scenario]) -> None:
     """Raise `HashSeedError` if the scenario pins a hash seed that this process does not have."""
     seed = scenario.hash_seed
-    if seed is not None and seed != _SEED:
+    if seed is not None and seed != OWN_SEED:
         error = HashSeedError(
-            f"{scenario.label()} sets hash_seed = {seed}, but the hash seed of this process is {'random' if _SEED is None else _SEED}, "
+            f"{scenario.label()} sets hash_seed = {seed}, but the hash seed of this process is "
+            f"{'random' if OWN_SEED is None else OWN_SEED}, "
             f"and it cannot change after startup; start Python or pytest with PYTHONHASHSEED={seed} (and without -E or -I)"
         )
         error.seed = seed

@@ -51,6 +51,7 @@ _TRIALS = 8
 _DIFFERED = "Only events are shown, because a second run of the schedule differed; `killpoint determinism FILE` checks the program."
 _TOO_LONG = f"Only events are shown, because the run has more than {_LONGEST:,} of them; run `killpoint shrink` first."
 _STOPPED = "Only events are shown, because the explanation was stopped early; `killpoint replay FILE` shows more."
+_OTHER_RUN = "The story is of a second run of the schedule, which differed but violates the same property."
 _NO_TRACE = "There is no story, because a second run of the schedule differed; `killpoint determinism FILE` finds the difference."
 
 
@@ -76,9 +77,32 @@ def build_story(record: Record, scenario: type[Scenario], stop: Callable[[], boo
         again = recording.record if recording else observe_run(record.schedule, scenario, Observer())
         if again is not None and again.digest == record.digest:
             record = replace(record, trace=again.trace, asked=again.asked)
+        elif again is not None and _fails_alike(again, record):
+            return _tell_other_run(again, scenario, limit, has_variables=_DIFFERED in notes)
     if not record.trace:
         return Story(notes=(_NO_TRACE,))
+    return replace(_tell(record, scenario, recording, stop, limit), notes=tuple(notes))
+
+
+def _fails_alike(one: Record, other: Record) -> bool:
+    return one.failure is not None and other.failure is not None and one.failure.name == other.failure.name
+
+
+def _tell_other_run(record: Record, scenario: type[Scenario], limit: int | None, *, has_variables: bool) -> Story:
+    """Return the story of a schedule whose runs differ.  Events and variables must come from one run, so no trials follow."""
+    recording = ChangeRecorder(limit=_WORK).run(record.schedule, scenario) if has_variables else None
+    if recording is not None and _fails_alike(recording.record, record):
+        record = recording.record
+    else:
+        recording = None
+    return replace(_tell(record, scenario, recording, lambda: True, limit), notes=(_OTHER_RUN,))
+
+
+def _tell(record: Record, scenario: type[Scenario], recording: Recording | None, stop: Callable[[], bool], limit: int | None) -> Story:
+    """Return the story of a traced run, without notes."""
+    assert record.trace
     note_run_secrets(record)
+    named = _find_named_events(record)
     end = _find_end(record, named)
     trace = drop_wake_ups([event for event in record.trace if event.index <= end])
     context = Context(record, trace, named, find_items(record), recording)
@@ -86,7 +110,7 @@ def build_story(record: Record, scenario: type[Scenario], stop: Callable[[], boo
     facts += describe_stale_locks(context.trace)
     candidates = [candidate for source in SOURCES for candidate in source(context)]
     rows = select_rows(candidates if limit is None else fold_hosts(fold_starts(context, candidates)), limit)
-    story = Story(tuple(rows), tuple(facts), tuple(notes), len(record.trace), list_shown_values(context))
+    story = Story(tuple(rows), tuple(facts), (), len(record.trace), list_shown_values(context))
     if recording is not None and trace[-1].detail.get("error") == "AssertionError":
         story = replace(story, asserted=recording.asserted.get(trace[-1].host, ""))
     if recording is not None and not stop():
