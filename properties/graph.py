@@ -34,8 +34,12 @@ from .history import History, Operation, Value
 if TYPE_CHECKING:
     import networkx as nx
 
+    from .verdict import Verdict
+
 __all__ = [
+    "HAPPENED_BEFORE",
     "Cycle",
+    "GrowingGraph",
     "HistoryGraph",
     "Node",
     "TraceEventLike",
@@ -49,6 +53,7 @@ __all__ = [
     "events_of",
     "graph_of",
     "history_graph",
+    "list_evidence_nodes",
     "operations_of",
     "reads_from",
     "register_cycles",
@@ -90,20 +95,48 @@ def history_graph(operations: Iterable[Operation], trace: Iterable[TraceEventLik
         `write_graphml`, see the fields of these objects as plain attributes.
     """
     graph = empty_graph()
-    known = sorted(operations, key=lambda operation: operation.invoked)
-    for operation in known:
-        graph.add_node(("operation", operation.id), operation=operation)
+    _add_operations(graph, sorted(operations, key=lambda operation: operation.invoked))
+    _add_trace(graph, trace, {})
+    return graph
+
+
+class GrowingGraph:
+    """The graph of a run in progress, with its events.  An update adds only the new events."""
+
+    def __init__(self) -> None:
+        self._graph = empty_graph()
+        self._length = 0
+        self._latest: dict[str, int] = {}
+        self._reads: list[tuple[Node, Node, str]] = []
+
+    def update(self, history: History) -> HistoryGraph:
+        """Return a read-only view of the graph of `history`, which must continue the history of the last update."""
+        if len(history) > self._length:
+            # A later write of the same value makes the source of a read ambiguous.
+            self._graph.remove_edges_from(self._reads)
+            self._reads = _add_operations(self._graph, history.operations)
+            _add_trace(self._graph, history_events(history, self._length), self._latest)
+            self._length = len(history)
+        return self._graph.copy(as_view=True)
+
+
+def _add_operations(graph: HistoryGraph, operations: Sequence[Operation]) -> list[tuple[Node, Node, str]]:
+    """Add or update the operations, which are in invocation order.  Return the `reads-from` edges."""
+    new = {operation.id for operation in operations if ("operation", operation.id) not in graph}
     latest: dict[str, int] = {}
-    for operation in known:
-        if operation.process in latest:
+    for operation in operations:
+        graph.add_node(("operation", operation.id), operation=operation)
+        if operation.id in new and operation.process in latest:
             _add_edge(graph, ("operation", latest[operation.process]), ("operation", operation.id), "process")
         latest[operation.process] = operation.id
-    for earlier, later in _find_real_time_edges(known):
-        _add_edge(graph, ("operation", earlier.id), ("operation", later.id), "real-time")
-    for write, read in (*_pair_reads_with_writes(known, "write", "read"), *_pair_gets_with_puts(known)):
-        _add_edge(graph, ("operation", write.id), ("operation", read.id), "reads-from")
-    _add_trace(graph, trace)
-    return graph
+    for earlier, later in _find_real_time_edges(operations):
+        if later.id in new:
+            _add_edge(graph, ("operation", earlier.id), ("operation", later.id), "real-time")
+    reads: list[tuple[Node, Node, str]] = []
+    for write, read in (*_pair_reads_with_writes(operations, "write", "read"), *_pair_gets_with_puts(operations)):
+        reads.append((("operation", write.id), ("operation", read.id), "reads-from"))
+        _add_edge(graph, *reads[-1])
+    return reads
 
 
 def empty_graph() -> HistoryGraph:
@@ -152,8 +185,8 @@ def _add_edge(graph: HistoryGraph, earlier: Node, later: Node, kind: str) -> Non
     graph.add_edge(earlier, later, key=kind, kind=kind)
 
 
-def _add_trace(graph: HistoryGraph, trace: Iterable[TraceEventLike]) -> None:
-    latest: dict[str, int] = {}
+def _add_trace(graph: HistoryGraph, trace: Iterable[TraceEventLike], latest: dict[str, int]) -> None:
+    """Add events, and update `latest`, the index of each host's last event."""
     for event in trace:
         node: Node = ("event", event.index)
         graph.add_node(node, event=event)
@@ -205,6 +238,14 @@ def events_of(graph: HistoryGraph) -> list[TraceEventLike]:
     `Run.graph`, such as messages, are `TraceEvent`s.  All have the attributes of `TraceEventLike`.
     """
     return sorted((data["event"] for _node, data in graph.nodes(data=True) if "event" in data), key=lambda event: event.index)
+
+
+def list_evidence_nodes(verdict: Verdict | None) -> list[Node]:
+    """Return the nodes of the events and operations that a verdict's evidence names."""
+    if verdict is None or verdict.evidence is None:
+        return []
+    events: list[Node] = [("event", index) for index in verdict.evidence.events]
+    return [*events, *(("operation", number) for number in verdict.evidence.operations)]
 
 
 def duplicates(graph: HistoryGraph, select: Callable[[Operation], Iterable[Value] | None]) -> dict[Value, list[int]]:

@@ -8,6 +8,7 @@ get more fields.  An event that needs more is therefore an instance of a subclas
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
+from itertools import islice
 from typing import Any, Protocol
 
 from .history import Complete, Event, History, Incident, Invoke, Observe, Value, clients_of, render
@@ -104,10 +105,10 @@ def _get_public_fields(event: Event, base: type[Event]) -> dict[str, Any]:
     return {name: getattr(event, name) for name in base.__struct_fields__}
 
 
-def history_events(history: History) -> Iterator[TraceEventLike]:
-    """Yield the events of a history for its graph."""
+def history_events(history: History, start: int = 0) -> Iterator[TraceEventLike]:
+    """Yield the events of a history for its graph, from the position `start`."""
     clients = clients_of(history.operations)
-    for event in history:
+    for event in islice(history, start, None):
         if isinstance(event, Observe | Incident):
             yield event
             continue

@@ -141,13 +141,25 @@ def value_text(value: Value, limit: int = 400) -> str:
 
 
 def message_name(body: Value) -> str:
-    """Return a short name for a message: the class of a struct, the first word of a tuple or string, or else its type."""
-    head = body[0] if isinstance(body, tuple) and body else body
-    if isinstance(head, str):
-        word = re.match(r"[A-Za-z][A-Za-z_-]{0,23}(?![A-Za-z0-9_-])", mask(head[:LONGEST_SECRET]))
-        return word[0] if word else type(body).__name__
-    name = type(head).__name__
-    return type(body).__name__ if name in NAMELESS else name
+    """Return a short name for a message: the class of a struct, the first word of a tuple or string, or else its type.
+
+    A tuple that begins with an id, as `(id, body)` does, has the name of its second field.
+    """
+    rest = body
+    while isinstance(rest, tuple) and rest:
+        if name := _name_field(rest[0]):
+            return name
+        rest = rest[1] if len(rest) > 1 else None
+    return _name_field(rest) or type(body).__name__
+
+
+def _name_field(field: Value) -> str:
+    """Return the first word of a string or the class of a struct, or else ""."""
+    if isinstance(field, str):
+        word = re.match(r"[A-Za-z][A-Za-z_-]{0,23}(?![A-Za-z0-9_-])", mask(field[:LONGEST_SECRET]))
+        return word[0] if word else ""
+    name = type(field).__name__
+    return "" if name in NAMELESS else name
 
 
 def loss_text(kept: int, unsynced: int, unit: str) -> str:

@@ -11,15 +11,18 @@ from .frames import require
 if TYPE_CHECKING:
     from pandas import DataFrame, Series  # type: ignore[import-untyped, import-not-found, unused-ignore]  # optional
 
-__all__ = ["NO_FAULT", "call_failure_rates", "calls", "recovery_times", "run_failure_rates", "wilson"]
+__all__ = ["NO_FAULT", "call_failure_rates", "calls", "find_call_gaps", "recovery_times", "run_failure_rates", "wilson"]
 
 NO_FAULT = "no fault"
+
+SLOW = 3
+"""A call was delayed if it took more than this many times the median of its function in its run."""
 
 Z = 1.959964
 """The normal quantile for a two-sided 95 % interval."""
 
 
-def calls(operations: DataFrame, skipped: DataFrame, within: float = inf) -> DataFrame:
+def calls(operations: DataFrame, skipped: DataFrame, within: float | Series = inf) -> DataFrame:
     """Return every call that was due, with the columns `run`, `time` and `served`.
 
     A call is served if it ended `ok` in at most `within` seconds.  Skipped calls count as not served.  Without them an outage would be
@@ -83,3 +86,16 @@ def recovery_times(operations: DataFrame, faults: DataFrame) -> DataFrame:
         return nan if own is None else float(own["completed_at"][own["invoked_at"] >= start].min() - start)
 
     return struck.assign(seconds=[seconds(run, start) for run, start in zip(struck["run"], struck["start"], strict=True)])
+
+
+def find_call_gaps(operations: DataFrame, skipped: DataFrame, faults: DataFrame) -> list[bool]:
+    """Return for each fault whether the next call that was due succeeded without delay.  Its recovery time then measures only the load."""
+    latency = operations["latency"].where(operations["outcome"] == "ok")
+    usual = latency.groupby([operations["run"], operations["function"]]).transform("median")
+    due = calls(operations, skipped, SLOW * usual).sort_values("time", kind="stable")
+    by_run = dict(iter(due.groupby("run")))
+    gaps = []
+    for fault in faults.itertuples():
+        own = by_run.get(fault.run, due[:0])
+        gaps.append(bool(own["served"][own["time"] >= fault.start].head(1).any()))
+    return gaps

@@ -23,6 +23,7 @@ def failover(sample: Sample, *, by: str | None = None, ax: Axes | None = None) -
         sample: The sample.
         by: With `leader`, measure from the loss of the leader until a host takes its role (`sample.failovers`).  With `clients`, measure
             from the start of each fault until a call made after it has succeeded.  The default is `leader` if the scenario has roles.
+            With `clients`, the title counts the times that are only the gap between two calls, because the next call was served as usual.
         ax: The axes to draw on.
 
     Raises:
@@ -47,6 +48,8 @@ def failover(sample: Sample, *, by: str | None = None, ax: Axes | None = None) -
     if done.empty:
         no_data(ax, f"no finished {noun}")
         return finish(ax, title, axis, noun)
+    if by == "clients" and (gaps := sum(statistics.find_call_gaps(sample.operations, sample.skipped, done))):
+        title += f"\nFor {gaps:,} of them it is only the gap between two calls: the next call was served as usual"
     # The first bin also holds everything that is faster than a millisecond.
     seconds = done["seconds"].clip(lower=1e-3)
     edges = np.geomspace(seconds.min() / 1.1, seconds.max() * 1.1, BINS + 1)

@@ -4,7 +4,7 @@ Each client or host is a row.  A node is placed to the right of the earlier node
 point to the right, and an edge that closes a cycle points to the left.  Distances do not show time.
 
 A notebook shrinks a wide figure to fit, but lets a tall one scroll.  So a story or a long graph is turned: each host is a column,
-and edges point down.
+and each node has a line of its own, in the order of time.  That leaves room for wide labels.
 """
 
 from __future__ import annotations
@@ -18,23 +18,27 @@ import networkx as nx
 from matplotlib.artist import Artist
 from matplotlib.axes import Axes
 from matplotlib.lines import Line2D
+from matplotlib.patches import Patch
 from matplotlib.text import Text
 
-from ..properties.graph import HistoryGraph, Node, describe_event, operations_of
+from ..properties.graph import HistoryGraph, Node, TraceEventLike, describe_event, list_evidence_nodes, operations_of
 from ..properties.graph_check import GraphCheck
 from ..properties.graph_cycles import Counterexample
-from ..properties.history import Operation, clients_of, render
-from ..properties.verdict import Verdict
-from ..report.formatting import call_text, short
-from ..run import Explanation
+from ..properties.history import Incident, Operation, clients_of, render
+from ..properties.verdict import Status, Verdict
+from ..report.formatting import call_text, short, value_text
+from ..run import Explanation, Run
+from .excerpt import build_excerpt
 from .style import BLUE, GREY, OUTCOMES, RED, axes, label, no_data
 
 __all__ = ["graph"]
 
 MOST_NODES = 60
 
-_MOST_COLUMNS = 6
+_MOST_COLUMNS = 5
 """The nodes that fit side by side in a notebook."""
+
+_MARKED = "#FDEBDD"
 
 EDGES: dict[str, tuple[str, Literal["-", "--", ":"]]] = {
     "real-time": (GREY, "-"),
@@ -44,6 +48,7 @@ EDGES: dict[str, tuple[str, Literal["-", "--", ":"]]] = {
     "process": ("#009E73", ":"),
     "program": ("#009E73", "-"),
     "cause": ("#CC79A7", "-"),
+    "indirect": ("#CC79A7", "--"),
     "invoke": ("#8C6D31", ":"),
     "complete": ("#8C6D31", "--"),
 }
@@ -51,50 +56,52 @@ EDGES: dict[str, tuple[str, Literal["-", "--", ":"]]] = {
 
 
 def graph(
-    source: HistoryGraph | Counterexample | GraphCheck | Explanation,
+    source: Run | HistoryGraph | Counterexample | GraphCheck | Explanation,
     *,
     highlight: Verdict | Iterable[Node] = (),
     kinds: Iterable[str] | None = None,
     limit: int = MOST_NODES,
     ax: Axes | None = None,
 ) -> Axes:
-    """Draw a history graph, a part of one, a counterexample, or the story of a failure.
+    """Draw a run, a history graph, a part of one, a counterexample, or the story of a failure.  The violation is marked.
+
+    A graph of more than `limit` nodes is reduced to its operations, its faults, the marked nodes and their nearest causes.  An `indirect`
+    edge then stands for a causal path through omitted events.
 
     Args:
-        source: A graph, the result of `find_cycle`, `run.graph_check` or `run.explain()`.
-            A counterexample is drawn with its violation in bold.
+        source: A run, a graph, the result of `find_cycle`, `run.graph_check` or `run.explain()`.
         highlight: Nodes to mark, or a verdict whose evidence names them.
         kinds: The kinds of edge to draw.  The default is all.
         limit: The largest number of nodes to draw.
         ax: The axes to draw on.
 
     Raises:
-        ValueError: the graph has more than `limit` nodes, a kind of edge is unknown, or the graph check has no counterexample.
+        ValueError: the graph cannot be reduced to `limit` nodes, a kind of edge is unknown, or the graph check has no counterexample.
         TypeError: `source` is not a history graph.
     """
-    if isinstance(source, GraphCheck):
-        if source.counterexample is None:
-            raise ValueError(f"there is no counterexample to draw: {source.message}")
-        source = source.counterexample
-    drawn = cast("HistoryGraph", source)
-    if isinstance(source, Explanation):
-        drawn = cast("HistoryGraph", source.story_graph)
-    elif isinstance(source, Counterexample):
-        drawn = source.graph
+    drawn, title = _unpack(source)
     if not isinstance(drawn, nx.DiGraph) or not all(data.keys() & {"operation", "event", "row"} for _node, data in drawn.nodes(data=True)):
         raise TypeError(f"this plot shows a history graph or a counterexample, not a {type(source).__name__} without operations or events")
+    if isinstance(highlight, Verdict):
+        title = title or _describe_failure(highlight)
+        highlight = list_evidence_nodes(highlight)
+    marked = {*(highlight or ()), *(node for node, data in drawn.nodes(data=True) if data.get("violation"))}
+    heading = wrap(title, 70, max_lines=3, placeholder="\u2026")
+    if (size := len(drawn)) > limit:
+        drawn = build_excerpt(drawn, marked, limit)
+        heading.append(f"{len(drawn):,} of {size:,} nodes are shown")
     if len(drawn) > limit:
-        choices = "graph_of(run.history) for the operations alone, graph.subgraph(nodes), or a higher limit="
+        choices = "run.shrink(), run.explain(), graph.subgraph(nodes), or a higher limit="
         raise ValueError(f"the graph has {len(drawn):,} nodes, and more than {limit} are hard to read. Use {choices}")
     edges = _edges(drawn, kinds)
-    marked = {*_highlighted(highlight), *(node for node, data in drawn.nodes(data=True) if data.get("violation"))}
     places, rows = _layout(drawn)
     columns = 1 + max((x for x, _y in places.values()), default=0)
     is_story = any("row" in data for _node, data in drawn.nodes(data=True))
-    is_long = columns > max(_MOST_COLUMNS, len(rows))
+    is_long = columns > _MOST_COLUMNS
     is_turned = ax is None and (is_story or is_long)
     if is_turned:
-        ax = _make_tall_axes(columns, rows)
+        places = {node: (step, y) for step, (node, (_x, y)) in enumerate(places.items())}
+        ax = _make_tall_axes(len(places), rows)
         points = {node: (y, x) for node, (x, y) in places.items()}
     else:
         ax = _make_wide_axes(ax, columns, rows)
@@ -102,17 +109,18 @@ def graph(
     ax.tick_params(length=0)
     ax.spines[:].set_visible(False)
     ax.grid(alpha=0.25, linewidth=0.5)
-    # Story rows are sentences, so they get the room that few columns leave.
-    letters = min(max(100 // len(rows), 16), 40) if is_turned else 16
+    letters = 42 if is_turned else 18
     boxes = {node: _draw_node(ax, point, drawn.nodes[node], letters, marked=node in marked) for node, point in points.items()}
     legend = _draw_edges(ax, edges, places, boxes)
     for node, point in points.items():  # again, so that an arrow passes behind the nodes in its way
         _draw_node(ax, point, drawn.nodes[node], letters, marked=node in marked).set_zorder(5)
+    if not marked.isdisjoint(drawn) and not isinstance(source, Counterexample | GraphCheck):
+        name = "highlighted" if highlight and not title else "violation"
+        legend.append(Patch(facecolor=_MARKED, edgecolor=RED, linewidth=1.8, label=name))
     if legend:
-        ax.legend(handles=legend, loc="upper center", bbox_to_anchor=(0.5, 0.0), ncols=5, frameon=False, fontsize="small")
-    if isinstance(source, Counterexample):
-        lines = wrap(source.summary[0].upper() + source.summary[1:], 70)
-        ax.set_title("\n".join(label(line, 80) for line in lines), loc="left", fontsize="medium")
+        ax.legend(handles=legend, loc="upper center", bbox_to_anchor=(0.5, 0.0), ncols=6, frameon=False, fontsize="small")
+    if heading:
+        ax.set_title("\n".join(label(line, 80) for line in heading), loc="left", fontsize="medium")
     if not drawn:
         no_data(ax, "the graph is empty")
     return ax
@@ -127,20 +135,46 @@ def _make_wide_axes(ax: Axes | None, columns: int, hosts: list[str]) -> Axes:
 
 
 def _make_tall_axes(steps: int, hosts: list[str]) -> Axes:
-    ax = axes(None, height=1.0 + 0.95 * steps, width=max(9.0, 1.4 * len(hosts)))
-    ax.set(xlim=(-0.55, len(hosts) - 0.45), ylim=(steps - 0.4, -0.6), yticks=[])
+    ax = axes(None, height=1.6 + 0.75 * steps, width=max(9.0, 0.8 * len(hosts)))
+    margin = 0.3 * max(len(hosts) - 1, 1)  # half a label
+    ax.set(xlim=(-margin, len(hosts) - 1 + margin), ylim=(steps - 0.4, -0.6), yticks=[])
     ax.set_xticks(range(len(hosts)), [label(host, 16) for host in hosts])
     ax.xaxis.tick_top()
     return ax
 
 
-def _highlighted(highlight: Verdict | Iterable[Node]) -> list[Node]:
-    if not isinstance(highlight, Verdict):
-        return [*highlight]
-    if highlight.evidence is None:
-        return []
-    operations: list[Node] = [("operation", number) for number in highlight.evidence.operations]
-    return [*operations, *(("event", index) for index in highlight.evidence.events)]
+def _unpack(source: Run | HistoryGraph | Counterexample | GraphCheck | Explanation) -> tuple[HistoryGraph, str]:
+    """Return the graph to draw and its title."""
+    if isinstance(source, GraphCheck):
+        if source.counterexample is None:
+            raise ValueError(f"there is no counterexample to draw: {source.message}")
+        source = source.counterexample
+    if isinstance(source, Counterexample):
+        return source.graph, source.summary[0].upper() + source.summary[1:]
+    if isinstance(source, Run):
+        return source.graph, _describe_failure(source.failure)
+    if isinstance(source, Explanation):
+        return _mark_story(source), _describe_failure(source.verdict)
+    return source, ""
+
+
+def _describe_failure(verdict: Verdict | None) -> str:
+    if verdict is None or verdict.status is not Status.INVALID:
+        return ""
+    return value_text(f"{verdict.name} fails: {verdict.reason}")
+
+
+def _mark_story(explanation: Explanation) -> HistoryGraph:
+    """Return the graph of a story, with a mark on the rows that the evidence names."""
+    named = list_evidence_nodes(explanation.verdict)
+    events = {index for kind, index in named if kind == "event"}
+    for operation in operations_of(explanation.graph):
+        if ("operation", operation.id) in named:
+            events.add(operation.invoked if operation.completed is None else operation.completed)
+    story = explanation.story_graph
+    for number, row in enumerate(explanation.story.rows, 1):
+        story.nodes[number].update(text=row.summarize(), violation=not events.isdisjoint(row.events))
+    return cast("HistoryGraph", story)
 
 
 def _edges(drawn: HistoryGraph, kinds: Iterable[str] | None) -> list[tuple[Node, Node, Mapping[str, Any]]]:
@@ -154,7 +188,7 @@ def _edges(drawn: HistoryGraph, kinds: Iterable[str] | None) -> list[tuple[Node,
 
 
 def _layout(drawn: HistoryGraph) -> tuple[dict[Node, tuple[int, int]], list[str]]:
-    """Return the (column, row) of each node, and the names of the rows."""
+    """Return the (column, row) of each node in the order of time, and the names of the rows."""
     clients = clients_of(operations_of(drawn))
     order = []
     for node, data in drawn.nodes(data=True):
@@ -180,22 +214,45 @@ def _draw_node(ax: Axes, place: tuple[int, int], data: Mapping[str, Any], letter
     if operation is not None:
         answered = operation.ok and (operation.result is not None or operation.argument is None or operation.function in ("read", "get"))
         end = render(operation.result) if answered else str(operation.outcome)
-        lines = [call_text(operation.function, operation.argument), f"\u2192 {end}"]
+        lines = _wrap(call_text(operation.function, operation.argument), letters, 2)
+        lines += _wrap(f"\u2192 {end}", letters, 3 - len(lines))
         color = OUTCOMES[operation.outcome]
     elif "event" not in data:
-        lines = [f"row {data['row']}", *wrap(data["text"], letters, max_lines=3, placeholder="\u2026")]
-        color = RED if data["kind"] == "fault" else GREY
+        lines = [f"row {data['row']}", *_wrap(data["text"], letters, 2)]
+        color = "black" if data["kind"] == "fault" else GREY
     else:
-        kind, _space, details = describe_event(data["event"]).partition(" ")
-        lines, color = [kind, *wrap(short(details, 36), 18)[:2]], GREY
+        event = data["event"]
+        lines = _wrap(_describe_briefly(event), letters, 3)
+        color = "black" if isinstance(event, Incident) else GREY
     box = {
         "boxstyle": "round,pad=0.35" if operation is not None else "square,pad=0.3",
-        "facecolor": "#FDEBDD" if marked else "white",
+        "facecolor": _MARKED if marked else "white",
         "edgecolor": RED if marked else color,
         "linewidth": 1.8 if marked else 0.9,
     }
     text = "\n".join(label(line, max(letters, 20)) for line in lines)
-    return ax.text(*place, text, ha="center", va="center", fontsize=7.5 if "event" in data else 9, bbox=box, zorder=3)
+    return ax.text(*place, text, ha="center", va="center", fontsize=9, bbox=box, zorder=3)
+
+
+def _describe_briefly(event: TraceEventLike) -> str:
+    """Describe an event without the details for which a label has no room."""
+    if event.kind == "send" and event.detail.get("body") is not None:
+        return f"send to {event.detail.get('to')}: {render(event.detail['body'])}"
+    if event.kind == "deliver" and event.detail.get("body") is not None:
+        return f"deliver {render(event.detail['body'])}"
+    if event.kind == "strike":
+        return f"fault {event.detail.get('fault')} {event.detail.get('target') or ''}: {event.detail.get('effect')}"
+    if event.kind == "kill":
+        return "kill"
+    return describe_event(event)
+
+
+def _wrap(text: str, letters: int, most: int) -> list[str]:
+    """Break a text into at most `most` lines.  Secrets are masked first, because a line break would hide them from the mask."""
+    lines = wrap(value_text(text), letters)
+    if len(lines) > most:
+        lines[most - 1 :] = [short(" ".join(lines[most - 1 :]), letters)]
+    return lines
 
 
 def _draw_edges(

@@ -27,12 +27,12 @@ from ..explore.storage.stale import has_code_changed, list_server_changes, stale
 from ..explore.storage.unchanged import list_changed_inputs, note_inputs
 from ..explore.support.hash_seeds import parse_hash_seed
 from ..properties._support.atomic_write import write_atomically
-from ..properties.graph import causal_past, history_graph
+from ..properties.graph import causal_past, history_graph, list_evidence_nodes
 from ..properties.graph_check import GraphCheck
 from ..properties.graph_events import merge_events
 from ..properties.history import History
 from ..properties.linearizability.checker import Linearizable
-from ..properties.verdict import Evidence, Verdict
+from ..properties.verdict import Verdict
 from ..report.diagrams.spacetime import run_title
 from ..report.failures.races import RaceReport
 from ..report.failures.statements import StatementReport
@@ -58,7 +58,7 @@ from .views import Explanation, Timeline
 
 if TYPE_CHECKING:
     from ..debugging.diff import Difference
-    from ..properties.graph import HistoryGraph, Node
+    from ..properties.graph import HistoryGraph
     from ..visualize import Picture
 
 __all__ = ["Run", "load"]
@@ -344,7 +344,11 @@ class Run:
     @property
     def graph(self) -> HistoryGraph:
         """The networkx graph of operations and events.  It is rebuilt on each access, and the first takes about half a second."""
-        return history_graph(self.history.operations, merge_events(self.history, self.trace))
+        graph = history_graph(self.history.operations, merge_events(self.history, self.trace))
+        for node in list_evidence_nodes(self.failure):
+            if node in graph:
+                graph.nodes[node]["violation"] = True
+        return graph
 
     @property
     def graph_check(self) -> GraphCheck | None:
@@ -393,10 +397,7 @@ class Run:
         record = annotate_run(self.record, self.scenario)
         story = self._story if limit == "auto" else build_story(record, self.scenario, limit=limit)
         graph = self.graph
-        evidence = verdict.evidence or Evidence("")
-        named: list[Node] = [("event", index) for index in evidence.events]
-        named += [("operation", number) for number in evidence.operations]
-        ends = [node for node in named if node in graph] or [("event", self.trace[-1].index)]
+        ends = [node for node in list_evidence_nodes(verdict) if node in graph] or [("event", self.trace[-1].index)]
         return Explanation(record, verdict, causal_past(graph, *ends), limit, self.race_report, story)
 
     def ask(

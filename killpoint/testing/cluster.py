@@ -25,6 +25,7 @@ from ..explore.findings.finding import explain_in_time
 from ..explore.inspection.reloading import find_reloaded
 from ..explore.storage.schedule_files import SaveAttempt
 from ..explore.support.options import current
+from ..properties.graph import GrowingGraph, HistoryGraph
 from ..properties.history import Complete, History, Invoke, Outcome, Value
 from ..properties.verdict import Status
 from ..report.text import strike_text
@@ -205,6 +206,7 @@ class Cluster:
         self._kp_sought: dict[str, None] = {}
         """The names that `find` was asked for."""
         self._kp_record: Record | None = None
+        self._kp_graph: GrowingGraph | None = None
         self._kp_closed = False
         self._kp_unreported = False
         """True if a method has raised a violation, which the script may have caught and ignored."""
@@ -555,6 +557,13 @@ class Cluster:
     def history(self) -> History:
         """A copy of the history so far.  Its `operations` are the calls and their results."""
         return History.simulated(list(self._kp_session.world.event_log.history))
+
+    @property
+    def graph(self) -> HistoryGraph:
+        """The networkx graph of `history`, with its events.  It is a read-only view that each access extends, so `copy()` it to keep it."""
+        if self._kp_graph is None:
+            self._kp_graph = GrowingGraph()
+        return self._kp_graph.update(self.history)
 
     @property
     def schedule(self) -> Schedule:

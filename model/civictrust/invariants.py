@@ -1,7 +1,7 @@
 """CivicTrust's properties about revocations, log entries, storage and modes.
 
 Some check the nodes' observations during the run.  Others check the inventory taken at the end, when every node is up again.  See also
-`proofs.py` and `acknowledgements.py`.  Cost: a few dictionary look-ups per event.
+`causality.py`, `proofs.py` and `acknowledgements.py`.  Cost: a few dictionary look-ups per event.
 """
 
 from __future__ import annotations

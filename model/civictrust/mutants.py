@@ -37,6 +37,7 @@ __all__ = [
     "RecoveredNotSynced",
     "RenameWithoutFsync",
     "RevocationOffByOne",
+    "RevocationPostdated",
     "StoreAfterLog",
     "VoteNotPersisted",
 ]
@@ -319,6 +320,29 @@ class RevocationOffByOne(CivicTrust):
         """A node that applies revocations late."""
 
         ledger_class = _LateRevocationLedger
+
+
+class _PostdatingLedger(Ledger):
+    """Records a revocation at a later index than its own."""
+
+    def _revoke_key(self, index: int, key: str, *, resume: bool) -> tuple[str, Value]:
+        return super()._revoke_key(index + 4, key, resume=resume)
+
+
+class RevocationPostdated(CivicTrust):
+    """A revocation is dated four entries ahead, so that requests in flight can finish.
+
+    A thief's requests finish too.  All nodes report the later index, so only the order of their events shows the bug.
+
+    Minimal trigger: 1 action (a key is stolen and revoked).
+    """
+
+    minimal: ClassVar[int] = 1
+
+    class node(CivicTrustNode):  # noqa: N801
+        """A node that postdates revocations."""
+
+        ledger_class = _PostdatingLedger
 
 
 class _NoRecoverySyncWalFile(WalFile):

@@ -25,6 +25,7 @@ from ..transparency import KILLPOINTS as LOG_KILLPOINTS
 from ..transparency import Receipt, TransparencyLog, public_key, transparency_log, verify_receipt
 from ..transparency.invariants import AppendOnly, OneLeafPerDigest
 from .acknowledgements import Claim, KeyChange, KeyChangesHold, OneDocumentPerName, OnlyNewestKeySigns, TheftIsInThePast
+from .causality import RevocationIsFinal
 from .document import parse_signed
 from .health import wall_clock
 from .invariants import (
@@ -146,6 +147,7 @@ class CivicTrust(Scenario):
         "MinorityForEver",
         "LowerTermIgnored",
         "DeafLeaderStays",
+        "RevocationPostdated",
     ) | planted(
         "killpoint.model.civictrust.issuance_mutants",
         "IndexBeforeCommit",
@@ -219,6 +221,7 @@ class CivicTrust(Scenario):
         KeyChangesHold(),
         OnlyNewestKeySigns(),
         TheftIsInThePast(),
+        RevocationIsFinal(),
     )
     liveness = (
         Converges("state_hash"),

@@ -15,7 +15,8 @@ def describe_failover(failover: FailoverTime | None, *, has_kills: bool = True) 
         return ""
     if failover.seconds is not None:
         killed = clean(failover.role, 40) or "busiest host"
-        return f"Failover takes {failover.seconds:.3g} s after the {killed} is killed.  Faults are scaled to that time."
+        caveat = "" if failover.role else "  Without roles, that is only the gap between two successful calls."
+        return f"Failover takes {failover.seconds:.3g} s after the {killed} is killed.{caveat}  Faults are scaled to that time."
     if not has_kills:
         return ""
     if failover.role:

@@ -140,4 +140,35 @@ def test_a_long_story_is_readable_at_the_width_of_a_notebook() -> None:
 
 def test_a_graph_that_is_too_large_is_refused(outage: Run) -> None:
     with pytest.raises(ValueError, match="hard to read"):
-        plots.graph(outage.graph)
+        plots.graph(outage.graph, limit=10)
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("select", [lambda run: run, lambda run: run.graph, Run.explain], ids=["run", "graph", "story"])
+def test_a_failed_run_is_reduced_and_its_violation_is_marked(select) -> None:
+    run = lost_write()
+    assert len(run.graph) > 12
+    ax = plots.graph(select(run), limit=12)
+    ax.figure.draw_without_rendering()
+    labels = {text.get_position(): text for text in ax.texts if text.get_text()}.values()
+    boxes = [text.get_bbox_patch().get_window_extent() for text in labels]
+    plt.close(ax.figure)
+    assert [box.count_overlaps(boxes) for box in boxes] == [1] * len(boxes)
+    assert any("kill" in text.get_text() for text in labels)
+    assert any("read()" in text.get_text() for text in labels if text.get_bbox_patch().get_linewidth() > 1)
+    assert legend(ax)[-1] == "violation"
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize(
+    ("outcome", "latency", "skipped_at", "is_gap"),
+    [("ok", 0.01, 0.5, True), ("fail", 0.01, 0.5, False), ("ok", 0.4, 0.5, False), ("ok", 0.01, 1.7, False)],
+)
+def test_a_failover_time_says_when_it_is_only_the_gap_between_calls(loaded, ax, monkeypatch, outcome, latency, skipped_at, is_gap) -> None:
+    frame = type(loaded.operations)
+    calls = frame({"run": 0, "function": "read", "invoked_at": [1.0, 2.0, 3.0], "latency": [0.01, latency, 0.01]})
+    calls = calls.assign(outcome=["ok", outcome, "ok"], completed_at=calls["invoked_at"] + calls["latency"])
+    monkeypatch.setattr(loaded, "operations", calls)
+    monkeypatch.setattr(loaded, "skipped", frame({"run": 0, "time": [skipped_at]}))
+    monkeypatch.setattr(loaded, "faults", frame({"run": 0, "fault": "kill", "effect": "struck", "start": [1.5]}))
+    assert ("only the gap between two calls" in plots.failover(loaded, ax=ax).get_title("left")) is is_gap

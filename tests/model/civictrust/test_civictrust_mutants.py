@@ -77,6 +77,7 @@ TRIGGERS = {
     "revocation-off-by-one": Trigger("RevocationHolds", (THEFT,)),
     "key-checked-before-signing": Trigger("RevocationHolds", (THEFT,)),
     "signer-time-trusted": Trigger("RevocationHolds", (THEFT,)),
+    "revocation-postdated": Trigger("RevocationIsFinal", (THEFT,)),
     "revocation-on-leader-only": Trigger("RevocationIsLogged", (THEFT,)),
     "revocations-not-in-snapshot": Trigger(
         "RevocationHolds", (THEFT, Inject(1.5, PowerLoss(target="all", duration=0.2))), {"snapshot_every": 4}, "unlimited"
