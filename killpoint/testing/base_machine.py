@@ -18,6 +18,7 @@ from ..explore.nemeses.base import NemesisLike
 from ..explore.nemeses.default import LONG
 from ..explore.support.catch_up import repeat_with_catch_up
 from ..report.campaigns.stats import Tally
+from ..sim.apps.shared_state import add_machine
 from ..sim.base.hypothesis_constants import exclude_own_constants
 from ..sim.record import Record
 from ..sim.scenario import Failed, Scenario, ScenarioError, Unknown
@@ -103,6 +104,7 @@ class BaseMachine(RuleBasedStateMachine):
             raise ScenarioError(problem)
         cls.reference = reference_to(cls.scenario)
         cls.tally = Tally()
+        add_machine(cls, cls.scenario)
 
     def __init__(self) -> None:
         super().__init__()

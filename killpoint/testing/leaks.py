@@ -9,7 +9,7 @@ from functools import cache, partial
 from typing import Any
 
 from ..sim.base.frames import part_of_importlib
-from ..sim.state import StateWatch, is_lazy_import, is_library, is_user_module, list_standard_objects
+from ..sim.state import StateWatch, is_lazy_import, is_library, is_standard_memo, is_user_module, list_standard_objects
 
 __all__ = ["finding_leaks"]
 
@@ -50,4 +50,5 @@ def finding_leaks(shared: Mapping[str, object]) -> Iterator[list[str]]:
     finally:
         _BOOTSTRAP["_load_unlocked"] = load
     changes = [*values.find_changes(), *modules.find_changes()]
-    paths += dict.fromkeys(change.path for change in changes if not is_lazy_import(change, is_user_module))
+    changes = [change for change in changes if not is_lazy_import(change, is_user_module) and not is_standard_memo(change)]
+    paths += dict.fromkeys(change.path for change in changes)

@@ -2,18 +2,29 @@
 
 from __future__ import annotations
 
-from weakref import WeakKeyDictionary
+import sys
+from collections.abc import Iterable
+from functools import partial
+from weakref import WeakKeyDictionary, ref
 
 from ..engines.driving import find_world
 from ..scenario import Scenario
+from ..state import is_user_module
+from ..state.reach import Reach
 from ..state.shared import SharedState
 from ..world import World
 from .app_hosts import is_bundled, list_programs
-from .entry import App, list_started_apps
+from .entry import App, app, list_started_apps
 
-__all__ = ["shared_state_of"]
+__all__ = ["add_machine", "shared_state_of"]
 
 _states: WeakKeyDictionary[type[Scenario], SharedState | None] = WeakKeyDictionary()
+_machines: WeakKeyDictionary[type, type[Scenario]] = WeakKeyDictionary()
+
+
+def add_machine(machine: type, scenario: type[Scenario]) -> None:
+    """Count the rules and invariants of a state machine among the checks of a scenario."""
+    _machines[machine] = scenario
 
 
 def shared_state_of(scenario: type[Scenario]) -> SharedState | None:
@@ -21,8 +32,23 @@ def shared_state_of(scenario: type[Scenario]) -> SharedState | None:
     if scenario not in _states:
         roots = [*scenario.__mro__[:-1], *list_programs(scenario)]
         is_stateless = all(is_bundled(root) and not isinstance(root, App) for root in roots)
-        _states[scenario] = None if is_stateless else SharedState(roots, has_apps=_has_started_app)
+        find_reach = partial(_find_reach, ref(scenario))  # a strong reference would keep the entry alive
+        _states[scenario] = None if is_stateless else SharedState(roots, has_apps=_has_started_app, find_reach=find_reach)
     return _states[scenario]
+
+
+def _find_reach(reference: ref[type[Scenario]], roots: Iterable[object]) -> tuple[Reach, Reach]:
+    """Return the reach of a scenario's hosts and clients together with `roots`, and that of its checks."""
+    scenario = reference()
+    assert scenario is not None
+    properties = [vars(base).get(name) for base in scenario.__mro__ for name in ("properties", "liveness")]
+    members = [member for base in scenario.__mro__ for member in vars(base).values()]
+    hosts = Reach([*members, *list_programs(scenario), *roots], barriers=properties)
+    if any(each is app or issubclass(type(each), App) for each in hosts.objects.values()):  # an app may import any package
+        hosts.packages.update(name for name in list(sys.modules) if not is_user_module(name))
+    machines = [machine for machine, tested in _machines.items() if issubclass(scenario, tested)]
+    run_state = [getattr(machine, "_kp_machine_run", None) for machine in machines]  # it leads to the whole test session
+    return hosts, Reach([*properties, *machines], barriers=[*scenario.__mro__, *run_state])
 
 
 def _has_started_app() -> bool:

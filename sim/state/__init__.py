@@ -2,13 +2,15 @@
 
 `holders.py` reads and writes mutable objects, `watch.py` finds them and reports their changes, and `caches.py` recognizes the harmless
 changes.  `packages.py` knows which installed packages can be executed again.  `resets.py` undoes known changes of a
-run to client libraries, and `shared.py` follows the modules that the hosts of a scenario share.
+run to client libraries, and `shared.py` follows the modules that the hosts of a scenario share.  `reach.py` distinguishes
+their state from that of the checks.
 """
 
 from .caches import is_lazy_import
 from .holders import FROZEN_DICTS, MISSING, SCALARS, Attributes, FunctionCache, Holder, Items, Value
+from .memos import is_standard_memo
 from .packages import is_library, is_user_module
 from .watch import Change, StateWatch, list_standard_objects
 
 __all__ = ["MISSING", "SCALARS", "Attributes", "Change", "FunctionCache", "Holder", "Items", "StateWatch", "Value", "is_lazy_import"]
-__all__ += ["FROZEN_DICTS", "is_library", "is_user_module", "list_standard_objects"]
+__all__ += ["FROZEN_DICTS", "is_library", "is_standard_memo", "is_user_module", "list_standard_objects"]

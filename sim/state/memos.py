@@ -19,25 +19,50 @@ import sys
 import warnings
 from collections.abc import Iterable
 from datetime import timezone
+from enum import EnumType, Flag
 from functools import cache
-from pathlib import Path
+from pathlib import Path, PurePath
 from types import FunctionType
 
 from .caches import HOST_FACTS
 from .holders import SCALARS, Holder, Items, globals_of
 from .memo_tables import is_memo_table
 from .packages import is_user_path
-from .watch import Change
+from .watch import Change, find_module
 
-__all__ = ["is_memo"]
+__all__ = ["is_memo", "is_standard_memo"]
 
 
 _STANDARD_VALUES = (logging.Logger, timezone)
 """Every process gets an equivalent one: each host has its own handlers, and all hosts are in one time zone."""
 
 
+_STANDARD_TABLES = (("re", "_cache"), ("re", "_cache2"), ("encodings", "_cache"), ("_strptime", "_regex_cache"))
+
+
+def is_standard_memo(change: Change) -> bool:
+    """Return True for a result that the standard library keeps in an enum, a path, a logger, a generic function or a table of its own."""
+    holder, key, _, new = change
+    name = change.path.rpartition(".")[2]
+    if issubclass(type(holder.parent), EnumType) and name == "_value2member_map_":
+        return issubclass(type(new), Flag)  # other enums get new members only from the user's `_missing_`
+    if issubclass(type(holder.owner), Flag):
+        return name == "_inverted_"
+    if issubclass(type(holder.owner), PurePath):
+        return key is vars(PurePath).get(name)
+    if issubclass(type(holder.parent), logging.Logger):
+        return name == "_cache"
+    if name == "<cache_token>":
+        return find_module(holder.parent) == "functools"
+    return any(holder.owner is globals_of(sys.modules.get(module)).get(table) for module, table in _STANDARD_TABLES)
+
+
 def is_memo(change: Change) -> bool:
     """Return True if a change in a library only remembers a result that any host would compute for itself."""
+    if is_standard_memo(change):
+        return True
+    if change.path.startswith("networkx.utils.decorators.argmap"):
+        return True  # networkx compiles its functions on first use, also when Killpoint builds a history graph
     holder, key, old, new = change
     module = path = _locate(holder)
     while module and module not in sys.modules:

@@ -6,11 +6,13 @@ state is compared with the state before the first run.
 
 from __future__ import annotations
 
+import gc
 import sys
 from collections.abc import Callable, Iterable, Iterator
+from functools import cache
 from importlib.machinery import SourceFileLoader
 from itertools import accumulate
-from types import FunctionType
+from types import FunctionType, MethodType
 from typing import Any
 from weakref import ref
 
@@ -20,6 +22,7 @@ from .caches import is_state
 from .holders import SCALARS, Value, globals_of
 from .memos import is_memo
 from .packages import can_reload, is_library, is_user_module
+from .reach import Reach
 from .resets import DRIVERS
 from .watch import Change, StateWatch, find_module, list_standard_objects
 
@@ -76,6 +79,15 @@ def _list_deferred(module: object) -> set[str]:
     return {name for target in targets for name in accumulate(target.split("."), "{}.{}".format)}
 
 
+def _list_callbacks() -> Iterator[object]:
+    """Yield the user's functions and objects that packages hold.  A host can call them without naming them."""
+    is_own = cache(is_user_module)
+    for value in gc.get_referents(*_seen.values()):
+        target = value.__func__ if type(value) is MethodType else value
+        if type(value) not in SCALARS and not globals_of(value) and is_own(find_module(target)):
+            yield value
+
+
 def _identify(change: Change) -> tuple[int, ...]:
     return id(change.holder), id(change.key), id(change.new)
 
@@ -102,15 +114,19 @@ class SharedState:
     Args:
         roots: The scenario's classes and programs.
         has_apps: Returns True if the hosts of the current run may have their own copies of packages.
+        find_reach: Returns the reach of the hosts and that of the checks.  It gets further roots for the hosts.
 
     Attributes:
         names: The attributes in which runs have changed something other than a cache, the user's first.
     """
 
-    def __init__(self, roots: Iterable[object], *, has_apps: Callable[[], bool]) -> None:
+    def __init__(
+        self, roots: Iterable[object], *, has_apps: Callable[[], bool], find_reach: Callable[[Iterable[object]], tuple[Reach, Reach]]
+    ) -> None:
         self._own = StateWatch(_is_program, list_standard_objects())
         self._packages: dict[str, _Package] = {}
         self._has_apps = has_apps
+        self._find_reach = find_reach
         self._runs = self._inspected = 0
         self._changes: list[Change] = []
         self._earlier: dict[tuple[int, ...], Change] = {}
@@ -174,9 +190,25 @@ class SharedState:
         """Return `names`, after updating it if this run is one that is compared."""
         if self._is_compared() and self._inspected < self._runs:
             self._inspected = self._runs
-            paths = [change.path for change in self.find_changes() if not _is_unavoidable(change) and not is_memo(change)]
+            changes = [change for change in self.find_changes() if not _is_unavoidable(change) and not is_memo(change)]
+            paths = [change.path for change in self._exclude_checks([change for change in changes if change.path not in self.names])]
             self.names = tuple(dict.fromkeys([*self.names, *paths]))
         return self.names
+
+    def _exclude_checks(self, changes: list[Change]) -> list[Change]:
+        """Return the changes without those that the checks can refer to and the hosts cannot."""
+        if not changes:
+            return []
+        hosts, checks = self._find_reach(_list_callbacks())
+        if not hosts.is_complete:
+            return changes
+        for reach in (hosts, checks):
+            pending = sorted(reach.packages & self._packages.keys())
+            while pending:
+                imports = set(self._packages[pending.pop()].list_imports()) - reach.packages
+                pending += sorted(imports & self._packages.keys())
+                reach.packages |= imports & self._packages.keys()
+        return [change for change in changes if hosts.includes(change) or not checks.includes(change)]
 
     def find_changes(self) -> list[Change]:
         """Return the changes of state since the first run began, the user's first."""

@@ -1,0 +1,109 @@
+"""The state of properties and invariants, and the memos of the standard library, are not the hosts' shared state."""
+
+import importlib
+
+import pytest
+
+from killpoint import Session
+
+pytestmark = pytest.mark.medium
+
+SOURCE = """
+import enum, functools, logging, pathlib, collections.abc, helper, vendor, wrapper
+from hypothesis.stateful import invariant
+from killpoint import ClusterMachine, Scenario, app, faults
+from killpoint.properties import graph_property
+
+SEEN, COUNT, OTHER = [], 0, []
+def count():
+    global COUNT
+    COUNT += 1
+class Box:
+    def add(self):
+        SEEN.append(1)
+{header}
+async def main(host):
+    {host}
+    await host.receive()
+@graph_property
+def check(graph):
+    {check}
+class System(Scenario):
+    hosts = dict(a={program})
+    faults = faults.kills()
+    properties = [check]
+class Machine(ClusterMachine):
+    scenario = System
+    @invariant()
+    def holds(self):
+        self.look()
+    def look(self):
+        {invariant}
+"""
+USES = {"SEEN.append(1)": "system.SEEN", "count()": "system.COUNT", "helper.add()": "helper.items", "wrapper.add()": "vendor.items"}
+
+
+@pytest.fixture
+def find_names(write):
+    def find(program="main", **parts):
+        for path in ("helper.py", "site-packages/vendor.py"):
+            write(path, "items, hooks = [], []\ndef add():\n  items.append(len(items))")
+        write("site-packages/wrapper.py", "import vendor\ndef add():\n  vendor.add()")
+        write("system.py", SOURCE.format(program=program, **dict.fromkeys(("header", "host", "check", "invariant"), "pass") | parts))
+        system = importlib.import_module("system")
+        state = system.Machine()
+        for _ in range(2):
+            session = Session(system.System, reload=())
+            state.holds()
+            record = session.finish()
+        assert record.failure is None
+        return record.statistics.shared_state
+
+    return find
+
+
+@pytest.mark.parametrize("place", ["check", "invariant"])
+def test_the_state_of_a_check_is_left_out_and_that_of_a_host_is_named(find_names, place):
+    assert find_names(host="OTHER.append(1)", **{place: ", ".join(USES)}) == ("system.OTHER",)
+
+
+@pytest.mark.parametrize("use", USES)
+def test_state_that_a_host_uses_too_is_named(find_names, use):
+    assert find_names(host=use, check=use) == (USES[use],)
+
+
+@pytest.mark.parametrize(
+    ("header", "host"),
+    [
+        ("", "len(SEEN)"),
+        ("ALIAS = {'all': SEEN}", "ALIAS['all'].append(1)"),
+        ("", "Box().add()"),
+        ("", "globals()['SEEN'].append(1)"),
+        ("", "from system import Box as B; B().add()"),
+        ("vendor.hooks.append(Box().add)", "vendor.hooks[0]()"),
+    ],
+)
+def test_state_that_a_host_reads_or_reaches_indirectly_is_named(find_names, header, host):
+    assert find_names(header=header, host=host, check="SEEN.append(object())") == ("system.SEEN",)
+
+
+def test_a_package_that_an_app_shares_with_a_check_is_named(find_names, write):
+    script = write("script.py", "import vendor\nvendor.add()")
+    assert find_names(program=f"app({str(script)!r})", check="vendor.add(), count()") == ("vendor.items",)
+
+
+def test_the_functions_that_networkx_compiles_are_left_out(find_names):
+    assert find_names(header="import networkx as nx", host="nx.wheel_graph(4)", check="nx.dag_longest_path(graph)") == ()
+
+
+def test_the_memos_of_the_standard_library_are_left_out(find_names):
+    header = """
+class Mode(enum.Flag):
+    A, B, C = 1, 2, 4
+class Path(pathlib.PurePosixPath): pass
+class Log(logging.Logger): pass
+PATH, LOG, show = Path("a/b"), Log("log"), functools.singledispatch(lambda value: None)
+show.register(collections.abc.Mapping, len)
+"""
+    host = "Mode.A | Mode.B, ~Mode.A, hash(PATH), LOG.debug(''), collections.abc.Mapping.register(Box), show(1); Mode.A.owner = 1"
+    assert find_names(header=header, host=host) == ("system.Mode.A.owner",)
