@@ -99,7 +99,7 @@ class SavedFailure:
         return list_replay_doubts(self.filed, self.record, self._scenario, clean(str(self.path), 1000))
 
     def try_nearby(self, folder: Path, name: str, stop: Callable[[], bool]) -> None:
-        """Try nearby timings if the saved failure passes.  One that violates the same property is saved, and becomes `record` and `path`.
+        """Try nearby timings if the saved failure passes.  The first that fails in any way is saved, and becomes `record` and `path`.
 
         They are tried even if no fault has visibly moved, because a delay can move a window without changing any count.
         """
@@ -116,8 +116,10 @@ class SavedFailure:
                     break
                 record = self._execute(schedule)
                 tried += 1
-                if record.failure is not None and record.failure.name == then.property:
+                if record.failure is not None:
                     self.notice = f"{passes} It fails at a nearby timing, with {change}."
+                    if record.failure.name != then.property:
+                        self.notice += f" The saved failure was of another property, {clean(then.property, 100)}."
                     self._adopt(record, folder, name)
                     return
         if moves:

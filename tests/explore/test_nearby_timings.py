@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import pytest
 import trio
+from hypothesis import Phase, settings
 
-from killpoint import Call, Inject, Scenario, faults, operation
+from killpoint import Call, Inject, Scenario, faults, machine, operation
 from killpoint.explore.findings.nearby import list_nearby
 from killpoint.explore.findings.regressions import saved_failures
 from killpoint.explore.storage.schedule_files import save
+from killpoint.explore.support.options import ExploreOptions, use
+from killpoint.properties import graph_property
 from killpoint.sim import codec
 from killpoint.sim.schedule import Boundary, Schedule
 from killpoint.sim.session import run
@@ -81,3 +84,32 @@ def test_calls_keep_their_order_so_that_unique_values_still_rise():
     actions = (Call(0.1, "c1", "work"), TIMED, Call(0.105, "c2", "work"))
     nearby = list_nearby(run(Schedule("Locking", 0, actions), scenario), scenario)
     assert {tuple(each.client for each in schedule.actions if isinstance(each, Call)) for _, schedule in nearby} == {("c1", "c2")}
+
+
+class Delayed(make_scenario(delay=0.001)):
+    """It passes with `TIMED`, and crashes with a slightly later kill."""
+
+
+def save_other_failure(folder):
+    earlier = type("Delayed", (Delayed,), {"properties": [graph_property(lambda _: False)]})
+    record = run(Schedule(machine(Delayed).reference, 0, (Call(0.1, "c1", "work"), TIMED)), earlier)
+    assert record.failure.name != "NoCrash"
+    save(record, Delayed, folder, "kept")
+
+
+def test_a_nearby_failure_of_another_property_is_reported(tmp_path):
+    save_other_failure(tmp_path)
+    (saved,) = saved_failures(Delayed, tmp_path)
+    assert "another property" in saved.notice
+    assert codec.read(saved.path).failure.property == "NoCrash"
+
+
+def test_a_nearby_failure_of_another_property_fails_a_test(tmp_path):
+    save_other_failure(tmp_path / "corpus")
+    case = machine(Delayed).TestCase
+    case.settings = settings(database=None, phases=[Phase.explicit])
+    with (
+        use(ExploreOptions(folder=tmp_path, corpus=tmp_path / "corpus")),
+        pytest.raises(AssertionError, match=r"(?s)NoCrash.*nearby timing"),
+    ):
+        case("runTest").runTest()
