@@ -15,10 +15,10 @@ from typing import Any
 from msgspec.structs import replace
 
 from ..explore.generate import Generated, generate_named
+from ..explore.nemeses.context import fault_mix
 from ..explore.nemeses.kinds import Kind
 from ..explore.nemeses.selection import is_built_in
-from ..sim.fault import FaultMix
-from ..sim.faults.contract import Contract
+from ..sim.faults.contract import Contract, select_entries
 from ..sim.scenario import Scenario
 from ..sim.scenario.unique_values import renumber_action
 from ..sim.schedule import Action, Inject, Load, pin_choices
@@ -107,7 +107,7 @@ def restrict_scenario(
     planted = scenario.mutant(mutant)
     members: dict[str, object] = {"__module__": scenario.__module__, "__qualname__": scenario.__qualname__}
     members["mutant"] = classmethod(lambda kind, _name: kind)
-    members["faults"] = FaultMix(kinds)
+    members["faults"] = select_entries(fault_mix(scenario, mutant), [name for name, _ in kinds], scenario.cast())
     members["nemesis"] = None  # a user's nemesis may name any fault or operation
     members["extra_faults"] = extra_faults
     members["_kp_has_long_cases"] = runs_long

@@ -10,6 +10,7 @@ from hypothesis.stateful import initialize, rule
 
 from ..explore.generate import Generated, check_nemesis
 from ..explore.nemeses.base import NemesisLike
+from ..explore.nemeses.context import find_contract
 from ..explore.support.options import current
 from ..report.campaigns.stats import Tally
 from ..report.formatting import format_count
@@ -80,7 +81,7 @@ class ScenarioMachine(BaseMachine):
         """Start the cluster under a generated schedule."""
         drawn, self._kp_nemeses, *_ = schedule.generated
         self._kp_open(Cluster.from_schedule(self.scenario, drawn.replace(actions=())), simplest=schedule.simplest)
-        self._kp_follower = Follower(self.cluster, schedule.generated)
+        self._kp_follower = Follower(self.cluster, schedule.generated, contract=find_contract(self.scenario, self.mutant))
 
     @rule()  # type: ignore[untyped-decorator, unused-ignore]
     def act(self) -> None:
