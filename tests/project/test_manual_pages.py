@@ -122,12 +122,28 @@ def test_the_crash_report_is_as_the_page_shows_and_its_fix_works(paste, shell):
 
 
 @pytest.mark.slow
-def test_the_four_ways_to_test_pass_on_the_corrected_store(paste, shell):
+def test_the_three_ways_to_test_pass_on_the_corrected_store(paste, shell):
     paste("docs/tutorial/write-ahead-log.md", *blocks("docs/tutorial/write-ahead-log.md", "python")[1:3])
     paste("docs/how-to/pytest-and-ci.md")
     done = shell("pytest --killpoint-seed=1 --killpoint-examples=20 --hypothesis-seed=1")
     assert done.returncode == 0, done.stdout
-    assert " 4 passed" in done.stdout
+    assert " 3 passed" in done.stdout
+
+
+@pytest.mark.slow
+def test_the_guide_to_rules_fails_beyond_three_nodes_keeps_its_failures_and_passes_with_the_fix(tmp_path, paste, shell):
+    page, command = "docs/how-to/write-rules.md", "pytest --killpoint-seed=1 --killpoint-examples=10"
+    paste(page)
+    (tmp_path / "test_tags.py").write_text("\n".join(blocks(page, "python")[1:]), encoding="utf-8")
+    found = shell(command).stdout
+    assert " 5 failed, 2 passed" in found, found
+    assert len(re.findall(r"^(?:E +)?Replay: +pytest", found, re.MULTILINE)) == 4, found
+    subprocess.run(["sh", "-c", blocks(page, "console")[0]], cwd=tmp_path, check=True)
+    kept = shell(f"{command} -k 'TestFive or (first_tags and 9)'").stdout
+    assert kept.count("--killpoint-replay=tests/schedules/") == 2, kept
+    (tmp_path / "tags.py").write_text(blocks(page, "python")[0].replace("    quorum = 2\n", *blocks(page, "py")), encoding="utf-8")
+    fixed = shell(command).stdout
+    assert " 7 passed" in fixed, fixed
 
 
 @pytest.mark.smoke
