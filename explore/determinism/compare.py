@@ -419,7 +419,8 @@ def _suggest_repeatable_ids(result: ScheduleResult, event: Event | None) -> str:
     callers = [name for name, place in result.id_callers.items() if event is None or place <= event.place]
     if not callers:
         return ""
-    return f"The program calls id().  Use a counter instead, or add {callers[-_ID_CALLERS:]} to the scenario's `repeatable_ids`."
+    latest = callers[-_ID_CALLERS:]
+    return f"If the event contains a result of id(), use a counter instead, or add {latest} to the scenario's `repeatable_ids`."
 
 
 def _suggest_remedies(

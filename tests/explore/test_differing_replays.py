@@ -66,7 +66,6 @@ def test_a_command_saves_its_hash_seed_and_a_replay_uses_it():
     assert "PYTHONHASHSEED=1" in execute(f"killpoint replay {saved}", 0, PYTHONHASHSEED="2")
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_pytest_finds_a_failure_again_under_a_fixed_seed_and_keeps_it_as_a_regression():
     assert "found again and confirmed" in execute("pytest --killpoint-seed=1")
