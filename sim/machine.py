@@ -76,7 +76,6 @@ class MachineWorld(KernelWorld, Protocol):
     strike_index: int | None
     seed: int
     uptime: int
-    wall_lead: float
     settings: dict[str, Value]
     trap: TaskTrap
     errors: ErrorLog
@@ -562,8 +561,12 @@ class SimHost:
             machine.count_hit(name)
             machine.world.event_log.passed_killpoint(machine, name)
             if machine.armed:
-                machine.world.targeting.hit(machine, name)
-                if machine.paused:
+                # A task that was paused earlier in its turn runs on, as it does if nothing is armed.  Stored schedules rely on the
+                # exception: it stops if another of their faults is waiting.  An observer's entry in `armed` must not count as one.
+                targeting = machine.world.targeting
+                runs_on = machine.paused and not targeting.has_waiting_fault(machine)
+                targeting.hit(machine, name)
+                if machine.paused and not runs_on:
                     await self.engine.halt(forever=False)
         # Check again, because the fault may have been a kill.  Fencing alone would let the code after the kill point run.
         if machine.handle is not self:

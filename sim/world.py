@@ -135,7 +135,7 @@ class World:
         ValueError: Two hosts have the same name.
     """
 
-    __slots__ = ("__dict__", "__weakref__", "event_log", "note", "now", "running", "stopped", "wall_lead")
+    __slots__ = ("__dict__", "__weakref__", "event_log", "note", "now", "running", "stopped")
     """Attributes that every event reads are slots, for speed."""
 
     def __init__(
@@ -173,8 +173,6 @@ class World:
         self.tolerates = config.tolerates
         self.uptime = config.uptime
         self.noise = noise if noise is not None else NoiseSource(config.seed, Noise())
-        self.wall_lead = 0.0
-        """The seconds that repeated readings have added to all wall clocks."""
         self.network: Network = Network(self)
         self.system: tuple[str, ...] = tuple(programs)
         self.clients: tuple[str, ...] = tuple(clients or ())
@@ -503,6 +501,8 @@ class World:
         clock = machine.clock
         if clock.drifts:
             clock.update()
+        if clock.highest_lead:
+            clock.choose_lead()
         self.running = machine
         self.slices += 1
         machine.slices += 1

@@ -15,9 +15,9 @@ from ..report.failures.fitting import wrap_lines
 from ..report.formatting import instant
 from ..report.text import conditions_text, run_lines, state_lines, states_at, timeline_lines, verdict_summary_lines
 from ..run import Run, end_of, parse_time, read, reference_from
+from ..run.run import replay_file
 from ..sim.base.doubts import Doubt
 from ..sim.engines.debugging import DebuggerQuit, ignoring_breakpoints
-from ..sim.session import run as simulate
 from .arguments import UsageError
 from .console import exit_code_for, print_json, refuse_unwritable, show, verdict_to_dict
 from .interrupt import Interruptible
@@ -95,7 +95,7 @@ def load_variant(path: Path, options: Namespace) -> Run:
         schedule = schedule.replace(mutant=options.mutant)
     if getattr(options, "save", None) is not None:  # the original reference may not resolve from the copy's folder
         schedule = schedule.replace(scenario=reference_from(schedule.scenario, path))
-    return Run(simulate(schedule, scenario, trace=True), scenario, filed)
+    return replay_file(filed, scenario, schedule)
 
 
 def _time(text: str | None, option: str) -> float | None:

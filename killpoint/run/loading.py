@@ -12,10 +12,9 @@ from ..report.campaigns.campaign import failure_lines, seed_lines
 from ..report.formatting import clean, format_count
 from ..sim import codec
 from ..sim.scenario import Scenario
-from ..sim.session import run
 from ..tables import Table
 from .references import reference_from
-from .run import Run
+from .run import Run, replay_file
 from .run import load as load_schedule
 
 __all__ = ["SearchResults", "load"]
@@ -63,7 +62,7 @@ class SearchResults:
             header = codec.decode(content, source, strange=True).schedule
             scenario = find_scenario(reference_from(header.scenario, self._path)).fitted(header.settings)
         filed = codec.decode(content, source, scenario)
-        return Run(run(filed.schedule, scenario, trace=True), scenario, filed)
+        return replay_file(filed, scenario, filed.schedule)
 
     def __str__(self) -> str:
         head = f"{clean(self._report.scenario)}: {self.status.value}"

@@ -61,7 +61,7 @@ if TYPE_CHECKING:
     from ..properties.graph import HistoryGraph
     from ..visualize import Picture
 
-__all__ = ["Run", "load"]
+__all__ = ["Run", "load", "replay_file"]
 
 
 class Run:
@@ -569,4 +569,18 @@ def load(path: str | Path, scenario: type[Scenario] | None = None) -> Run:
         ScenarioError: The scenario has no such mutant.
     """
     filed, scenario = read(Path(path), scenario)
-    return Run(run(filed.schedule, scenario, trace=True), scenario, filed)
+    return replay_file(filed, scenario, filed.schedule)
+
+
+def replay_file(filed: Filed, scenario: type[Scenario], schedule: Schedule) -> Run:
+    """Run a file's schedule, or a variant of it.  Run it again if it has the saved failure, but inexplicably another digest.
+
+    The first run of a process fills the caches of libraries, which a search has mostly found full.  A run that passes is not repeated,
+    because a failure that needs an earlier run comes from leaked state.
+    """
+    first = Run(run(schedule, scenario, trace=True), scenario, filed)
+    if first.identical is not False or first.comparison != "same failure" or first.changes:
+        return first
+    with ignoring_breakpoints():
+        second = Run(run(schedule, scenario, trace=True), scenario, filed)
+    return second if second.identical else first

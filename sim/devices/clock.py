@@ -34,6 +34,9 @@ REBOOTED = 64
 TICK = 6 * 2.0**-22
 """The least distance of two readings of a wall clock, in seconds.  It is above a microsecond, and exact in a float of Unix time."""
 
+_UNREPORTED = 16 * TICK
+"""The most lead that a process host may not have reported yet, in seconds.  See `REPORTED_TICKS` in clocks.c."""
+
 _BY_HOST, _BY_NUMBER, _BY_SEED = 0x9E3779B9, 0x6A09E667, 0x9E3779B97F4A7C15
 """Fractional parts of irrational numbers.  Their multiples spread evenly, which keeps clock origins apart."""
 
@@ -42,7 +45,6 @@ class _World(Protocol):
     now: float
     seed: int
     uptime: int
-    wall_lead: float
 
 
 class _Disk(Protocol):
@@ -53,6 +55,8 @@ class _Disk(Protocol):
 class _Host(Protocol):
     index: int
     incarnation: int
+    bound: float
+    heard_at: float
 
     @property
     def world(self) -> _World: ...
@@ -68,11 +72,12 @@ class MachineClock:
         ahead: Seconds by which trio's clock is ahead of the world's time.
         offset: Seconds by which faults have shifted the wall clock.
         blocked: Seconds that the program has spent in blocking calls during the current slice.  All clocks include them.
+        highest_lead: The most seconds by which repeated readings have put the wall clock ahead.  See `choose_lead`.
     """
 
     __slots__ = (
         *("_boots", "_drifted", "_frozen", "_machine", "_monotonic", "_readings", "_since", "_start", "_stray", "_switched_on", "_wrong"),
-        *("_last_reading", "ahead", "blocked", "drifts", "offset", "rate", "true", "wall_readings"),
+        *("_last_reading", "_lead", "_lead_at", "ahead", "blocked", "drifts", "highest_lead", "offset", "rate", "true", "wall_readings"),
     )
 
     def __init__(self, machine: _Host) -> None:
@@ -88,6 +93,8 @@ class MachineClock:
         self._start = 0.0
         self._readings: dict[str, tuple[int, int]] = {}
         self._last_reading = -inf
+        self._lead = self.highest_lead = 0.0
+        self._lead_at = 0.0  # the latest `_elapsed()` at which the program may have seen the lead
         self.ahead = 0.0
         self.blocked = 0.0
         self.drifts = False
@@ -137,29 +144,32 @@ class MachineClock:
         return self.timestamp()
 
     def read_distinct(self) -> float:
-        """Return `wall()`, at least `TICK` after the last such reading, because programs make names and orders of these readings.
-
-        The tick advances the wall clocks of all hosts for good.  Otherwise hosts would drift apart, or the next sleep would seem too short.
-        """
+        """Return `wall()`, at least `TICK` after the last such reading, because programs make names and orders of these readings."""
         self.wall_readings += 1
         if self._frozen is None:
             # This repeats `timestamp`, because the calls would cost more than the arithmetic.
-            world = self._machine.world
-            base = EPOCH + (world.now + self._stray)
-            reading = base + world.wall_lead + self.offset
+            base = EPOCH + (self._machine.world.now + self._stray)
+            reading = base + self._lead + self.offset
             if 0.0 <= reading - self._last_reading < TICK and not self._machine.disk.legacy:
-                world.wall_lead = lead = world.wall_lead + TICK
-                reading = base + lead + self.offset
+                self.add_lead(TICK)
+                reading = base + self._lead + self.offset
         else:
             reading = self.timestamp()
         self._last_reading = reading
         return reading
 
+    def add_lead(self, seconds: float) -> None:
+        """Advance this machine's wall clock for repeated readings."""
+        self._lead += seconds
+        if self._lead > self.highest_lead:
+            self.highest_lead = self._lead
+            self._lead_at = self._elapsed()
+
     def timestamp(self) -> float:
         """Return this machine's Unix time in seconds, for the simulator's own use."""
         if self._frozen is not None:
             return self._frozen + self.offset
-        return EPOCH + self._elapsed() + self._machine.world.wall_lead + self.offset
+        return EPOCH + self._elapsed() + self._lead + self.offset
 
     def processor(self) -> float:
         """Return the processor time of the program in seconds.  Computing takes no virtual time, so it is always 0."""
@@ -199,7 +209,7 @@ class MachineClock:
 
     def freeze(self) -> None:
         """Stop the wall clock."""
-        self._frozen = EPOCH + self._elapsed() + self._machine.world.wall_lead
+        self._frozen = EPOCH + self._elapsed() + self._lead
 
     def thaw(self) -> None:
         """Restart the wall clock at the time that it would have reached without the freeze."""
@@ -212,12 +222,42 @@ class MachineClock:
         self._stray = self._ahead() + self.blocked
         self.ahead = self._stray + self._start
 
+    def choose_lead(self) -> None:
+        """Decide how far earlier readings put the wall clock ahead in the next slice.
+
+        A slice that only handles another host's data drops the lead.  Otherwise a busy server would drift away from its peers, and one
+        extra reading would shift all its later timestamps.  Any other slice may end a sleep, which must not seem too short.
+        """
+        machine, elapsed = self._machine, self._elapsed()
+        now = machine.world.now
+        if machine.heard_at == now and machine.bound > now + self.ahead:
+            # Whole ticks are exact, and half of the time that has passed leaves the clock moving forward.
+            ticks = int((elapsed - self._lead_at) / (2 * TICK))
+            self._lead = max(0.0, self._lead - max(ticks, 0) * TICK)
+        else:
+            self._lead = self.highest_lead
+        self._lead_at = elapsed
+
+    def keep_causal_order(self, sender: MachineClock, transit: float) -> None:
+        """Advance the wall clock if the sender's lead would make data seem to arrive before it was sent, `transit` seconds ago.
+
+        That takes hundreds of repeated readings, as in a busy wait.
+        """
+        lead_at_send = min(sender.highest_lead, sender._lead + transit / 2)  # an upper bound; see `choose_lead`
+        if lead_at_send <= transit:
+            return
+        if self.drifts:
+            self.update()
+        self.choose_lead()
+        self.add_lead(max(0.0, lead_at_send - transit + min(_UNREPORTED, transit) - self._lead))
+
     def block(self, seconds: float) -> None:
         """Account for a blocking call of `seconds` by the host's clock.  The host's other tasks run only after that time."""
         if self._start:
             self._machine.suspend()
         self.blocked += seconds
         self._stray += seconds
+        self._lead_at = self._elapsed()
         self.ahead = self._stray + self._start
 
     def unblock(self) -> float:

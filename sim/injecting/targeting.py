@@ -8,7 +8,7 @@ from typing import Generic, Protocol, TypeVar
 from ...properties.history import Value
 from ..noise import keyed_integer
 
-__all__ = ["ANY", "CHILD_POINT", "UNSYNCED", "Aim", "ArmedFault", "Target", "Targeting"]
+__all__ = ["ANY", "CHILD_POINT", "TRIGGERED", "UNSYNCED", "Aim", "ArmedFault", "Target", "Targeting"]
 
 ANY = "any"
 """A wildcard.  As a boundary's host it matches every system host.  As a fault's target it means the host that hit the boundary."""
@@ -21,6 +21,9 @@ UNSYNCED = "disk:unsynced"
 
 A power loss at any other moment loses nothing.
 """
+
+TRIGGERED = "triggered"
+"""A key in `Machine.armed` that makes the machine report its boundaries to the triggers of a schedule."""
 
 
 class Target(Protocol):
@@ -130,6 +133,10 @@ class Targeting(Generic[_Machine]):
         key = self._choice_keys.get(key, key)
         chosen = sorted(system, key=lambda machine: keyed_integer(self.world.seed, "several", key, machine.name))[:count]
         return [machine for machine in chosen if machine.alive]
+
+    def has_waiting_fault(self, machine: _Machine) -> bool:
+        """Return True if a fault is armed on `machine`, or the schedule's triggers watch it."""
+        return TRIGGERED in machine.armed or any(machine.armed.values())
 
     def hit(self, machine: _Machine, *events: str, peer: str = "", body: object = None) -> None:
         """Count a boundary of `machine`, and inject the first fault that is due.  A send or a delivery has a `peer` and a `body`."""

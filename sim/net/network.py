@@ -337,6 +337,9 @@ class Network:
         self.delivered += 1
         if message.sender != message.to:
             target.heard_at = world.now
+            sender = world.machines.get(message.sender)
+            if sender is not None and sender.clock.highest_lead:
+                target.clock.keep_causal_order(sender.clock, world.now - message.sent)
         log = world.event_log
         log.index = index = log.index + 1
         world.note((Tag.DELIVER, world.now, message.index - bisect(log.unhashed, message.index), target.index))
@@ -375,6 +378,9 @@ class Network:
         self.delivered += 1
         if segment.data and message.sender != message.to:
             target.heard_at = world.now
+            sender = world.machines.get(message.sender)
+            if sender is not None and sender.clock.highest_lead:
+                target.clock.keep_causal_order(sender.clock, world.now - message.sent)
         log = world.event_log
         log.index = index = log.index + 1
         world.note((Tag.DELIVER, world.now, message.index - bisect(log.unhashed, message.index), target.index))

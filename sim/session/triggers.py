@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from msgspec.structs import replace
 
 from ...properties.history import OK, Outcome
-from ..injecting.targeting import ANY
+from ..injecting.targeting import ANY, TRIGGERED
 from ..net.message_kinds import classify_message
 from ..noise import keyed_integer
 from ..schedule import Action, Boundary, Call, Inject, Schedule, Trigger, drop_needless_keys, pin_choices
@@ -30,9 +30,6 @@ if TYPE_CHECKING:
     from ..world import World
 
 __all__ = ["TriggerQueue"]
-
-_WATCHED = "trigger"
-"""A key in `Machine.armed` that makes the machine report its boundaries."""
 
 _EFFECTS = frozenset(("send", "disk:write", "disk:append", "disk:truncate", "disk:rename", "disk:remove", "disk:fsync"))
 _EFFECTS |= {"disk:fsync_directory"}
@@ -104,7 +101,7 @@ class TriggerQueue:
         self._pinned: dict[int, Inject] = {}
         world.targeting.watcher = self._on_boundary
         for machine in world.machines.values():
-            machine.armed.setdefault(_WATCHED, [])
+            machine.armed.setdefault(TRIGGERED, [])
 
     def add(self, number: int, action: Inject, trigger: Trigger) -> None:
         """Let a fault wait for those before it, and then for its event."""

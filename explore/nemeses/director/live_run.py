@@ -100,6 +100,9 @@ class LiveRun:
 
     def inject_here(self, fault: Fault, boundary: Boundary) -> None:
         """Inject a fault at the boundary that a host is reaching.  Its ordinal counts the host's hits in this instant."""
+        strikes = self.session.strikes
+        if self.world.machines[boundary.host].paused and strikes and strikes[-1].time == self.world.now:
+            return  # a replay would arm the fault before the pause, and the host would then stop at an earlier kill point
         action = self._fit(Inject(self.world.now, fault, boundary))
         if action is not None and action.boundary == boundary and not self.is_over:
             self.session.apply_at_hit(action)

@@ -2,6 +2,7 @@
 
 import logging
 import sys
+import threading
 import time
 from datetime import UTC, datetime
 from functools import partial
@@ -30,7 +31,7 @@ def test_readings_at_one_instant_increase(read):
     assert readings == sorted(set(readings))
 
 
-def test_many_readings_shorten_no_sleep_and_leave_no_host_behind():
+def test_many_readings_shorten_no_sleep_and_move_no_other_host():
     seen = {}
 
     def busy(host):
@@ -44,7 +45,67 @@ def test_many_readings_shorten_no_sleep_and_leave_no_host_behind():
 
     run(a=busy, b=idle)
     assert seen["after"] - seen["before"] >= 1
-    assert seen["other"] > seen["before"]
+    beside_busy = seen["other"]
+    run(a=lambda host: None, b=idle)
+    assert seen["other"] == beside_busy
+
+
+def test_no_message_arrives_before_it_was_sent():
+    ages = []
+
+    def receive(host):
+        sent = host.receive().body
+        ages.append(time.time() - sent)
+
+    run(a=lambda host: host.send("b", max(time.time() for _ in range(5000))), b=receive)
+    assert ages[0] > 0
+
+
+def ping(host):
+    for _ in range(20):
+        time.sleep(0.05)
+        host.send("a", "ping")
+
+
+def stamp_messages(extra_readings):
+    stamps = []
+
+    def serve(host):
+        host.receive()
+        stamps.extend(time.time() for _ in range(extra_readings))
+        while True:
+            host.receive()
+            stamps.extend([time.time(), time.time()])
+
+    run(a=serve, b=ping)
+    return stamps
+
+
+def test_extra_readings_do_not_shift_the_timestamps_of_later_requests():
+    assert stamp_messages(5)[5:] == stamp_messages(0)
+
+
+@pytest.mark.medium
+def test_a_lead_that_outlasts_the_next_request_never_sets_the_clock_back():
+    stamps = stamp_messages(40_000)
+    assert stamps == sorted(set(stamps))
+
+
+def test_requests_during_a_sleep_do_not_shorten_it():
+    slept = []
+
+    def sleep():
+        before = max(time.time() for _ in range(50))
+        time.sleep(0.5)
+        slept.append(time.time() - before)
+
+    def serve(host):
+        threading.Thread(target=sleep).start()
+        while True:
+            host.receive()
+
+    run(a=serve, b=ping)
+    assert slept[0] >= 0.5
 
 
 def test_only_logging_gets_a_stand_in_for_the_time_module():
