@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from functools import cache
 from multiprocessing.connection import Connection
 from pathlib import Path
+from pkgutil import resolve_name
 from random import Random
 from types import FrameType
 
@@ -33,7 +34,7 @@ from ..nemeses.default import is_directed
 from .import_values import ImportValues
 from .leaks import Leaks
 
-__all__ = ["Event", "Request", "ScheduleResult", "run_schedules"]
+__all__ = ["Event", "Request", "ScheduleResult", "open_saved", "run_schedules"]
 
 COLLECT_EVERY = 64
 """The number of runs between two garbage collections, unless the request sets `unlike`."""
@@ -102,9 +103,8 @@ class ScheduleResult(msgspec.Struct, frozen=True, omit_defaults=True):
 
 def run_schedules(request: Request, parent: Connection) -> None:
     """Run the requested schedules, and send a `ScheduleResult` for each."""
-    scenario = with_faults(find_scenario(request.scenario), request.faults)
-    if request.saved:
-        scenario = scenario.fitted(codec.header(Path(request.saved)).settings)
+    scenario = open_saved(Path(request.saved))[1] if request.saved else find_scenario(request.scenario)
+    scenario = with_faults(scenario, request.faults)
     scenario.mutant(request.mutant)
     scattered = scatter() if request.unlike else []
     leaks = Leaks() if request.traces_all or request.traced is not None else None
@@ -145,6 +145,15 @@ def run_schedules(request: Request, parent: Connection) -> None:
         if done % COLLECT_EVERY == COLLECT_EVERY - 1:
             gc.freeze()  # the survivors are in caches, so later collections can skip them
     scattered.clear()
+
+
+def open_saved(path: Path) -> tuple[codec.Filed, type[Scenario]]:
+    """Open a schedule file in a worker process as `killpoint replay` does.
+
+    The reader is named like that command, and not imported, because it belongs to the layer above, which can load a state machine.
+    """
+    opened: tuple[codec.Filed, type[Scenario]] = resolve_name("killpoint.run:read")(path)
+    return opened
 
 
 def _select_schedule(request: Request, scenario: type[Scenario], number: int) -> Generated:

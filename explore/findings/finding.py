@@ -334,7 +334,7 @@ def add_first_difference(report: FailureReport, reference: str, path: Path, stop
 def _fix_hash_seed(finding: Finding, scenario: type[Scenario], name: str, notes: Mapping[str, str], stop: Callable[[], bool]) -> Finding:
     """Find the failure again under a fixed hash seed, and replace its file.  Return `finding` if no seed repeats it exactly."""
     assert finding.record.failure is not None
-    replays = SeededReplays(finding.record.schedule.scenario, explain_in_time, stop)
+    replays = SeededReplays(explain_in_time, stop)
     found = replays.find_seed(finding.path, finding.record.failure.signature[0])
     if found is None:
         return finding

@@ -17,13 +17,12 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from ...report.run_secrets import note_run_secrets
-from ...sim import codec
 from ...sim.engines.debugging import ignoring_breakpoints
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.session import run
-from ..catalog import find_scenario
 from ..determinism.confirm import fresh_environment
+from ..determinism.job import open_saved
 from ..explain.failure import FailureReport
 from ..support.workers import Worker, WorkerError, messages
 
@@ -47,15 +46,14 @@ class _Outcome(NamedTuple):
 
 
 class SeededReplays(NamedTuple):
-    """Replays of the scenario `reference` in fresh processes.  `explain` runs there, so it must be a function of a module."""
+    """Replays of schedule files in fresh processes.  `explain` runs there, so it must be a function of a module."""
 
-    reference: str
     explain: _Explain
     stop: Callable[[], bool]
 
     def replay(self, path: Path, seed: int, *, explained: bool = False) -> _Outcome | None:
         """Replay a file under `seed`.  Return None after a stop, or if a fresh process cannot run the scenario."""
-        job = partial(_replay, self.reference, path, self.explain if explained else None)
+        job = partial(_replay, path, self.explain if explained else None)
         with (
             suppress(OSError, WorkerError, ImportError, AttributeError, TypeError),  # the last three: a user's value cannot be rebuilt here
             Worker.spawn(job, env=fresh_environment(seed), stdout=DEVNULL, stderr=DEVNULL) as worker,
@@ -103,10 +101,10 @@ class SeededReplays(NamedTuple):
         return replace(outcome.report, warnings=(*outcome.report.warnings, advice))
 
 
-def _replay(reference: str, path: Path, explain: _Explain | None, parent: Connection) -> None:
-    scenario = find_scenario(reference).fitted(codec.header(path).settings)
+def _replay(path: Path, explain: _Explain | None, parent: Connection) -> None:
+    filed, scenario = open_saved(path)
     with ignoring_breakpoints():
-        record = run(codec.read(path, scenario).schedule, scenario)
+        record = run(filed.schedule, scenario)
         if record.failure is None:
             parent.send(_Outcome(record.digest, ""))
         else:

@@ -20,7 +20,7 @@ from ...sim.scenario import Scenario, ScenarioError
 from ...sim.scenario.hash_seed import OWN_SEED
 from ...sim.schedule import EXT4, Inject, Schedule
 from ...sim.session import run
-from ..catalog import reference_to, refers_to
+from ..catalog import refers_to
 from ..explain.failure import FailureReport, command_lines
 from ..storage.schedule_files import FIRST, ORIGINALS, UNSHRUNK, sanitize_name, save
 from ..storage.stale import describe_moves, stale_warning
@@ -79,7 +79,7 @@ class SavedFailure:
             return record
         if seed is None or seed == OWN_SEED or self._scenario.hash_seed is not None:
             return record
-        replays = SeededReplays(reference_to(self._scenario), explain_in_time, self._stop)
+        replays = SeededReplays(explain_in_time, self._stop)
         if not replays.fails_by_seed(self.path, seed):
             return record
         self._seeded_report = replays.report(self.path, seed)
