@@ -8,6 +8,7 @@ change their order with those of `conftest.py`.  Under xdist the controller choo
 from __future__ import annotations
 
 import inspect
+import json
 import os
 import signal
 import sys
@@ -555,7 +556,11 @@ def pytest_terminal_summary(terminalreporter: TerminalReporter, config: pytest.C
         except ImportError as error:  # a damaged installation must not stop another project's tests
             terminalreporter.write_line(f"Killpoint's summary cannot be loaded ({error}): reinstall Killpoint")
             return
-        write_summary(terminalreporter, config, [Explored(*test) for test in config.stash.get(_TESTS, {})], corpus)
+        tests = list(config.stash.get(_TESTS, {}))
+        for outcome in ("passed", "failed"):
+            for _, notes in collect_notes(terminalreporter, outcome):
+                tests += json.loads(notes.get("explored", "[]"))
+        write_summary(terminalreporter, config, [Explored(*test) for test in tests], corpus)
 
 
 def collect_notes(terminal: TerminalReporter, outcome: str) -> list[tuple[str, dict[str, str]]]:

@@ -37,6 +37,7 @@ from ..sim.schedule import (
     TcpNoise,
     Trigger,
     follows_read_back,
+    is_rule_action,
 )
 from .formatting import (
     clean,
@@ -320,6 +321,7 @@ def _list_rows(
             rows.append(ScheduleRow(times[place], cells, "fault", _is_obvious(struck[place], action)))
         else:
             rows.append(ScheduleRow(times[place], cells))
+    rows = _insert_steps(rows, schedule)
     rows += [ScheduleRow(calmed, (seconds(calmed), RECOVERY_LABEL, "", ""))] if calmed is not None else []
     for read in reads:
         rows.append(ScheduleRow(read.invoked_at, (seconds(read.invoked_at), read_back_text(read, schedule), "in the read-back", "")))
@@ -327,6 +329,17 @@ def _list_rows(
     rows += [ScheduleRow(override.time, (seconds(override.time), override_text(override), "", "")) for override in timed]
     rows.sort(key=lambda row: row.time)
     return rows + [ScheduleRow(0.0, ("", line, "", "")) for line in _describe_host_overrides(schedule.overrides, servers)]
+
+
+def _insert_steps(rows: list[ScheduleRow], schedule: Schedule) -> list[ScheduleRow]:
+    """Return the rows of the actions together with those of a machine's steps."""
+    merged = list(rows)
+    for step in reversed(schedule.steps):
+        place = sum(action.at < step.at for action in schedule.actions)
+        same_time = [number for number, action in enumerate(schedule.actions) if action.at == step.at and not is_rule_action(action)]
+        place = max(same_time[: step.after], default=place - 1) + 1
+        merged.insert(place, ScheduleRow(step.at, (format_action_time(step.at), clean(step.describe(), 200), "", "")))
+    return merged
 
 
 def _is_obvious(strike: Strike, action: Inject) -> bool:

@@ -50,15 +50,19 @@ from .schedule import (
     DiskNoise,
     Inject,
     Load,
+    MachineSteps,
     MessageNoise,
     Noise,
     Override,
     PreemptNoise,
     Schedule,
+    Step,
     StepNoise,
     TaskNoise,
     TcpNoise,
     Trigger,
+    is_rule_action,
+    mark_rule_action,
 )
 
 if TYPE_CHECKING:
@@ -84,12 +88,14 @@ FORMAT_WITH_LOADS = "killpoint.schedule/2"
 """The format of a file with a `Load`, `catch_up` or `keeps_fault`.  Other files keep format 1, so that earlier releases can read them."""
 FORMAT_WITH_CHOICES = "killpoint.schedule/3"
 """The format of a file in which a fault has a `choice_key`."""
+FORMAT_WITH_MACHINE = "killpoint.schedule/4"
+"""The format of a file that names a state machine."""
 BEHAVIOUR = 13
 """The version of the simulator's behaviour.  Increase it with every change that gives an existing schedule another run digest."""
 
 _NOTES = ("failure", "made_by", "code")
 _FIELDS: tuple[str, ...] = ("format", "scenario", "mutant", "seed", "budget", "uptime", "calm_at", "settings", "noise", "persistence")
-_FIELDS += ("catch_up", "keeps_fault", "certificates", "jobs")
+_FIELDS += ("catch_up", "keeps_fault", "certificates", "jobs", "machine", "steps")
 _FIELDS += ("repeatable", "until_return", "servers", "reload", "overrides", "actions", *_NOTES)
 _NOTHING: Mapping[str, str] = {}
 MAX_BYTES = 20_000_000
@@ -152,14 +158,18 @@ def encode(schedule: Schedule, *, failure: Failure | None = None, code: str = ""
         "noise": msgspec.to_builtins(schedule.noise),
         **({"persistence": schedule.persistence} if schedule.persistence != LEGACY else {}),
     }
+    lists: dict[str, tuple[Action | Override | Step, ...]] = {"overrides": schedule.overrides, "actions": schedule.actions}
+    if schedule.machine is not None:
+        head["machine"] = schedule.with_steps(()).machine
+        lists["steps"] = schedule.steps
     tail: dict[str, object] = {
         "failure": msgspec.to_builtins(failure),
         "made_by": {**versions(), **notes},
         "code": code,
     }
     lines = [f" {json.dumps(key)}: {json.dumps(msgspec.to_builtins(value))}" for key, value in head.items()]
-    for key, items in (("overrides", schedule.overrides), ("actions", schedule.actions)):
-        rows = ",\n".join(f"  {json.dumps(_plain(item))}" for item in items)
+    for key, items in lists.items():
+        rows = ",\n".join(f"  {json.dumps(_plain(item) | _note_origin(item, schedule))}" for item in items)
         lines.append(f' "{key}": [\n{rows}\n ]' if rows else f' "{key}": []')
     lines += [f" {json.dumps(key)}: {json.dumps(value)}" for key, value in tail.items()]
     return "{\n" + ",\n".join(lines) + "\n}\n"
@@ -173,17 +183,24 @@ def _imply_jobs(schedule: Schedule) -> tuple[str, ...] | None:
 
 def _choose_format(schedule: Schedule) -> str:
     """Return the oldest format that can hold the schedule."""
+    if schedule.machine is not None:
+        return FORMAT_WITH_MACHINE
     if any(isinstance(action, Inject) and action.choice_key is not None for action in schedule.actions):
         return FORMAT_WITH_CHOICES
     has_load = any(isinstance(action, Load) for action in schedule.actions)
     return FORMAT_WITH_LOADS if has_load or schedule.catch_up or schedule.keeps_fault else FORMAT
 
 
-def _plain(item: Action | Override) -> object:
+def _note_origin(item: object, schedule: Schedule) -> dict[str, object]:
+    is_marked = isinstance(item, Call | Inject) and is_rule_action(item)
+    return {"by_rule": True} if is_marked and schedule.machine is not None else {}
+
+
+def _plain(item: Action | Override | Step) -> dict[str, object]:
     if isinstance(item, Load):
         return {**msgspec.to_builtins(item), "count": item.count, "gap": item.gap}  # even the defaults: "count" marks a load
     if not isinstance(item, Inject):
-        return msgspec.to_builtins(item)
+        return dict(msgspec.to_builtins(item))
     fault = msgspec.to_builtins(item.fault)
     plain: dict[str, object] = {"at": item.at, "fault": item.fault.kind(), **fault}
     plain |= {name: getattr(item.fault, name) for name in item.fault.if_not_stored}
@@ -314,10 +331,10 @@ class _Decoder:
         if not isinstance(document, dict) or not isinstance(document.get("format"), str):
             raise self.fail('this is not a schedule: it has no "format"')
         form = document["format"]
-        if form not in (FORMAT, FORMAT_WITH_LOADS, FORMAT_WITH_CHOICES):
+        if form not in (FORMAT, FORMAT_WITH_LOADS, FORMAT_WITH_CHOICES, FORMAT_WITH_MACHINE):
             family, _, number = form.partition("/")
             if family == FORMAT.partition("/")[0] and number.isdigit():
-                raise self.fail(f"made by a newer Killpoint (format {number}, this one reads 1 to 3): upgrade killpoint", "format")
+                raise self.fail(f"made by a newer Killpoint (format {number}, this one reads 1 to 4): upgrade killpoint", "format")
             raise self.fail(f"format {form[:40]!r} is not {FORMAT}", "format")
         unknown = next((str(key) for key in document if key not in _FIELDS), None)
         if unknown is not None:
@@ -345,6 +362,9 @@ class _Decoder:
             certificates=self._field(document, "certificates", tuple[RealValidity, ...], ()),
             reload=self._field(document, "reload", tuple[str, ...], ()),
         )
+        if "machine" in document or "steps" in document:
+            schedule = schedule.replace(machine=self._field(document, "machine", MachineSteps, None))
+            schedule = schedule.with_steps(self._field(document, "steps", tuple[Step, ...], ()))
         if document.get("jobs", _imply_jobs(schedule)) is not None:
             schedule = schedule.replace(jobs=self._field(document, "jobs", tuple[str, ...], ()))
         if schedule.persistence not in (*MODELS, LEGACY):
@@ -411,6 +431,8 @@ class _Decoder:
     def _action(self, item: object) -> Action:
         if not isinstance(item, dict):
             raise ValueError("an action is an object")  # noqa: TRY004  # the caller catches ValueError
+        if item.get("by_rule") is True:
+            return mark_rule_action(self._action({name: value for name, value in item.items() if name != "by_rule"}))
         if "fault" not in item and "count" in item:
             load = msgspec.convert(item, Load, strict=True)
             return self._convert_arguments(msgspec.structs.replace(load, others=tuple(map(self._convert_arguments, load.others))))

@@ -28,6 +28,7 @@ from .base.decisions import (
     TaskNoise,
     TcpNoise,
 )
+from .base.steps import Drawn, MachineSteps, Step
 from .devices.clock import UPTIME
 from .fault import Fault
 from .fs.models import EXT4, MODELS, POSIX
@@ -50,6 +51,7 @@ __all__ += [
     "follows_read_back",
     "pin_choices",
 ]
+__all__ += ["Drawn", "MachineSteps", "Step", "drop_rule_actions", "is_rule_action", "mark_rule_action"]
 
 READ_BACK = "read-back"
 """The event of the boundary that is reached when all keys have been read."""
@@ -172,7 +174,7 @@ class Load(Call, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
     def repeat(cls, at: float, pattern: Iterable[Call], count: int, gap: float, *, fresh_keys: bool = False) -> Load:
         """Return a load that repeats a pattern of at least one call."""
         first, *rest = pattern
-        others = tuple(msgspec.structs.replace(call, at=0.0) for call in rest)
+        others = tuple(_copy_call(call) for call in rest)
         return cls(at, first.client, first.operation, first.arguments, count, gap, others, fresh_keys)
 
     @property
@@ -208,6 +210,44 @@ class Inject(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 Action = Call | Inject
+
+
+# The mark is a class, so that it survives each edit of a schedule, and the public actions keep their fields.
+class _RuleCall(Call, frozen=True):
+    pass
+
+
+class _RuleLoad(Load, frozen=True):
+    pass
+
+
+class _RuleInject(Inject, frozen=True):
+    pass
+
+
+def _copy_call(call: Call) -> Call:
+    """Return a call without its time and its mark."""
+    return call if isinstance(call, Load) else Call(0.0, call.client, call.operation, call.arguments)
+
+
+def mark_rule_action(action: Action) -> Action:
+    """Mark an action as made by a user's rule.  A replay skips it, because the rule makes it again."""
+    fields = msgspec.structs.astuple(action)
+    if isinstance(action, Inject):
+        return _RuleInject(*fields)
+    return _RuleLoad(*fields) if isinstance(action, Load) else _RuleCall(*fields)
+
+
+def is_rule_action(action: Action) -> bool:
+    """Return True for a result of `mark_rule_action`."""
+    return isinstance(action, _RuleCall | _RuleLoad | _RuleInject)
+
+
+def drop_rule_actions(schedule: Schedule) -> Schedule:
+    """Return a schedule with the same run, without the actions that its rules make."""
+    if schedule.machine is None:
+        return schedule
+    return schedule.replace(actions=tuple(action for action in schedule.actions if not is_rule_action(action)))
 
 
 def find_last_time(actions: Iterable[Action]) -> float:
@@ -273,6 +313,7 @@ class Schedule(msgspec.Struct, frozen=True):
             they are the hosts of its version that have returned when it is injected.  A file without this field has no jobs.
         certificates: The start and the end, as Unix times, of each certificate that the real clock has judged, with its answer.  A run
             adds those that it meets, so that it still replays after they have expired.
+        machine: The state machine whose rules and invariants run between the actions, or None.
     """
 
     scenario: str
@@ -294,10 +335,21 @@ class Schedule(msgspec.Struct, frozen=True):
     keeps_fault: bool = False
     jobs: tuple[str, ...] | None = None
     certificates: tuple[RealValidity, ...] = ()
+    machine: MachineSteps | None = None
+
+    @property
+    def steps(self) -> tuple[Step, ...]:
+        """The steps of the machine, if there is one."""
+        return () if self.machine is None else self.machine.steps
+
+    def with_steps(self, steps: Iterable[Step]) -> Schedule:
+        """Return a copy whose machine, if there is one, has other steps."""
+        return self if self.machine is None else self.replace(machine=msgspec.structs.replace(self.machine, steps=tuple(steps)))
 
     def __repr__(self) -> str:
+        hidden = ("certificates",) if self.machine else ("certificates", "machine")
         # Processes compare their schedules by this text, and each process may have made its own certificates.
-        fields = (f"{name}={getattr(self, name)!r}" for name in self.__struct_fields__ if name != "certificates")
+        fields = (f"{name}={getattr(self, name)!r}" for name in self.__struct_fields__ if name not in hidden)
         return f"{type(self).__name__}({', '.join(fields)})"
 
     def replace(self, **changes: object) -> Schedule:

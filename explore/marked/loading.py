@@ -11,14 +11,16 @@ import io
 import os
 from collections.abc import Generator
 from contextlib import redirect_stdout
+from dataclasses import replace
 from typing import Any
 
 import pytest
 from greenlet import getcurrent, greenlet
 
 from ...sim.scenario import Scenario
+from ..support.options import current, use
 
-__all__ = ["PLUGIN_NAME", "load_test", "read_machine_options"]
+__all__ = ["PLUGIN_NAME", "load_test", "load_test_machine", "read_machine_options"]
 
 PLUGIN_NAME = "killpoint-loader"
 """The name under which the marker finds the `_Loader` of its session."""
@@ -80,6 +82,51 @@ class _Loader:
             self.problem = report.longrepr[2]
 
 
+class _MachineLoader(_Loader):
+    """A pytest plugin that receives a state machine from the test that creates it, with the test's fixtures."""
+
+    def __init__(self, name: str) -> None:
+        super().__init__()
+        self._name = name
+        self.source: Any = None
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtest_call(self, item: pytest.Item) -> Generator[None, None, None]:  # type: ignore[override]
+        """Run the test up to its machine."""
+        self.problem = f"{item.name} runs no machine {self._name}"
+        with use(replace(current(), take_machine=self._take)):
+            return (yield)
+
+    def _take(self, source: Any) -> None:
+        if source.kind.__name__ == self._name:
+            self.source = source
+            with use(replace(current(), take_machine=None)):
+                self.receive(source.kind.scenario)
+            pytest.skip("only its machine was needed")
+
+
+def load_test_machine(reference: str, name: str) -> Any:
+    """Return the source of the machine `name` that a test runs.
+
+    Raises:
+        LookupError: pytest did not reach the machine.
+    """
+    if ".py::" not in reference:
+        raise LookupError("it was created in a function outside pytest; define it at the top level of a module")
+    loader = _MachineLoader(name)
+    _start(loader, os.path.abspath(reference.partition("::")[0]) + reference[reference.index("::") :])  # noqa: PTH100
+    return loader.source
+
+
+def _start(loader: _Loader, *arguments: str) -> None:
+    session = greenlet(pytest.main)
+    with redirect_stdout(io.StringIO()):
+        session.switch([*arguments, "--capture=no", "--maxfail=1"], [loader])
+    if loader.scenario is None:
+        raise LookupError(loader.problem)
+    atexit.register(session.switch)
+
+
 def load_test(reference: str) -> type[Scenario]:
     """Return the scenario of a test.  The result is cached.
 
@@ -101,11 +148,6 @@ def _load(reference: str) -> _Loader:
     key = os.path.abspath(file), name  # noqa: PTH100
     if key not in _loaded:
         loader = _Loader()
-        session = greenlet(pytest.main)
-        with redirect_stdout(io.StringIO()):
-            session.switch([reference, "--killpoint-all", "--capture=no", "--maxfail=1"], [loader])
-        if loader.scenario is None:
-            raise LookupError(loader.problem)
-        atexit.register(session.switch)
+        _start(loader, reference, "--killpoint-all")
         _loaded[key] = loader
     return _loaded[key]

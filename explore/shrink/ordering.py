@@ -21,7 +21,7 @@ from ...sim.scenario import OperationSpec, Scenario
 from ...sim.scenario.nested_values import list_leaves
 from ...sim.scenario.placeholders import find_layout
 from ...sim.scenario.unique_values import count_unused
-from ...sim.schedule import Call, Inject, Load, MessageNoise, Override, Schedule, StepNoise, TcpNoise, find_last_time
+from ...sim.schedule import Call, Inject, Load, MessageNoise, Override, Schedule, StepNoise, TcpNoise, drop_rule_actions, find_last_time
 from .simplify import list_keys
 
 __all__ = ["DIGITS", "DRAWN", "LONG", "READABLE", "SHORT", "Size", "has_noise", "is_smaller", "load", "size"]
@@ -57,13 +57,16 @@ def has_noise(schedule: Schedule) -> bool:
 
 def load(schedule: Schedule) -> int:
     """Return the main measure of size: the number of actions plus the cost of loads and of the noise."""
+    schedule = drop_rule_actions(schedule)
     sorts = sum(bool(getattr(schedule.noise, sort)) for sort in schedule.noise.__struct_fields__)
     actions = len(schedule.actions) + REPEATED * sum(isinstance(action, Load) for action in schedule.actions)
-    return actions + sum(map(_override_cost, schedule.overrides)) + (DRAWN + sorts if sorts else 0)
+    return actions + len(schedule.steps) + sum(map(_override_cost, schedule.overrides)) + (DRAWN + sorts if sorts else 0)
 
 
 def size(schedule: Schedule, scenario: type[Scenario]) -> Size:
     """Return the sort key of a schedule.  A smaller tuple means a simpler schedule."""
+    schedule = drop_rule_actions(schedule)
+    choices = [choice for step in schedule.steps for value in step.values for choice in value.choices]
     calls = [action for action in schedule.actions if isinstance(action, Call)]
     faults = [action for action in schedule.actions if isinstance(action, Inject)]
     loads = [call for call in calls if isinstance(call, Load)]
@@ -73,6 +76,9 @@ def size(schedule: Schedule, scenario: type[Scenario]) -> Size:
     keys = list_keys(schedule, scenario)
     return (
         load(schedule),
+        len(choices),
+        sum(map(len, choices)),
+        sum(int(choice.removeprefix("-")) for choice in choices if choice.removeprefix("-").isdecimal()),
         sum(each.count for each in loads),
         sum(len(each.others) + each.fresh_keys for each in loads),
         _count_items(calls, operations),
@@ -89,6 +95,7 @@ def size(schedule: Schedule, scenario: type[Scenario]) -> Size:
         len(keys),
         sum(key != f"k{number}" for number, key in enumerate(keys, 1)),
         next(count_unused(operations, calls)),  # for the numbers inside unique texts
+        sum(step.at for step in schedule.steps),
     )
 
 

@@ -26,10 +26,12 @@ from .ordering import load
 from .passes.deletion import delete_after_failure, delete_idle, delete_large_chunks
 from .passes.long_runs import is_long_run
 from .passes.stalls import delete_after_last_success
+from .passes.steps import delete_steps, simplify_values, space_steps
 from .passes.table import (
     LONG_OPENING,
     ONE_FAULT_ROUND,
     ROUND,
+    SHORT_ROUND,
     PassGroup,
     Shape,
     add_long_groups,
@@ -157,6 +159,10 @@ class Shrinker(CandidateRunner):
             groups = ONE_FAULT_ROUND
         if is_long_run(self.schedule):
             groups = add_long_groups(groups, self.schedule)
+        if self.schedule.steps:
+            # A random search cannot move the steps, so it seldom gains anything among rules.
+            others = SHORT_ROUND if any(step.rule for step in self.schedule.steps) else groups
+            groups = (PassGroup(Shape.ANY, delete_steps, space_steps), *others, PassGroup(Shape.ANY, simplify_values))
         return [group for group in groups if shape in group.shapes]
 
     def _cut_roughly(self) -> None:

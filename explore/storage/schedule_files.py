@@ -10,6 +10,8 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import Self
 
+from msgspec.structs import replace
+
 from ...properties._support.atomic_write import write_atomically
 from ...report.run_secrets import note_run_secrets
 from ...sim import codec
@@ -122,6 +124,8 @@ def encode_run(record: Record, scenario: type[Scenario], notes: Mapping[str, str
         note_run_secrets(record)
         failure = codec.Failure(*record.failure.signature, shorten_reason(record.failure.reason), record.digest)
     schedule = record.schedule.replace(scenario=shorten_reference(record.schedule.scenario, path))
+    if (machine := schedule.machine) is not None:
+        schedule = schedule.replace(machine=replace(machine, reference=shorten_reference(machine.reference, path)))
     code = scenario.mutant(record.schedule.mutant)._kp_private_hooks().digest_shared_code()
     if OWN_SEED is not None:
         notes = {HASH_SEED: str(OWN_SEED), **notes}

@@ -47,6 +47,7 @@ class ExploreOptions:
         clusters: If a list, each new `Cluster` adds itself, so that the plugin can finish it.
         strict: Fail on every doubt that is not waived, except advice.
         verbose: Report a failure in full.
+        take_machine: Gets the source of a state machine, whose search then does not run.
     """
 
     profile: str = "default"
@@ -71,6 +72,7 @@ class ExploreOptions:
     clusters: list[Any] | None = None
     strict: bool = False
     verbose: bool = False
+    take_machine: Callable[[Any], None] | None = None
 
     @property
     def schedules(self) -> int:

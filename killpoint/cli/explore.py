@@ -293,6 +293,8 @@ class _Campaign:
             for saved in saved_failures(self.scenario, options.out, mutant=options.mutant, budget=options.budget, stop=interrupt):
                 if saved.record.failure is not None:
                     return saved
+                if saved.filed.schedule.machine is not None:  # its own test judges it
+                    continue
                 if saved.notice:
                     self._progress.console.print(saved.notice, soft_wrap=True, markup=False)
                 # A pass shows a fix only if the schedule still tests the failure, and every property was decided.

@@ -24,7 +24,7 @@ def attach_notes(item: pytest.Item, call: pytest.CallInfo[None], report: pytest.
     path, replay = getattr(ours, "path", None), getattr(ours, "replay", None)
     if isinstance(path, Path) and isinstance(replay, str):
         notes.update(schedule=str(path), replay=replay)
-    of_machine = hasattr(getattr(item, "cls", None), "killpoint_machine")
+    of_machine = hasattr(getattr(item, "cls", None), "killpoint_machine") or "explored" in notes
     without_traceback = MARKED in item.stash and item.stash[MARKED].failure is None
     explains_itself = replay or getattr(ours, "in_its_own_words", False)
     if (of_machine or without_traceback) and isinstance(failed, Exception) and (explains_itself or is_bad_input(failed)):

@@ -9,14 +9,21 @@ from ..explore.support.import_path import restore_import_path
 from ..sim import codec
 from ..sim.codec import Filed
 from ..sim.scenario import Scenario
+from .machines import load_machine
 
 __all__ = ["read", "reference_from", "scenario_of"]
 
 
 def read(path: Path, scenario: type[Scenario] | None = None) -> tuple[Filed, type[Scenario]]:
     """Read a schedule file and find its scenario, without running it.  `killpoint.load` describes the search and the errors."""
+    header = codec.header(path)
+    if header.machine is not None:
+        restore_import_path(path)
+        own = load_machine(header.machine, reference_from(header.machine.reference, path))
+        if scenario is None and own is not None:
+            scenario = own.fitted(header.settings)
     if scenario is None:
-        scenario = scenario_of(reference_from(codec.header(path).scenario, path), path)
+        scenario = scenario_of(reference_from(header.scenario, path), path)
     return codec.read(path, scenario), scenario
 
 

@@ -32,7 +32,7 @@ from ..properties.graph_check import GraphCheck
 from ..properties.graph_events import merge_events
 from ..properties.history import History
 from ..properties.linearizability.checker import Linearizable
-from ..properties.verdict import Verdict
+from ..properties.verdict import Status, Verdict
 from ..report.diagrams.spacetime import run_title
 from ..report.failures.races import RaceReport
 from ..report.failures.statements import StatementReport
@@ -80,6 +80,10 @@ class Run:
         assert record.trace is not None
         note_run_secrets(record)
         self.record = msgspec.structs.replace(record, trace=label_server_traffic(record.trace))
+        if filed is not None and filed.failure is None and "hypothesis steps" in filed.made_by:
+            reason = "a rule or an invariant failed, and only its test can repeat these steps; use pytest --killpoint-replay"
+            verdicts = (*record.verdicts, Verdict("The state machine", Status.UNKNOWN, reason))
+            self.record = msgspec.structs.replace(self.record, verdicts=verdicts)
         self.scenario = scenario
         varied = filed is not None and filed.schedule.mutant != record.schedule.mutant
         # The file's notes describe the run with the file's own mutant, so a variant is not compared with them.
@@ -149,10 +153,13 @@ class Run:
         """The result compared with the file: `same failure`, `different failure` or `passes now`.
 
         If the file records no failure, it is `fails` or `passes`.  A result of `what_if` is compared with the run that it came from, and
-        is `unknown` if it has no verdict.
+        is `unknown` if it has no verdict.  So is a run that could not evaluate the failed check of a state machine.
         """
         if self._original is not None:
             return compare(self._original, self.record)
+        has_steps = self._filed is not None and "hypothesis steps" in self._filed.made_by
+        if self.record.status is Status.UNKNOWN and (has_steps or self.schedule.machine is not None):
+            return "unknown"
         if self.noted is None:
             return "fails" if self.failure is not None else "passes"
         if self.failure is None:

@@ -18,7 +18,7 @@ from ..sim.fault import Fault
 from ..sim.record import Record, Strike
 from ..sim.scenario import Scenario
 from ..sim.scenario.schedule_validation import find_unknown_names
-from ..sim.schedule import Inject, Schedule, drop_needless_keys, find_last_time, pin_choices
+from ..sim.schedule import Inject, Schedule, drop_needless_keys, find_last_time, is_rule_action, pin_choices
 from ..sim.session import LINGER, run
 from ..tables import Table
 from .times import parse_time
@@ -115,6 +115,10 @@ def _find_fault(schedule: Schedule, wanted: int | str | None) -> int:
         raise ValueError("this run has no faults")
     matches = [position for position, kind in kinds.items() if wanted in (None, position, kind)]
     if len(matches) == 1:
+        if schedule.machine is not None and is_rule_action(schedule.actions[matches[0]]):
+            raise ValueError(
+                f'a rule injects the fault {matches[0]} anew in each run; change the rule, or its line under "steps" in the file'
+            )
         return matches[0]
     listed = ", ".join(f"{position} ({kinds[position]})" for position in matches or kinds)
     if matches:

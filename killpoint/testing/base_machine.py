@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from functools import cache, partial, wraps
 from typing import Any, ClassVar
 
@@ -29,10 +30,13 @@ from .case import MachineTestCase
 from .cluster import Cluster
 from .errors import PropertyFailedError, is_failure
 from .following import Follower
-from .hypothesis_adapter import postpone_initializers, wrap_rules
+from .function_style import offer_machine
+from .hypothesis_adapter import is_users, list_strategies, postpone_initializers, watch_draws, wrap_rules
 from .misplaced import refuse_misplaced_checks
 from .progress import events_of
-from .stateful import MachineRun, RunPlan, UnshrunkFailure
+from .stateful import FailedCheck, MachineRun, RunPlan, UnshrunkFailure
+from .step_log import StepLog
+from .step_player import MachineSource, StepPlayer
 
 __all__ = ["BaseMachine"]
 
@@ -111,6 +115,10 @@ class BaseMachine(RuleBasedStateMachine):
         self._kp_cluster: Cluster | None = None
         self._kp_follower: Follower | None = None
         self._kp_finished = False
+        self._kp_log = StepLog(self)
+        self._kp_player: StepPlayer | None = None
+        self._kp_is_watched = False
+        self._kp_ended: Record | Schedule | None = None
         self._kp_nemeses: tuple[str, ...] = ()
         self._kp_outer_error = sys.exception()
         # Hypothesis runs @initialize rules in any order, but the user's need a running cluster.
@@ -118,7 +126,7 @@ class BaseMachine(RuleBasedStateMachine):
         rules = wrap_rules(self, _count_calls)
         if self._kp_machine_run is not None and self._kp_machine_run.progress is not None:
             for function in rules:
-                if not function.__module__.startswith(f"{__package__}."):
+                if is_users(function):
                     self._kp_machine_run.progress.rule_calls.setdefault(function.__name__, 0)
 
     @property
@@ -129,6 +137,40 @@ class BaseMachine(RuleBasedStateMachine):
                 f"the cluster starts in {self._kp_opening_rule}(): use it in rules or in an @initialize rule, not in __init__"
             )
         return self._kp_cluster
+
+    def check_invariants(self, *arguments: Any, **keywords: Any) -> None:
+        """Run the invariants.  Hypothesis calls this before the first step, and after each."""
+        if self._kp_machine_run is None:
+            offer_machine(self)
+        elif not self._kp_is_watched:
+            self._kp_is_watched = True
+            watch_draws(self, self._kp_log.note_draw)
+        self._kp_log.note_check()
+        super().check_invariants(*arguments, **keywords)
+
+    @staticmethod
+    @contextmanager
+    def _kp_link(state: MachineRun | None) -> Iterator[None]:
+        """Tie the machines that are created in the block to a test.  A factory may create a new class each time."""
+        before, BaseMachine._kp_machine_run = BaseMachine._kp_machine_run, state
+        try:
+            yield
+        finally:
+            BaseMachine._kp_machine_run = before
+
+    @classmethod
+    def _kp_make_source(cls) -> MachineSource:
+        return MachineSource(cls, cls)
+
+    @classmethod
+    def _kp_is_restricted(cls) -> bool:
+        """Return True if the user has replaced or removed the rule of a call or a fault."""
+        return cls._kp_find_drawn_scenario() is not cls.scenario
+
+    def _kp_may_wait(self) -> bool:
+        """Return True if time can pass without a rule of the user's."""
+        advance = getattr(type(self), "advance", BaseMachine.teardown)
+        return callable(advance) and not is_users(advance)
 
     @classmethod
     def is_stateful(cls) -> bool:
@@ -180,6 +222,10 @@ class BaseMachine(RuleBasedStateMachine):
         """Do the work that is left when Hypothesis ends the example."""
 
     def _kp_finish_run(self) -> None:
+        if self._kp_player is not None:
+            if sys.exception() in (None, self._kp_outer_error):
+                self._kp_player.recover()
+            return
         cluster = self._kp_cluster
         if cluster is None or self._kp_finished:
             return
@@ -213,7 +259,14 @@ class BaseMachine(RuleBasedStateMachine):
         if state.progress is not None and state.failing is None and isinstance(run, Record):
             state.progress.add(run)
             state.progress.sought.update(self.cluster._kp_sought)
-        if error is None:
+        self._kp_ended = run
+        if error is not None:
+            self._kp_note_failure(run, error)
+
+    def _kp_note_failure(self, run: Record | Schedule, error: BaseException) -> None:
+        """Hand the first failure to Killpoint's shrinker if that can take it, and otherwise leave it to Hypothesis."""
+        state = self._kp_machine_run
+        if state is None:
             return
         is_first, state.failing = state.failing is None, run
         if not is_first:
@@ -221,6 +274,11 @@ class BaseMachine(RuleBasedStateMachine):
         shrinks_itself = state.shrinks_itself or self._kp_has_long_steps()
         if shrinks_itself and isinstance(error, PropertyFailedError) and isinstance(run, Record):
             raise UnshrunkFailure(run)
+        failed = self._kp_log.failed
+        is_own = failed is not None and failed[0] is error and not isinstance(error, PropertyFailedError)
+        if failed is not None and is_own and state.source is not None:
+            schedule = self._kp_log.complete(self.cluster._kp_session.schedule, state.source.register(failed[1]))
+            raise FailedCheck(schedule, error)
         if state.before_shrinking is not None:
             state.before_shrinking(run, error)
 
@@ -234,10 +292,16 @@ def _count_calls(function: Callable[..., Any]) -> Callable[..., Any]:
     @wraps(function)
     def wrapped(self: Any, /, **arguments: object) -> Any:
         state = getattr(self, "_kp_machine_run", None)  # a mixin's rules may also serve a machine without Killpoint
-        if state is not None and state.progress is not None:
+        if state is not None and state.progress is not None and function.__name__ != self._kp_opening_rule:
             state.progress.rule_calls[function.__name__] += 1
         try:
-            return function(self, **arguments)
+            if not isinstance(self, BaseMachine) or not is_users(function):
+                return function(self, **arguments)
+            strategies = list_strategies(self, function.__name__)
+            if strategies is not None:
+                self._kp_log.note_rule(function.__name__, strategies, arguments)
+            with self._kp_log.watch(function.__name__):
+                return function(self, **arguments)
         except (Failed, Unknown) as error:
             if not hasattr(error, "__notes__"):  # an invariant can run inside a rule
                 error.add_note(_OUTCOME_ADVICE.format(name=function.__name__, outcome="Failed" if isinstance(error, Failed) else "Unknown"))
@@ -265,7 +329,12 @@ def _then_finish(teardown: Callable[[Any], None]) -> Callable[[BaseMachine], Non
     @wraps(teardown)
     def wrapped(self: BaseMachine) -> None:
         try:
-            teardown(self)
+            with self._kp_log.watch("teardown"):
+                teardown(self)
+        except Exception as error:
+            if self._kp_ended is not None and is_failure(error):  # an assertion after the call of the base
+                self._kp_note_failure(self._kp_ended, error)
+            raise
         finally:
             self._kp_finish_run()
 

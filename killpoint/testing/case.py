@@ -26,7 +26,7 @@ from ..sim.base.user_errors import AuthorError
 from ..sim.record import Record
 from .config import NO_SETTINGS, Config, configure
 from .doubts import list_failing, make_doubt_error
-from .errors import NotDeterministicError
+from .errors import NotDeterministicError, PropertyFailedError
 from .guard_warnings import warn_about_guards
 from .misplaced import refuse_misplaced_checks
 from .numbered import explore_numbered
@@ -34,12 +34,13 @@ from .progress import Progress
 from .regressions import Regressions
 from .reports import Reporter
 from .stateful import StepsFailure, explore_stateful
-from .step_reports import FirstFailure, report_steps
+from .step_player import MachineSource
+from .step_reports import FirstFailure, report_steps, restore_exception
 
 if TYPE_CHECKING:
     from .base_machine import BaseMachine
 
-__all__ = ["MachineTestCase"]
+__all__ = ["MachineTestCase", "run_machine"]
 
 __tracebackhide__ = True  # pytest shows the user's frames only
 
@@ -54,13 +55,24 @@ class MachineTestCase(unittest.TestCase):
         """Fail with one short error if a property, rule or invariant fails in any run, or if no operation ever succeeds."""
         kind, options = self.killpoint_machine, current()
         refuse_misplaced_checks(type(self), "the TestCase", kind.scenario)
-        config = configure(kind, self.settings, options)
-        warn_about_guards(kind.scenario)
-        prepare_folder(options.folder, kind.scenario)
-        with enforce_ctrl_c(), monitor_checks(CheckTimer(_throttle(options.tell), limit=check_time_limit())):
-            failed = _run_test(kind, config)
-        if failed is not None:
-            raise failed
+        run_machine(MachineSource(kind, kind, options.node), self.settings)
+
+
+def run_machine(source: MachineSource, assigned: Settings) -> None:
+    """Run the whole test of a machine, and raise its failure."""
+    kind, options = source.kind, current()
+    if options.take_machine is not None:
+        options.take_machine(source)
+        return
+    config = configure(kind, assigned, options, source)
+    warn_about_guards(kind.scenario)
+    prepare_folder(options.folder, kind.scenario)
+    with enforce_ctrl_c(), monitor_checks(CheckTimer(_throttle(options.tell), limit=check_time_limit())):
+        failed = _run_test(kind, config)
+        if isinstance(failed, PropertyFailedError):
+            failed = restore_exception(failed, source, options)
+    if failed is not None:
+        raise failed
 
 
 def _throttle(tell: Callable[[str], None]) -> Callable[[str], None]:

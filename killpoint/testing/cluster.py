@@ -185,6 +185,7 @@ class Cluster:
         Raises:
             PropertyFailedError: a property was violated, and `check` is true.
         """
+        schedule = schedule.replace(machine=None)  # the script takes the place of its rules
         cluster = cls.__new__(cls)
         cluster._kp_open(scenario, Session.under(schedule, scenario, reference=find_reference(scenario, Path.cwd())), check=check)
         cluster._kp_reserve_unique(*schedule.actions)
@@ -194,7 +195,7 @@ class Cluster:
             cluster._kp_unreported = False
         return cluster
 
-    def _kp_open(self, scenario: type[Scenario], session: Session, *, check: bool) -> None:
+    def _kp_attach(self, scenario: type[Scenario], session: Session, *, check: bool) -> None:
         self.scenario = scenario
         self._kp_session = session
         self._kp_kind = type(session.scenario)
@@ -211,6 +212,9 @@ class Cluster:
         self._kp_unreported = False
         """True if a method has raised a violation, which the script may have caught and ignored."""
         self._kp_options = current()
+
+    def _kp_open(self, scenario: type[Scenario], session: Session, *, check: bool) -> None:
+        self._kp_attach(scenario, session, check=check)
         weakref.finalize(self, session.close)  # a notebook drops a cluster whenever its cell runs again
         problems = [message for _, _, message in find_unknown_names(session.schedule, scenario.fitted(session.schedule.settings))]
         if problems:

@@ -185,6 +185,8 @@ class ClusterMachine(BaseMachine):
         Raises:
             ScenarioError: two arguments contradict each other, or there is no such budget.
         """
+        if self._kp_player is not None:  # a replay has started the cluster
+            return
         if schedule is not None:
             if (budget, noisy, settings, noise_variant) != (QUORUM_SAFE, False, None, None):
                 raise ScenarioError("start() takes the budget, the noise and the settings from `schedule`; leave them out")

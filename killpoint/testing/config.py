@@ -14,6 +14,7 @@ from hypothesis.database import ExampleDatabase
 from ..explore.support.options import DEFAULT_LIMIT, DEFAULT_MOST, DEFAULT_SECONDS, PROFILES, ExploreOptions, as_seed
 from .errors import KillpointWarning, warn_without_failing
 from .hypothesis_adapter import get_seed, has_own_profile, has_reproduce_failure
+from .step_player import MachineSource
 
 if TYPE_CHECKING:
     from .base_machine import BaseMachine
@@ -48,7 +49,8 @@ class Config:
     seconds: float
     database: ExampleDatabase | None
     reuses_database: bool
-    limit: float = inf
+    limit: float
+    source: MachineSource
 
     @property
     def max_actions(self) -> int | None:
@@ -73,15 +75,16 @@ class Config:
         return self.options.again or f"--killpoint-seed={self.seed}{f' --killpoint-examples={count}' if count else profile}"
 
 
-def configure(kind: type[BaseMachine], assigned: settings, options: ExploreOptions) -> Config:
+def configure(kind: type[BaseMachine], assigned: settings, options: ExploreOptions, source: MachineSource | None = None) -> Config:
     """Return the configuration of a test, and warn about each setting that cannot apply to it."""
+    source = source or MachineSource(kind, kind, options.node)
     own = assigned is not NO_SETTINGS
     chosen = assigned if own else settings()
     name = options.test or f"Test{kind.scenario.__name__}"
     for problem in _inapplicable(kind, chosen):
         _warn(f"{name}: {problem}", own=own)
 
-    decorated = get_seed(kind)
+    decorated = get_seed(source.create)
     if options.seed_source == "killpoint":
         seed = options.seed
     elif decorated is not None:
@@ -94,7 +97,7 @@ def configure(kind: type[BaseMachine], assigned: settings, options: ExploreOptio
     least, most = (PROFILES["default"], DEFAULT_MOST) if count is None else (count, count)
     reuses = is_random and Phase.reuse in chosen.phases
     limit = DEFAULT_LIMIT if count is None else inf
-    return Config(options, name, chosen, as_seed(seed), least, most, DEFAULT_SECONDS, chosen.database, reuses, limit)
+    return Config(options, name, chosen, as_seed(seed), least, most, DEFAULT_SECONDS, chosen.database, reuses, limit, source)
 
 
 def _count(kind: type[BaseMachine], chosen: settings, options: ExploreOptions, *, own: bool) -> int | None:

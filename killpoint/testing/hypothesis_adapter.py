@@ -8,10 +8,13 @@ from __future__ import annotations
 
 import dataclasses
 import re
+import sys
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, contextmanager, suppress
+from functools import partial, wraps
 from pkgutil import resolve_name
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from random import Random
+from typing import TYPE_CHECKING, Any, Generic, NamedTuple, TypeVar
 
 import hypothesis
 from hypothesis import settings
@@ -31,6 +34,8 @@ NEWEST_TESTED = (6, 179)
 _SEED = "_hypothesis_internal_use_seed"
 _REPRODUCE = "_hypothesis_internal_use_reproduce_failure"
 _MARKS = tuple(f"hypothesis_stateful_{name}" for name in ("rule", "initialize_rule", "invariant", "preconditions"))
+_PADDING = (b"",) * 1000
+"""Choices that give the simplest values, because Hypothesis replaces a choice of the wrong type."""
 _ADVICE = re.compile(r"@reproduce_failure\('[^']+', b'([^']+)'\)")
 
 
@@ -98,6 +103,14 @@ _current_build_context = _find("control:current_build_context")
 _current_reporter = _find("reporting:current_reporter")
 _with_reporter = _find("reporting:with_reporter")
 _with_collector = _find("statistics:collector.with_value")
+_Data = _find("internal.conjecture.data:ConjectureData")
+_BuildContext = _find("control:BuildContext")
+_with_context = _find("control:_current_build_context.with_value")
+_StopTest = _find("errors:StopTest")
+_Variable = _find("stateful:VarReference")
+_Multiple = _find("stateful:MultipleResults")
+_pretty = _find("vendor.pretty:pretty")
+_get_machine_test = _find("stateful:get_state_machine_test")
 _describe_statistics = _find("statistics:describe_statistics")
 
 
@@ -117,7 +130,7 @@ def list_rule_signatures(kind: type[RuleBasedStateMachine]) -> list[tuple[str, l
 
 def wrap_rules(machine: RuleBasedStateMachine, wrap: Callable[[Function], Function]) -> list[Function]:
     """Pass each rule and invariant through `wrap`, and return the results.  Machines share their rules, so `wrap` must be idempotent."""
-    for each in machine.rules:
+    for each in (*machine.rules, *machine.setup_state().initializers):
         each.function = wrap(each.function)
     machine.invariants = [dataclasses.replace(each, function=wrap(each.function)) for each in machine.invariants]
     return [each.function for each in machine.rules] + [each.function for each in machine.invariants]
@@ -148,10 +161,180 @@ def run_invariants(machine: RuleBasedStateMachine) -> None:
             each.function(machine)
 
 
+def intercept_machine_tests(run: Callable[[Function, Any, settings | None], None]) -> None:
+    """Make `run_state_machine_as_test` call `run` with Hypothesis's own test, the factory and the settings.
+
+    Users import that function by name, often before Killpoint, so its helper is replaced instead.
+    """
+
+    @wraps(_get_machine_test)
+    def get_test(factory: Any, **options: Any) -> Any:
+        __tracebackhide__ = True
+        test = _get_machine_test(factory, **options)
+        if sys._getframe(1).f_code.co_name != "run_state_machine_as_test":  # a fuzzer
+            return test
+        return partial(run, test, factory, options.get("settings"))
+
+    vars(hypothesis.stateful)["get_state_machine_test"] = get_test
+
+
+# -- recording and repeating single steps -----------------------------------------------------------
+
+
+class Draw(NamedTuple):
+    """A value from a strategy.  `raw` is the same value, or its variable in a bundle."""
+
+    strategy: object
+    raw: object
+    value: object
+    choices: tuple[object, ...] = ()
+    is_outermost: bool = True
+    uses_machine: bool = False
+
+
+def watch_draws(machine: RuleBasedStateMachine, note: Callable[[Draw], None], data: Any = None) -> None:
+    """Call `note` after each further draw of `data`, by default of the running example."""
+    data = data or _current_build_context().data
+    draw = data.draw
+    depth = uses = 0
+
+    def watched(strategy: Any, *arguments: Any, **keywords: Any) -> Any:
+        nonlocal depth, uses
+        start, earlier_uses = len(data.nodes), uses
+        depth += 1
+        try:
+            raw = draw(strategy, *arguments, **keywords)
+        finally:
+            depth -= 1
+        uses += raw is machine
+        choices = tuple(node.value for node in data.nodes[start:])
+        note(Draw(strategy, raw, _resolve(machine, raw), choices, depth == 0, uses > earlier_uses))
+        return raw
+
+    data.draw = watched
+
+
+def _resolve(machine: RuleBasedStateMachine, raw: Any) -> Any:
+    return machine.names_to_values[raw.name] if isinstance(raw, _Variable) else raw
+
+
+def name_variable(raw: Any) -> str | None:
+    """Return the name of a bundle's variable, or None for any other value."""
+    return str(raw.name) if isinstance(raw, _Variable) else None
+
+
+def list_variables(machine: RuleBasedStateMachine) -> list[str]:
+    """Return the names of all values that rules have added to bundles, in order."""
+    return list(machine.names_to_values)
+
+
+def describe_value(value: object) -> str:
+    """Return a value as Hypothesis prints it, on one line and without addresses."""
+    return re.sub(r" at 0x[0-9a-f]+(?=>)", "", re.sub(r"\n *", " ", _pretty(value)))
+
+
+def _find_rule(machine: RuleBasedStateMachine, name: str) -> Any:
+    return next((each for each in (*machine.rules, *machine.setup_state().initializers) if each.function.__name__ == name), None)
+
+
+def list_strategies(machine: RuleBasedStateMachine, name: str) -> dict[str, Any] | None:
+    """Return the strategies of a rule's arguments, or None if there is no such rule."""
+    found = _find_rule(machine, name)
+    return None if found is None else dict(found.arguments_strategies)
+
+
+def is_users(function: Function) -> bool:
+    """Return False for the function of a standard rule."""
+    return not function.__module__.startswith(f"{__package__}.")
+
+
+class ManualEngine:
+    """Does the work of Hypothesis's engine for a machine whose steps the caller chooses."""
+
+    def __init__(self) -> None:
+        self._data = _Data(random=Random(0))
+        self._context = _BuildContext(self._data, wrapped_test=lambda: None)
+
+    def activate(self) -> AbstractContextManager[object]:
+        """Let the code in the block call `note`, `event` and `assume`."""
+        return _with_context(self._context)  # type: ignore[no-any-return]
+
+    def attach(self, machine: Any, note: Callable[[Draw], None]) -> None:
+        """Take a machine whose cluster has started."""
+        self._machine = machine
+        self._note = note
+        self._pending = machine._initialize_rules_to_run
+        self._pending[:] = [each for each in self._pending if is_users(each.function)]
+
+    def list_initializers(self) -> list[str]:
+        """Return the names of the `@initialize` rules that have yet to run."""
+        return [each.function.__name__ for each in self._pending]
+
+    def is_enabled(self, name: str) -> bool:
+        """Return True if Hypothesis could choose the rule now."""
+        if self._pending:
+            return name in self.list_initializers()
+        found = _find_rule(self._machine, name)
+        has_values = all(self._machine.bundle(bundle.name) for bundle in found.bundles)
+        return has_values and all(holds(self._machine) for holds in found.preconditions)
+
+    def draw(self, strategy: Any, choices: Sequence[object]) -> Any:
+        """Build a value from choices.  One that is missing or does not fit is replaced by the simplest."""
+        data = _Data(random=Random(0), prefix=[*choices, *_PADDING])
+        data.hypothesis_runner = self._machine
+        data._shared_strategy_draws = self._data._shared_strategy_draws
+        watch_draws(self._machine, self._note, data)
+        try:
+            with _with_context(_BuildContext(data, wrapped_test=lambda: None)):
+                return _resolve(self._machine, data.draw(strategy))
+        except _StopTest:
+            raise StaleStepsError("a strategy rejects its saved value") from None
+
+    def force(self, strategy: Any, value: object, choices: tuple[object, ...]) -> Any:
+        """Return a saved value.  Prefer an equal one from the strategy, which may be an object that the machine holds."""
+        note, self._note = self._note, lambda _draw: None
+        try:
+            with suppress(Exception):  # the strategy may have changed
+                drawn = self.draw(strategy, choices)
+                value = drawn if type(drawn) is type(value) and drawn == value else value
+        finally:
+            self._note = note
+        note(Draw(strategy, value, value, choices))
+        return value
+
+    def take_variable(self, strategy: Any, name: str) -> Any:
+        """Return the value of a variable, and remove it from its bundle if the strategy consumes it."""
+        bundle = self._machine.bundle(getattr(strategy, "name", ""))
+        variable = next((each for each in bundle if each.name == name), None)
+        if variable is None:
+            raise StaleStepsError(f"the value {name} is not in the rule's bundle")
+        if strategy.consume:
+            bundle.remove(variable)
+        value = _resolve(self._machine, variable)
+        self._note(Draw(strategy, variable, value))
+        return value
+
+    def call(self, name: str, arguments: dict[str, Any]) -> list[str]:
+        """Run a rule, and return the names of the variables that it has added."""
+        found, before = _find_rule(self._machine, name), len(self._machine.names_to_values)
+        self._pending[:] = [each for each in self._pending if each is not found]
+        result = found.function(self._machine, **arguments)
+        self._machine._add_results_to_targets(found.targets, result.values if isinstance(result, _Multiple) else [result])
+        return list_variables(self._machine)[before:]
+
+    def check_invariants(self) -> None:
+        """Run the invariants that are due."""
+        for each in self._machine.invariants:
+            if self._pending and not each.check_during_init:
+                continue
+            if all(holds(self._machine) for holds in each.preconditions):
+                each.function(self._machine)
+
+
 # -- seeds, saved steps and shrinking ---------------------------------------------------------------
 
 
-def get_seed(kind: type) -> Any:
+def get_seed(kind: object) -> Any:
     """Return the argument of a machine's `@seed` decorator, or None."""
     return getattr(kind, _SEED, None)
 
@@ -188,13 +371,13 @@ def _override(owner: object, name: str, value: object) -> Iterator[None]:
         setattr(owner, name, before)
 
 
-def use_seed(kind: type, seed: int) -> AbstractContextManager[None]:
+def use_seed(kind: object, seed: int) -> AbstractContextManager[None]:
     """Apply `@seed` to a machine inside the block."""
     return _override(kind, _SEED, seed)
 
 
 @contextmanager
-def repeat_steps(kind: type, blob: str, printed: list[str]) -> Iterator[None]:
+def repeat_steps(kind: object, blob: str, printed: list[str]) -> Iterator[None]:
     """Make the machine that runs in the block repeat the steps from `take_blob`.  Hypothesis's description of them goes to `printed`.
 
     Raises:

@@ -12,10 +12,12 @@ from hypothesis import Phase
 from ..explore.catalog import refers_to
 from ..explore.findings.regressions import SavedFailure, saved_failures
 from ..explore.storage.unchanged import list_replay_doubts
+from ..properties.verdict import Status
 from ..report.doubts import make_stale_doubt
 from ..sim import codec
 from ..sim.base.doubts import Doubt, Severity, list_waived
-from ..sim.schedule import EXT4
+from ..sim.record import Record
+from ..sim.schedule import EXT4, Schedule
 from ..sim.session import run
 from .config import Config
 from .doubts import list_failing, make_doubt_error, note_doubts
@@ -58,7 +60,7 @@ class Regressions:
         if not (schedule.scenario in (kind.reference, kind.scenario.label()) or same_class) or schedule.mutant != kind.mutant:
             wanted = f"{kind.scenario.label()} with {kind.mutant}" if kind.mutant else kind.scenario.label()
             raise codec.ScheduleError(f"{path} is not a schedule of {wanted}, which {self._config.name} explores")
-        saved = SavedFailure(path, kind.scenario)
+        saved = SavedFailure(path, kind.scenario, execute=self._execute)
         failed = self._replay(saved)
         if failed is None and (failing := list_failing(saved.doubts, self._options)):
             return make_doubt_error(failing)
@@ -84,6 +86,7 @@ class Regressions:
             corpus=corpus,
             names=names,
             owns=self._owns,
+            execute=self._execute,
             out=self._options.folder,
         ):
             if (failed := self._replay(saved)) is not None:
@@ -94,6 +97,17 @@ class Regressions:
         """Store a shrunk schedule in Hypothesis's example database, which a team may share."""
         if self._config.database is not None:
             self._config.database.save(self._key, failed.path.read_bytes())
+
+    def _execute(self, schedule: Schedule) -> Record:
+        """Run a schedule with this test's machine in place of its own, or without any if it belongs to another test."""
+        kind, saved = self._kind, schedule.machine
+        if saved is not None:
+            fits = hasattr(kind, saved.check) and (saved.is_restricted or not kind._kp_is_restricted())
+            fits = fits and all(hasattr(kind, step.rule) for step in saved.steps if step.rule)
+            is_own = fits or saved.name == kind.__name__ or self._options.replay is not None
+            machine = self._config.source.register(saved.check) if is_own else None
+            schedule = schedule.replace(machine=machine).with_steps(saved.steps)
+        return run(schedule, kind.scenario)
 
     def _owns(self, reference: str, path: Path) -> bool:
         """Return True if a file names this very scenario.  Two test files may have scenarios of the same name."""
@@ -109,6 +123,11 @@ class Regressions:
         elif saved.notice:
             self._reporter.notes.append(saved.notice)
         stale = None
+        if filed.schedule.machine is not None and saved.record.failure is None:
+            if saved.record.schedule.machine is None:  # the test of its own machine judges it
+                return None
+            if saved.record.verdicts[0].status is Status.UNKNOWN:
+                stale = str(saved.record.verdicts[0])
         if STEPS in filed.made_by and kind.is_stateful():
             outcome = replay_steps(kind, self._config, filed.made_by[STEPS])
             if isinstance(outcome, StepsFailure):
@@ -142,7 +161,7 @@ class Regressions:
         for entry in sorted(database.fetch(self._key)):
             with suppress(codec.ScheduleError):
                 filed = codec.decode(entry, "the example database", kind.scenario)
-                record = run(filed.schedule.replace(scenario=kind.reference), kind.scenario)
+                record = self._execute(filed.schedule.replace(scenario=kind.reference))
                 self.replayed += 1
                 if record.failure is not None:
                     return self._reporter.report_unshrunk(record, "Found in Hypothesis's example database")

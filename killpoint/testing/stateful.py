@@ -24,16 +24,18 @@ from ..sim.activation.patching import rebind_imported_names
 from ..sim.noise import keyed_integer
 from ..sim.record import Record
 from ..sim.schedule import Schedule
+from ..sim.session import run as run_schedule
 from .config import Config
 from .errors import is_failure
 from .hypothesis_adapter import StaleStepsError, limit_shrinking, list_rule_signatures, repeat_steps, take_blob, use_seed
 from .numbered import explore_numbered
 from .progress import Progress
+from .step_player import MachineSource
 
 if TYPE_CHECKING:
     from .base_machine import BaseMachine
 
-__all__ = ["STEPS", "MachineRun", "RunPlan", "StepsFailure", "UnshrunkFailure", "explore_stateful", "replay_steps"]
+__all__ = ["STEPS", "FailedCheck", "MachineRun", "RunPlan", "StepsFailure", "UnshrunkFailure", "explore_stateful", "replay_steps"]
 
 __tracebackhide__ = True  # pytest shows the user's frames only
 
@@ -53,6 +55,23 @@ class UnshrunkFailure(BaseException):
     def __init__(self, record: Record) -> None:
         super().__init__()
         self.record = record
+
+
+class FailedCheck(BaseException):
+    """Stops Hypothesis at the exception of a user's rule or invariant.  `schedule` has the machine's steps."""
+
+    def __init__(self, schedule: Schedule, error: BaseException) -> None:
+        super().__init__()
+        self.schedule = schedule
+        self.error = error
+
+    def repeat(self, kind: type[BaseMachine]) -> Record | None:
+        """Run the schedule, and return its record if it fails in the same way."""
+        assert self.schedule.machine is not None
+        record = run_schedule(self.schedule, kind.scenario)
+        if record.failure is None or record.failure.signature != (self.schedule.machine.check, type(self.error).__name__):
+            return None
+        return record
 
 
 class RunPlan(NamedTuple):
@@ -82,6 +101,8 @@ class MachineRun:
     """The latest failing run.  Hypothesis runs its smallest example last."""
     shrinks_itself: bool = False
     """True if Killpoint's shrinker takes over when a property fails."""
+    source: MachineSource | None = None
+    """The machine, if Killpoint's shrinker takes over when a rule or an invariant fails."""
     before_shrinking: Callable[[Record | Schedule, BaseException], None] | None = None
     """Is called with the first failing run and its exception, if Hypothesis is going to shrink it."""
 
@@ -99,7 +120,7 @@ def explore_stateful(
     kind: type[BaseMachine], progress: Progress, before_shrinking: Callable[[Record | Schedule, BaseException], None]
 ) -> StepsFailure | Record | None:
     """Run examples until the configuration is satisfied.  Return the shrunk failure, a failing run to shrink, or None."""
-    state = MachineRun(progress, shrinks_itself=kind.shrinks_schedules)
+    state = MachineRun(progress, shrinks_itself=kind.shrinks_schedules, source=progress.config.source)
     if progress.config.has_phase(Phase.shrink) and read_shrink_limit():
         state.before_shrinking = before_shrinking
     rebind_imported_names()  # before freezing hides the modules' objects from `gc`
@@ -137,8 +158,21 @@ def _run_batches(kind: type[BaseMachine], progress: Progress, state: MachineRun)
             chosen = settings(chosen, stateful_step_count=state.plan.steps or chosen.stateful_step_count)
         seed = keyed_integer(config.seed, "batch", state.batch)
         try:
-            with progress.statistics.collect(), _limit_shrinking(), use_seed(kind, seed):
-                failure = _run(kind, state, chosen)
+            with progress.statistics.collect(), _limit_shrinking(), use_seed(config.source.create, seed):
+                failure = _run(config.source, state, chosen)
+        except FailedCheck as failed:
+            record = failed.repeat(kind)
+            if record is not None:
+                progress.add(record)
+                return record
+            # The failure needs more than its steps, so Hypothesis gets the batch again.  It must not be lost if it is flaky.
+            state.source = state.failing = None
+            with _limit_shrinking(), use_seed(config.source.create, seed):
+                try:
+                    failure = _run(config.source, state, chosen)
+                except UnshrunkFailure as stop:
+                    return stop.record
+            return failure or StepsFailure(failed.error, failed.schedule.replace(machine=None), "")
         except UnshrunkFailure as stop:
             return stop.record
         if failure is not None:
@@ -159,8 +193,8 @@ def replay_steps(kind: type[BaseMachine], config: Config, steps: str) -> StepsFa
     printed: list[str] = []
     failure = None
     try:
-        with repeat_steps(kind, blob, printed):
-            failure = _run(kind, MachineRun(), _settings(config, set()))
+        with repeat_steps(config.source.create, blob, printed):
+            failure = _run(config.source, MachineRun(), _settings(config, set()))
     except StaleStepsError as error:
         return str(error)
     if failure is None:
@@ -187,19 +221,18 @@ def _settings(config: Config, skipped: set[Phase], **more: object) -> settings:
     )
 
 
-def _run(kind: type[BaseMachine], state: MachineRun, chosen: settings) -> StepsFailure | None:
+def _run(source: MachineSource, state: MachineRun, chosen: settings) -> StepsFailure | None:
     """Run one batch."""
-    kind._kp_machine_run = state
+    kind = source.kind
     try:
-        run_state_machine_as_test(kind, settings=chosen)
+        with kind._kp_link(state):
+            run_state_machine_as_test(source.create, settings=chosen)  # type: ignore[arg-type, unused-ignore]
     except BaseException as error:
         if state.failing is None or not is_failure(error):
             raise
         blob = take_blob(error)  # the Replay line replaces Hypothesis's advice
         steps = "" if blob is None else f"{hypothesis.__version__} {_signature(kind)} {blob}"
         return StepsFailure(error, state.failing, steps)
-    finally:
-        kind._kp_machine_run = None
     return None
 
 

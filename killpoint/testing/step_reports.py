@@ -15,15 +15,18 @@ from ..explore.support.options import ExploreOptions
 from ..properties._secrets.masking import note_settings
 from ..report.formatting import clean
 from ..report.text import conditions_text, failing_lines, schedule_lines
+from ..sim.engines.debugging import ignoring_breakpoints
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from ..sim.schedule import Schedule
+from ..sim.session import run as run_schedule
 from .errors import PropertyFailedError
 from .reports import Reporter
 from .scripts import save_script
 from .stateful import STEPS, StepsFailure
+from .step_player import MachineSource
 
-__all__ = ["FirstFailure", "report_replayed_steps", "report_steps"]
+__all__ = ["FirstFailure", "report_replayed_steps", "report_steps", "restore_exception"]
 
 
 class FirstFailure:
@@ -53,6 +56,21 @@ class FirstFailure:
         """Remove the file, once the shrunk failure is saved."""
         if self._path is not None:
             self._path.unlink(missing_ok=True)
+
+
+def restore_exception(failed: PropertyFailedError, source: MachineSource, options: ExploreOptions) -> BaseException:
+    """Return the user's own exception with the report as a note, if a rule or an invariant has failed.  Cost: one run."""
+    if failed.record is None or failed.record.schedule.machine is None:
+        return failed
+    source.errors.clear()
+    with ignoring_breakpoints():
+        run_schedule(failed.record.schedule, source.kind.scenario)
+    if not source.errors:
+        return failed
+    error = source.errors.pop()
+    error.add_note(str(failed))
+    options.notes.update(schedule=str(failed.path), replay=failed.replay)
+    return error
 
 
 def report_steps(reporter: Reporter, failure: StepsFailure, *, shrinks: bool) -> BaseException:

@@ -61,6 +61,7 @@ from .dispatcher import Dispatcher
 from .ending import LINGER, choose_late_properties, choose_properties
 from .injector import Injector
 from .isolation import Isolation
+from .players import PLAYERS, Player
 from .records import RecordBuilder
 from .recovery_phase import RecoveryPhase
 from .status import SessionStatus
@@ -103,6 +104,7 @@ class Session:
     """
 
     _may_lose_power = True
+    _player: Player | None = None
 
     def __init__(
         self,
@@ -200,7 +202,7 @@ class Session:
         warm_up(schedule, scenario, run)
         reference = reference or schedule.scenario
         keywords = asdict(schedule)
-        del keywords["scenario"], keywords["actions"], keywords["catch_up"], keywords["keeps_fault"]
+        del keywords["scenario"], keywords["actions"], keywords["catch_up"], keywords["keeps_fault"], keywords["machine"]
         # A subclass may have a constructor with exactly these keywords, so newer fields of a schedule are set by methods.
         if not schedule.certificates:  # no method can set these, because the set-ups in the constructor need them
             keywords.pop("certificates")
@@ -209,6 +211,13 @@ class Session:
             session.allow_catch_up()
         if schedule.keeps_fault:
             session.keep_faults()
+        if (machine := schedule.machine) is not None:
+            create = PLAYERS.get((machine.reference, machine.name))
+            try:
+                session._player = Player(machine) if create is None else create(machine, session)
+            except BaseException:
+                session.close()
+                raise
         return session
 
     # -- applying ---------------------------------------------------------------------------------
@@ -303,7 +312,10 @@ class Session:
             ScenarioError: A call names an unknown operation or client, or has the wrong arguments.
         """
         with self.world.drive:
-            self._dispatcher.apply(action)
+            if self._player is None:
+                self._dispatcher.apply(action)
+            else:
+                self._player.apply(action, self._dispatcher.apply)
 
     def end_load(self, number: int) -> None:
         """End a load now, and lower its count in the schedule to match.
@@ -391,6 +403,8 @@ class Session:
     def _tear_down(self) -> None:
         if self._cut_short is None:
             self._cut_short = self.world.stopped
+        if self._player is not None:
+            self._player.close()
         reads = active_read_log()
         # The watchdog and the limits that give a run up may depend on real time, so another run could end differently.
         if reads is not None and (self.world.drive.was_interrupted or self.world.event_log.inconclusive is not None):
@@ -412,7 +426,10 @@ class Session:
         if not self._has_calmed:
             self._has_calmed = True
             with self.world.drive:
-                self._calm_down()
+                if self._player is None:
+                    self._calm_down()
+                else:
+                    self._player.end(self._calm_down)
 
     def conclude(self) -> Record:
         """Call `calm` and return the record, without the check for hangs.  The world stays available until `close`."""
@@ -421,6 +438,8 @@ class Session:
 
     def linger(self) -> None:
         """Advance from the last action to the start of the recovery phase."""
+        if self._player is not None:
+            self._player.play_rest()
         start = self.world.now if self._lingers_from is None else self._lingers_from
         start = self._dispatcher.drain(start)
         earliest = max(self._header.calm_at, self.scenario._kp_duration() or 0.0)
@@ -429,6 +448,8 @@ class Session:
             has_own_length = earliest or self._header.until_return
             if has_activity or has_own_length:
                 self.world.run_to(start + max(LINGER, earliest - start), last=True)
+            if self._player is not None:
+                self._player.check_after_wait()
             self._hooks.prolong_phase(self.world)
             # This is the last moment with active faults, because the recovery phase ends them.
             if self._header.keeps_fault:
@@ -446,6 +467,10 @@ class Session:
         verdicts = collect_verdicts(world, self.properties, liveness, self._recovery, cut_short=cut_short)
         builder = RecordBuilder(world, self._clients, self._injector, self._dispatcher, self._recovery, self._isolation.shared)
         schedule = self.schedule
+        if self._player is not None:
+            schedule = self._player.complete(schedule)
+            if self.properties:
+                verdicts = verdicts._replace(verdicts=[self._player.judge(), *verdicts.verdicts])
         return builder.build(schedule, verdicts, pinned=self.pin(schedule), changed=self._changed_settings)
 
     def _is_disturbed(self) -> bool:
@@ -557,8 +582,9 @@ def run(
         session.world.event_log.trace_to(trace_to)
 
     def apply_all(session: Session) -> None:
+        apply = session._dispatcher.apply if schedule.machine is None else session.apply
         for action in schedule.actions:
-            session._dispatcher.apply(action)
+            apply(action)
 
     return _play_to_end(session, apply_all)
 

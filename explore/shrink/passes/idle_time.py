@@ -31,6 +31,7 @@ def remove_idle_time(runner: CandidateRunner) -> None:
 def list_moments(schedule: Schedule, until: float) -> list[float]:
     """Return the times at which the schedule does something, in order, from 0 to `until`."""
     moments = {0.0, until, *(action.at for action in schedule.actions)}
+    moments.update(step.at for step in schedule.steps)
     moments.update(action.end for action in schedule.actions if isinstance(action, Load))
     moments.update(action.at + action.fault.duration for action in schedule.actions if isinstance(action, Inject))
     moments.update(each.time for each in schedule.overrides if not isinstance(each, DiskNoise | TaskNoise))
@@ -58,5 +59,6 @@ def cut_wait(schedule: Schedule, end: float, length: float) -> Schedule:
         duration = max(round(action.fault.duration - length, _DECIMALS), 0.0)
         return replace(action, fault=vary_fault(action.fault, duration=duration))
 
+    schedule = schedule.with_steps(replace(step, at=move(step.at)) for step in schedule.steps)
     overrides = (each if isinstance(each, DiskNoise | TaskNoise) else replace(each, time=move(each.time)) for each in schedule.overrides)
     return schedule.replace(actions=tuple(map(move_action, schedule.actions)), overrides=tuple(overrides), calm_at=move(schedule.calm_at))

@@ -1,0 +1,32 @@
+"""Load the state machine that a schedule file names."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from ..explore.support.user_modules import module_of
+from ..sim.base.user_errors import describe_user_error
+from ..sim.scenario import Scenario
+from ..sim.schedule import MachineSteps
+from ..sim.session import PLAYERS, Player
+
+
+def load_machine(saved: MachineSteps, reference: str) -> type[Scenario] | None:
+    """Let runs play a machine, and return its scenario.  If it cannot be loaded from `reference`, return None: runs then say why."""
+    key = saved.reference, saved.name
+    player: Any = PLAYERS.get(key)
+    try:
+        if ".py::" not in reference and "<locals>" not in reference:
+            module, _, name = reference.rpartition(":")
+            player = getattr(module_of(module), name)._kp_make_source()
+        elif not hasattr(player, "kind"):  # only a test can create the machine, and it has not run in this process
+            from ..explore.marked.loading import load_test_machine  # noqa: PLC0415  # it needs pytest
+
+            player = load_test_machine(reference, saved.name)
+    except Exception as error:  # noqa: BLE001  # importing runs the user's code
+        problem = f"the machine {saved.reference} cannot be loaded: {describe_user_error(error)}"
+        PLAYERS[key] = lambda steps, _session: Player(steps, problem)
+        return None
+    PLAYERS[key] = player
+    scenario: type[Scenario] = player.kind.scenario
+    return scenario

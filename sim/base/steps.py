@@ -1,0 +1,70 @@
+"""The part of a schedule that names a state machine and the calls of its user's rules."""
+
+from __future__ import annotations
+
+from typing import Annotated, Literal
+
+import msgspec
+
+__all__ = ["Drawn", "MachineSteps", "Step"]
+
+
+class Drawn(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """A value that a rule got from Hypothesis.
+
+    Attributes:
+        name: The argument's name, or "" for a value of `data.draw`.
+        text: The value as a reader sees it.
+        source: A replay reads `text` as a `literal` or as a variable of a `bundle`, gives `choices` to the strategy, or passes `data`.
+        choices: The numbers and strings from which the strategy has built the value, as literals.
+    """
+
+    name: str
+    text: str
+    source: Literal["literal", "bundle", "choices", "data"] = "literal"
+    choices: tuple[str, ...] = ()
+
+
+class Step(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """One call of a rule.  Without `rule`, the step only checks the invariants.
+
+    Attributes:
+        after: The number of actions at the time `at` that come first, without those that rules have made.
+        waits: If False, the step follows the previous step or action at once, and `at` only orders them.
+        results: The variables that the rule has added to bundles.
+    """
+
+    at: Annotated[float, msgspec.Meta(ge=0, lt=1e9)]
+    rule: str = ""
+    values: tuple[Drawn, ...] = ()
+    after: int = 0
+    waits: bool = True
+    results: tuple[str, ...] = ()
+
+    def describe(self) -> str:
+        """Return the step as a line of a report."""
+        if not self.rule:
+            return "check the invariants"
+        arguments = ", ".join(f"{each.name}={each.text}" for each in self.values if each.name)
+        draws = ", ".join(each.text for each in self.values if not each.name)
+        text = f"state.{self.rule}({arguments})"
+        if self.results:
+            text = f"{', '.join(self.results)} = {text}"
+        return f"{text}, drawing {draws}" if draws else text
+
+
+class MachineSteps(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """A state machine whose rules and invariants belong to a run.
+
+    Attributes:
+        reference: `file.py:Class`, or the pytest test that creates the machine.
+        name: The name of its class.
+        check: The rule or invariant that has failed.  A run that does not evaluate it is `unknown`.
+        is_restricted: Whether the user has replaced or removed standard rules.  Shrinking then adds no new kind of action.
+    """
+
+    reference: str
+    name: str
+    check: str
+    is_restricted: bool = False
+    steps: tuple[Step, ...] = ()

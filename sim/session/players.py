@@ -1,0 +1,49 @@
+"""The interface through which a session plays the state machine that its schedule names."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from ...properties.verdict import Status, Verdict
+from ..schedule import Action, MachineSteps, Schedule
+
+__all__ = ["PLAYERS", "Player"]
+
+
+class Player:
+    """Calls a machine's rules and invariants between the actions.  This base stands for a machine that is missing, and calls none."""
+
+    def __init__(self, saved: MachineSteps, problem: str = "") -> None:
+        self.saved = saved
+        self.problem = problem
+
+    def apply(self, action: Action, execute: Callable[[Action], None]) -> None:
+        """Play the steps that come before an action, and execute it."""
+        execute(action)
+
+    def play_rest(self) -> None:
+        """Play the steps after the last action."""
+
+    def check_after_wait(self) -> None:
+        """Check the invariants, because time has passed."""
+
+    def end(self, recover: Callable[[], None]) -> None:
+        """End the machine.  `recover` runs the recovery phase."""
+        recover()
+
+    def close(self) -> None:
+        """Let the machine clean up."""
+
+    def complete(self, schedule: Schedule) -> Schedule:
+        """Return the schedule of the run with its steps."""
+        return schedule.replace(machine=self.saved)
+
+    def judge(self) -> Verdict:
+        """Return the verdict of the rules and invariants."""
+        problem = self.problem or f"the machine {self.saved.reference} is not loaded; use `killpoint replay` or its test"
+        return Verdict(self.saved.check, Status.UNKNOWN, f"it was not checked, because {problem}")
+
+
+PLAYERS: dict[tuple[str, str], Callable[[MachineSteps, Any], Player]] = {}
+"""For the reference and the name of each loaded machine, the function that creates its player for a session."""

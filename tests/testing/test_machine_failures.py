@@ -1,0 +1,164 @@
+"""The failure of a rule or an invariant is shrunk, saved and replayed like that of a property."""
+
+import json
+import subprocess
+import sys
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+from hypothesis import Phase, note, settings
+from hypothesis import strategies as st
+from hypothesis.stateful import Bundle, consumes, initialize, invariant, rule, run_state_machine_as_test
+
+import killpoint
+from killpoint import ClusterMachine, Failed, Scenario, Unknown, faults, operation
+from killpoint.explore.support.options import ExploreOptions, use
+
+pytestmark = pytest.mark.medium
+
+
+async def keep_in_memory(host):
+    items = []
+    while True:
+        host.observe(size=len(items))
+        message = await host.receive()
+        items += [] if message.body is None else [message.body]
+        message.reply(tuple(items))
+
+
+class Shelf(Scenario):
+    hosts = {"n1": keep_in_memory}  # noqa: RUF012
+    tolerates = 1
+    faults = faults.kills()
+
+    @operation(item=[1])
+    async def put(self, client, item):
+        await client.request("n1", item, timeout=0.2)
+
+    @operation()
+    async def read(self, client):
+        return await client.request("n1", None, timeout=0.2)
+
+
+class Growing(ClusterMachine):
+    scenario = Shelf
+    size = 0
+
+    @invariant()
+    def never_shrinks(self):
+        before, self.size = self.size, self.cluster.observed("n1").get("size", self.size)
+        assert self.size >= before
+
+
+@dataclass
+class Parcel:
+    weight: int
+
+
+class Modelled(ClusterMachine):
+    scenario = Shelf
+    call_put = None
+    parcels = Bundle("parcels")
+
+    def __init__(self, least):
+        super().__init__()
+        self.least = least
+
+    @initialize(first=st.integers(3, 9))
+    def prepare(self, first):
+        self.stored = {}
+
+    @rule(target=parcels, parcel=st.builds(Parcel, st.integers(1, 500)), data=st.data())
+    def store(self, parcel, data):
+        item = parcel.weight + data.draw(st.integers(self.least, 5000))
+        note(item)
+        with suppress(Failed, Unknown):
+            self.cluster.call("put", item)
+            self.stored[item] = parcel
+        return item
+
+    @rule(item=consumes(parcels))
+    def fetch(self, item):
+        with suppress(Failed, Unknown):
+            assert item not in self.stored or item in self.cluster.call("read"), "lost"
+
+
+def fail(factory, phases=tuple(Phase), **options):
+    with use(ExploreOptions(seed=1, examples=100, **options)), pytest.raises(AssertionError) as caught:
+        run_state_machine_as_test(factory, settings=settings(database=None, deadline=None, phases=phases))
+    (path,) = Path(".killpoint").glob("*.json")
+    return "\n".join(caught.value.__notes__), path
+
+
+@pytest.fixture(autouse=True)
+def short_shrinking(monkeypatch):
+    monkeypatch.setenv("KILLPOINT_SHRINKING", "60")
+    monkeypatch.setattr("killpoint.explore.shrink.shrinker.BUDGET", 200)
+
+
+def test_a_failed_check_is_shrunk_and_survives_a_new_rule_but_is_unknown_without_its_machine():
+    report, path = fail(Growing)
+    assert "confirmed in a fresh process" in report
+    run = killpoint.load(path)
+    assert (run.comparison, run.identical) == ("same failure", True)
+    assert len(run.schedule.actions) <= 3
+    assert run.explain().story.rows
+    assert run.what_if(without="kill").failure is None
+
+    class Extended(Growing):
+        @rule()
+        def idle(self):
+            pass
+
+    assert "never_shrinks fails" in fail(Extended, replay=path)[0]
+    path.write_text(path.read_text().replace(":Growing", ":Gone"))
+    assert killpoint.load(path).comparison == "unknown"
+
+
+def test_bundles_objects_and_draws_are_shrunk_and_replayed():
+    report, path = fail(lambda: Modelled(1000))
+    assert "state.fetch(item=parcels_0)" in report
+    run = killpoint.load(path)
+    assert run.identical
+    assert [step.describe() for step in run.schedule.steps] == [
+        "state.prepare(first=3)",
+        "parcels_0 = state.store(data=data(), parcel=Parcel(weight=1)), drawing 1000",
+        "state.fetch(item=parcels_0)",
+    ]
+    assert run.what_if(without="kill").record.status == "valid"
+    path.write_text(path.read_text().replace('"rule": "store"', '"rule": "gone"'))
+    assert killpoint.load(path).comparison == "unknown"
+
+
+@pytest.mark.parametrize("recovers", [False, True])
+def test_an_assertion_in_teardown_is_replayed(recovers):
+    class Late(ClusterMachine):
+        scenario = Shelf
+
+        def teardown(self):
+            if recovers:
+                super().teardown()
+            assert len(self.cluster.history.operations) < 2
+
+    assert killpoint.load(fail(Late, [Phase.generate])[1]).comparison == "same failure"
+
+
+@pytest.mark.smoke
+@pytest.mark.slow
+def test_the_command_replays_a_machine_that_needs_a_fixture(monkeypatch):
+    monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parent), prepend=":")
+    Path("test_shelf.py").write_text(
+        "from test_machine_failures import Modelled, Phase, pytest, run_state_machine_as_test, settings\n"
+        "@pytest.fixture(params=[7])\n"
+        "def least(request):\n"
+        "    return request.param\n"
+        "def test_shelf(least):\n"
+        "    run_state_machine_as_test(lambda: Modelled(least), settings=settings(phases=[Phase.generate]))\n"
+    )
+    subprocess.run([sys.executable, "-m", "pytest", "--killpoint-seed=1"], check=False)
+    (path,) = Path(".killpoint").glob("*.json")
+    ended = subprocess.run([sys.executable, "-m", "killpoint", "replay", "--json", path], check=False, stdout=subprocess.PIPE)
+    replayed = json.loads(ended.stdout)
+    assert (replayed["comparison"], replayed["identical"]) == ("same failure", True)
