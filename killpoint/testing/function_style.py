@@ -17,7 +17,7 @@ from hypothesis import settings
 from ..explore.storage.schedule_files import sanitize_name
 from ..explore.support.options import current
 from .case import run_machine
-from .hypothesis_adapter import has_reproduce_failure, intercept_machine_tests, is_users
+from .hypothesis_adapter import drop_seed_advice, has_reproduce_failure, intercept_machine_tests, is_users
 from .step_player import MachineSource
 
 if TYPE_CHECKING:
@@ -44,6 +44,7 @@ def offer_machine(machine: BaseMachine) -> None:
     with suppress(Exception):  # it may need the cluster, which has not started
         machine.teardown()
     vars(machine)["teardown"] = lambda: None
+    _is_waiting.set(False)
     raise _MachineFound(kind)
 
 
@@ -55,7 +56,8 @@ def _find_kind(test: Callable[[], None], factory: Any) -> Any:
         return factory
     token = _is_waiting.set(is_free)
     try:
-        test()
+        with drop_seed_advice(lambda: is_free and not _is_waiting.get()):
+            test()
     except _MachineFound as found:
         return found.args[0]
     finally:

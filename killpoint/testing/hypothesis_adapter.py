@@ -178,6 +178,17 @@ def intercept_machine_tests(run: Callable[[Function, Any, settings | None], None
     vars(hypothesis.stateful)["get_state_machine_test"] = get_test
 
 
+def drop_seed_advice(is_needless: Callable[[], bool]) -> AbstractContextManager[object]:
+    """Keep Hypothesis from printing its seed in the block once `is_needless` returns True."""
+    report = _current_reporter()
+
+    def filter_line(line: object) -> None:
+        if not (is_needless() and "@seed(" in str(line)):
+            report(line)
+
+    return _with_reporter(filter_line)  # type: ignore[no-any-return]
+
+
 # -- recording and repeating single steps -----------------------------------------------------------
 
 
@@ -316,6 +327,7 @@ class ManualEngine:
 
     def call(self, name: str, arguments: dict[str, Any]) -> list[str]:
         """Run a rule, and return the names of the variables that it has added."""
+        __tracebackhide__ = True
         found, before = _find_rule(self._machine, name), len(self._machine.names_to_values)
         self._pending[:] = [each for each in self._pending if each is not found]
         result = found.function(self._machine, **arguments)
@@ -324,6 +336,7 @@ class ManualEngine:
 
     def check_invariants(self) -> None:
         """Run the invariants that are due."""
+        __tracebackhide__ = True
         for each in self._machine.invariants:
             if self._pending and not each.check_during_init:
                 continue

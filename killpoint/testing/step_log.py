@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from hypothesis.strategies import DataObject
 from msgspec.structs import replace
 
+from ..properties._secrets.masking import mask_for_storage
 from ..sim.schedule import Drawn, MachineSteps, Schedule, Step, mark_rule_action
 from .hypothesis_adapter import Draw, describe_value, list_variables, name_variable
 
@@ -121,4 +122,4 @@ def _describe(name: str, draw: Draw) -> Drawn:
         parsed = literal_eval(text)
         if type(parsed) is type(draw.value) and parsed == draw.value and not draw.uses_machine:
             return Drawn(name, text, "literal", choices)
-    return Drawn(name, text, "choices", choices)
+    return Drawn(name, mask_for_storage(text), "choices", choices)
