@@ -54,6 +54,7 @@ class _Replayed(msgspec.Struct):
 
     digest: str
     failure: _Failure | None
+    comparison: str = ""
 
 
 INTERRUPTED = Confirmation(False, "not replayed in a fresh process")
@@ -151,6 +152,9 @@ def _await_confirmation(process: subprocess.Popen[str], record: Record, stop: Ca
     seen = _read_output(ended.stdout)
     if seen is None:
         return Confirmation(False, f"NOT confirmed: a fresh process could not replay it ({_describe_end(ended)})")
+    machine = record.schedule.machine
+    if machine is not None and seen.comparison == "unknown":
+        return Confirmation(False, f"NOT confirmed: a fresh process could not check {machine.check} (`killpoint replay` says why)")
     failure = seen.failure
     if failure is None:
         return Confirmation(

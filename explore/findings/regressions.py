@@ -77,6 +77,8 @@ class SavedFailure:
         seed, then = parse_hash_seed(self.filed.made_by), self.filed.failure
         if record.failure is not None or then is None or then.digest == record.digest:
             return record
+        if self.filed.schedule.machine is not None and record.schedule.machine is None:  # the file of another test
+            return record
         if seed is None or seed == OWN_SEED or self._scenario.hash_seed is not None:
             return record
         replays = SeededReplays(explain_in_time, self._stop)

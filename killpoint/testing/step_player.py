@@ -50,9 +50,9 @@ class MachineSource:
     needs_test: bool = False
     errors: list[BaseException] = field(default_factory=list)
 
-    def __call__(self, saved: MachineSteps, session: Session) -> StepPlayer:
+    def __call__(self, saved: MachineSteps) -> StepPlayer:
         """Return the player of one run."""
-        return StepPlayer(saved, session, self)
+        return StepPlayer(saved, self)
 
     def register(self, check: str) -> MachineSteps:
         """Let the runs of this process play the machine, and return its entry for a schedule."""
@@ -108,16 +108,14 @@ class _SavedData(DataObject):
 class StepPlayer(Player):
     """One instance of a machine in one run.  A step is left out if its precondition is false or its variable does not exist."""
 
-    def __init__(self, saved: MachineSteps, session: Session, source: MachineSource) -> None:
+    def __init__(self, saved: MachineSteps, source: MachineSource) -> None:
         super().__init__(saved)
-        self._session = session
         self._source = source
         self._engine = ManualEngine()
         with self._engine.activate(), source.kind._kp_link(None):
             self._machine = machine = source.create()
         self._log = machine._kp_log
         machine._kp_player = self
-        machine._kp_cluster = self._cluster = _PlayedCluster(machine, session)
         machine._kp_release_initializers()
         self._engine.attach(machine, self._log.note_draw)
         self._steps = deque(saved.steps)
@@ -130,6 +128,11 @@ class StepPlayer(Player):
         self._has_ended = False
         self._recover: Callable[[], None] | None = None
         self._violation: Verdict | None = None
+
+    def attach(self, session: Session) -> None:
+        """Give the machine the session as its cluster."""
+        self._session = session
+        self._machine._kp_cluster = self._cluster = _PlayedCluster(self._machine, session)
 
     def apply(self, action: Action, execute: Callable[[Action], None]) -> None:
         """Play the steps that come before an action, execute it, and check the invariants."""

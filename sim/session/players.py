@@ -18,6 +18,9 @@ class Player:
         self.saved = saved
         self.problem = problem
 
+    def attach(self, session: Any) -> None:
+        """Take the session, which has just started."""
+
     def apply(self, action: Action, execute: Callable[[Action], None]) -> None:
         """Play the steps that come before an action, and execute it."""
         execute(action)
@@ -45,5 +48,5 @@ class Player:
         return Verdict(self.saved.check, Status.UNKNOWN, f"it was not checked, because {problem}")
 
 
-PLAYERS: dict[tuple[str, str], Callable[[MachineSteps, Any], Player]] = {}
-"""For the reference and the name of each loaded machine, the function that creates its player for a session."""
+PLAYERS: dict[tuple[str, str], Callable[[MachineSteps], Player]] = {}
+"""For the reference and the name of each loaded machine, the function that creates its player."""

@@ -206,18 +206,17 @@ class Session:
         # A subclass may have a constructor with exactly these keywords, so newer fields of a schedule are set by methods.
         if not schedule.certificates:  # no method can set these, because the set-ups in the constructor need them
             keywords.pop("certificates")
+        player = None
+        if (machine := schedule.machine) is not None:  # as in a search, the machine is created before its hosts
+            player = PLAYERS.get((machine.reference, machine.name), Player)(machine)
         session = cls(scenario, **keywords, reference=reference, trace=trace, keep_noise=keep_noise, judge=judge)
         if schedule.catch_up:
             session.allow_catch_up()
         if schedule.keeps_fault:
             session.keep_faults()
-        if (machine := schedule.machine) is not None:
-            create = PLAYERS.get((machine.reference, machine.name))
-            try:
-                session._player = Player(machine) if create is None else create(machine, session)
-            except BaseException:
-                session.close()
-                raise
+        if player is not None:
+            session._player = player
+            player.attach(session)
         return session
 
     # -- applying ---------------------------------------------------------------------------------

@@ -113,7 +113,7 @@ def test_the_failure_of_an_invariant_is_announced_once():
     lines = []
     failure(Impatient, AssertionError, seed=1, tell=lines.append)
     (line,) = lines
-    assert line.startswith("A failure was found and is being shrunk.\n    AssertionError: too late")
+    assert re.match(r"A failure was found and is saved in .*\n    no_time_passes: AssertionError at .*: too late", line)
 
 
 # -- distinct runs ----------------------------------------------------------------------------------
@@ -193,7 +193,7 @@ def test_an_invariant_of_a_subclass_is_checked_after_every_action_and_its_failur
     NeverCut.TestCase.settings = own(stateful_step_count=2)
     text = text_of(failure(NeverCut, AssertionError, seed=1))
     assert text.startswith("a link is cut")
-    assert "state.begin(schedule=<1 action from " in text
+    assert re.search(r"Shrunk from .* to 1 ", text)
     path = Path(re.search(r"Replay: +killpoint replay (\S+)", text)[1])
     assert "a link is cut" in str(failure(NeverCut, AssertionError, replay=path))
     NeverCut.fixed = True
@@ -203,19 +203,21 @@ def test_an_invariant_of_a_subclass_is_checked_after_every_action_and_its_failur
 @pytest.mark.medium
 def test_steps_that_cannot_be_repeated_do_not_pass():
     class Fails(machine(Correct)):
+        @precondition(lambda self: {}["mine"])  # no step records a precondition, so Hypothesis keeps this failure
         @rule()
         def mine(self):
-            raise KeyError("mine")
+            pass
 
     Fails.TestCase.settings = own(phases=[Phase.generate])
     failure(Fails, KeyError, seed=1)
     (path,) = Path(".killpoint").iterdir()
+    assert killpoint.load(path).comparison == "unknown"
     path.write_text(re.sub(r'("hypothesis steps": ")\S+', r"\g<1>1.0", path.read_text()))
     assert "saved with Hypothesis 1.0" in str(failure(Fails, unittest.SkipTest, replay=path))
 
 
 @pytest.mark.medium
-def test_the_saved_steps_of_an_invariant_pass_once_it_holds_unless_the_rules_have_changed():
+def test_the_saved_steps_of_an_invariant_pass_once_it_holds_unless_it_is_removed():
     class Cutting(Steps):
         fixed = False
 
@@ -228,7 +230,7 @@ def test_the_saved_steps_of_an_invariant_pass_once_it_holds_unless_the_rules_hav
     (path,) = Path(".killpoint").iterdir()
     Cutting.fixed = True
     assert "stale" not in run_test(Cutting, replay=path)
-    assert "rules have changed" in str(failure(type("Fewer", (Cutting,), {"pause": None}), unittest.SkipTest, replay=path))
+    assert "it was not checked" in str(failure(type("Fewer", (Cutting,), {"nothing_is_cut": None}), unittest.SkipTest, replay=path))
 
 
 @pytest.mark.slow

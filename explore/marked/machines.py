@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from ..explore.support.user_modules import module_of
-from ..sim.base.user_errors import describe_user_error
-from ..sim.scenario import Scenario
-from ..sim.schedule import MachineSteps
-from ..sim.session import PLAYERS, Player
+from ...sim.base.user_errors import describe_user_error
+from ...sim.scenario import Scenario
+from ...sim.schedule import MachineSteps
+from ...sim.session import PLAYERS, Player
+from ..support.user_modules import module_of
 
 
 def load_machine(saved: MachineSteps, reference: str) -> type[Scenario] | None:
@@ -20,12 +20,12 @@ def load_machine(saved: MachineSteps, reference: str) -> type[Scenario] | None:
             module, _, name = reference.rpartition(":")
             player = getattr(module_of(module), name)._kp_make_source()
         elif not hasattr(player, "kind"):  # only a test can create the machine, and it has not run in this process
-            from ..explore.marked.loading import load_test_machine  # noqa: PLC0415  # it needs pytest
+            from .loading import load_test_machine  # noqa: PLC0415  # it needs pytest
 
             player = load_test_machine(reference, saved.name)
     except Exception as error:  # noqa: BLE001  # importing runs the user's code
         problem = f"the machine {saved.reference} cannot be loaded: {describe_user_error(error)}"
-        PLAYERS[key] = lambda steps, _session: Player(steps, problem)
+        PLAYERS[key] = lambda steps: Player(steps, problem)
         return None
     PLAYERS[key] = player
     scenario: type[Scenario] = player.kind.scenario
