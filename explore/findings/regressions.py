@@ -207,7 +207,8 @@ def saved_failures(
         return saved
 
     for path in filter(belongs, _list_files(corpus)):
-        yield retry(SavedFailure(path, scenario, "A schedule of the regression corpus", execute=execute, stop=stop))
+        sized = scenario.fitted(codec.header(path).settings)  # tests of several sizes share the corpus
+        yield retry(SavedFailure(path, sized, "A schedule of the regression corpus", execute=execute, stop=stop))
     originals = []
     for path in _list_files(folder, names):
         if stop():

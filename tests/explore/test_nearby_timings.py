@@ -113,3 +113,10 @@ def test_a_nearby_failure_of_another_property_fails_a_test(tmp_path):
         pytest.raises(AssertionError, match=r"(?s)NoCrash.*nearby timing"),
     ):
         case("runTest").runTest()
+
+
+def test_a_corpus_file_of_another_size_is_replayed_at_that_size(tmp_path):
+    larger = make_scenario().sized(clients=9)
+    save(run(Schedule("Delayed", 0, (Call(0.1, "c9", "work"), TIMED)), larger), larger, tmp_path, "kept")
+    (saved,) = saved_failures(make_scenario(), None, corpus=tmp_path, owns=lambda *_: True)
+    assert "c9" in saved.record.hosts
