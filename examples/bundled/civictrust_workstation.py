@@ -9,9 +9,10 @@ import sys
 import threading
 from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from importlib.metadata import distribution
 from pathlib import Path
 
-from killpoint.model.civictrust.command import main as civictrust
+civictrust = distribution("killpoint").entry_points.select(group="console_scripts")["civictrust"].load()
 
 
 class Terminal(threading.local):
