@@ -137,6 +137,8 @@ def list_replay_doubts(filed: codec.Filed, record: Record, scenario: type[Scenar
     then = _read_note(filed)
     if then is None or filed.failure is None or record.status is not Status.VALID:
         return []
+    if filed.schedule.machine is not None:  # the fix may be in the machine or its fixtures, which have no record
+        return []
     if _CODE in list_waived(scenario.waive):
         return []
     if then.scenario != scenario.label() or then.mutant != record.schedule.mutant:

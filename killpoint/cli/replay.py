@@ -139,8 +139,6 @@ def _format_report(replayed: Run, report: FailureReport, asked: float | None, op
     ending = [replayed._advise_hash_seed(), _describe_comparison(replayed, variant=asks_for_variant(options)), replayed.stale or ""]
     ending = list(filter(None, ending))
     ending += map(format_doubt, _list_doubts(replayed))
-    if replayed._filed is not None and "hypothesis steps" in replayed._filed.made_by and record.failure is None:
-        ending.append("A state machine saved this schedule.  Its own rules and invariants were not checked: use pytest --killpoint-replay.")
     if report.is_short(verbose=options.verbose or options.all or asked is not None):
         return report.lines(heading) + wrap_lines(ending)
     until = None if asked is None else end_of(asked)

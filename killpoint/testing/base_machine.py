@@ -218,6 +218,9 @@ class BaseMachine(RuleBasedStateMachine):
         if simplest and self._kp_machine_run is not None and self._kp_machine_run.batch:
             reject()
 
+    def _kp_join_replay(self, player: StepPlayer, cluster: Cluster) -> None:
+        self._kp_player, self._kp_cluster = player, cluster
+
     def _kp_complete_example(self) -> None:
         """Do the work that is left when Hypothesis ends the example."""
 

@@ -185,6 +185,8 @@ def _run_batches(kind: type[BaseMachine], progress: Progress, state: MachineRun)
 
 def replay_steps(kind: type[BaseMachine], config: Config, steps: str) -> StepsFailure | str | None:
     """Repeat saved steps.  Return their failure, None if they pass, or the reason why they cannot be repeated."""
+    if not steps:
+        return "Hypothesis could not repeat their failure"
     version, rules, blob = [*steps.split(" "), "", ""][:3]
     if version != hypothesis.__version__:
         return f"they were saved with Hypothesis {version}, and this is {hypothesis.__version__}"

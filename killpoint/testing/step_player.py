@@ -115,7 +115,6 @@ class StepPlayer(Player):
         with self._engine.activate(), source.kind._kp_link(None):
             self._machine = machine = source.create()
         self._log = machine._kp_log
-        machine._kp_player = self
         machine._kp_release_initializers()
         self._engine.attach(machine, self._log.note_draw)
         self._steps = deque(saved.steps)
@@ -132,7 +131,8 @@ class StepPlayer(Player):
     def attach(self, session: Session) -> None:
         """Give the machine the session as its cluster."""
         self._session = session
-        self._machine._kp_cluster = self._cluster = _PlayedCluster(self._machine, session)
+        self._cluster = _PlayedCluster(self._machine, session)
+        self._machine._kp_join_replay(self, self._cluster)
 
     def apply(self, action: Action, execute: Callable[[Action], None]) -> None:
         """Play the steps that come before an action, execute it, and check the invariants."""

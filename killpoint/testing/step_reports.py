@@ -79,7 +79,7 @@ def report_steps(reporter: Reporter, failure: StepsFailure, *, shrinks: bool) ->
     Hypothesis cannot take hand-overs, triggers or the noise apart.  If `shrinks` and a property has failed, Killpoint's shrinker does.
     """
     error, run = failure.error, failure.run
-    notes = {STEPS: failure.steps} if failure.steps else {}
+    notes = {STEPS: failure.steps}
     if not isinstance(run, Record):
         name = file_name(reporter.name, f"{crc32(failure.steps.encode()):08x}")
     else:
