@@ -12,6 +12,7 @@ from typing import Self
 
 from msgspec.structs import replace
 
+from ...properties._secrets.masking import mask_for_storage
 from ...properties._support.atomic_write import write_atomically
 from ...report.run_secrets import note_run_secrets
 from ...sim import codec
@@ -19,6 +20,7 @@ from ...sim.processes import find_process_hosts
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.scenario.hash_seed import OWN_SEED
+from ...sim.schedule import Drawn
 from ..support.hash_seeds import HASH_SEED
 from ..support.import_path import note_import_path
 from .shared_text import shorten_reason, shorten_reference
@@ -126,10 +128,21 @@ def encode_run(record: Record, scenario: type[Scenario], notes: Mapping[str, str
     schedule = record.schedule.replace(scenario=shorten_reference(record.schedule.scenario, path))
     if (machine := schedule.machine) is not None:
         schedule = schedule.replace(machine=replace(machine, reference=shorten_reference(machine.reference, path)))
+        note_run_secrets(record)
+        schedule = schedule.with_steps(replace(step, values=tuple(map(_mask_drawn, step.values))) for step in machine.steps)
     code = scenario.mutant(record.schedule.mutant)._kp_private_hooks().digest_shared_code()
     if OWN_SEED is not None:
         notes = {HASH_SEED: str(OWN_SEED), **notes}
     return codec.encode(schedule, failure=failure, code=code, notes={**strike_notes(record), **note_import_path(), **notes})
+
+
+def _mask_drawn(value: Drawn) -> Drawn:
+    """Mask the secrets in a rule's argument.  A replay then gets the value from its strategy."""
+    if value.source not in ("literal", "choices"):
+        return value
+    prefix = f"{value.name}="  # the name may be the only sign of a secret
+    text = mask_for_storage(prefix + value.text).removeprefix(prefix)
+    return value if text == value.text else replace(value, text=text, source="choices")
 
 
 def write_failure(path: Path, record: Record, scenario: type[Scenario], notes: Mapping[str, str] = MappingProxyType({})) -> None:

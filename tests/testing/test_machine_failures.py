@@ -132,6 +132,23 @@ def test_bundles_objects_and_draws_are_shrunk_and_replayed():
     assert killpoint.load(path).comparison == "unknown"
 
 
+def test_secret_arguments_are_replayed_without_being_saved(monkeypatch):
+    secrets = ("hunter2Zq81xx", "Tk55aaBB99ccDD")
+    monkeypatch.setenv("API_TOKEN", secrets[1])
+
+    class Login(ClusterMachine):
+        scenario = Shelf
+
+        @initialize(password=st.just(secrets[0]), header=st.just(secrets[1]))
+        def log_in(self, password, header):
+            if (password, header) == secrets:
+                raise AssertionError
+
+    report, path = fail(Login, [Phase.generate])
+    assert not any(secret in report + path.read_text() for secret in secrets)
+    assert killpoint.load(path).comparison == "same failure"
+
+
 @pytest.mark.parametrize("recovers", [False, True])
 def test_an_assertion_in_teardown_is_replayed(recovers):
     class Late(ClusterMachine):
