@@ -81,8 +81,6 @@ class SavedFailure:
             return record
         if seed is None or seed == OWN_SEED or self._scenario.hash_seed is not None:
             return record
-        if self.filed.schedule.machine is not None and record.schedule.machine is None:  # the file belongs to another test
-            return record
         replays = SeededReplays(explain_in_time, self._stop)
         if not replays.fails_by_seed(self.path, seed):
             return record

@@ -85,9 +85,10 @@ class _Loader:
 class _MachineLoader(_Loader):
     """A pytest plugin that receives a state machine from the test that creates it, with the test's fixtures."""
 
-    def __init__(self, name: str) -> None:
+    def __init__(self, name: str, position: int) -> None:
         super().__init__()
         self._name = name
+        self._to_skip = position
         self.source: Any = None
 
     @pytest.hookimpl(wrapper=True)
@@ -98,22 +99,24 @@ class _MachineLoader(_Loader):
             return (yield)
 
     def _take(self, source: Any) -> None:
-        if source.kind.__name__ == self._name:
+        if self._to_skip > 0:
+            self._to_skip -= 1
+        elif source.kind.__name__ == self._name:
             self.source = source
             with use(replace(current(), take_machine=None)):
                 self.receive(source.kind.scenario)
             pytest.skip("only its machine was needed")
 
 
-def load_test_machine(reference: str, name: str) -> Any:
-    """Return the source of the machine `name` that a test runs.
+def load_test_machine(reference: str, name: str, position: int) -> Any:
+    """Return the source of the machine `name` that a test runs after `position` others.
 
     Raises:
         LookupError: pytest did not reach the machine.
     """
     if ".py::" not in reference:
         raise LookupError("it was created in a function outside pytest; define it at the top level of a module")
-    loader = _MachineLoader(name)
+    loader = _MachineLoader(name, position)
     _start(loader, os.path.abspath(reference.partition("::")[0]) + reference[reference.index("::") :])  # noqa: PTH100
     return loader.source
 

@@ -19,10 +19,10 @@ def load_machine(saved: MachineSteps, reference: str) -> type[Scenario] | None:
         if ".py::" not in reference and "<locals>" not in reference:
             module, _, name = reference.rpartition(":")
             player = getattr(module_of(module), name)._kp_make_source()
-        elif not hasattr(player, "kind"):  # only a test can create the machine, and it has not run in this process
+        elif getattr(player, "position", None) != saved.position:  # only a test can create the machine, and it has not run in this process
             from .loading import load_test_machine  # noqa: PLC0415  # it needs pytest
 
-            player = load_test_machine(reference, saved.name)
+            player = load_test_machine(reference, saved.name, saved.position)
     except Exception as error:  # noqa: BLE001  # importing runs the user's code
         problem = f"the machine {saved.reference} cannot be loaded: {describe_user_error(error)}"
         PLAYERS[key] = lambda steps: Player(steps, problem)

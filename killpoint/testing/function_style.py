@@ -71,10 +71,11 @@ def _run_test(test: Callable[[], None], factory: Any, given: settings | None) ->
         options = current()
         # The plugin learns only now which saved files this test replays.
         known = json.loads(options.notes.get("explored", "[]"))
+        position = len(known) if options.node else 0
         known.append([sanitize_name(options.test), kind.reference, kind.scenario.label(), kind.mutant])
         options.notes["explored"] = json.dumps(known)
         create = factory if factory is kind else update_wrapper(partial(factory), factory)  # a bound method cannot take a seed
-        run_machine(MachineSource(kind, create, options.node, needs_test=True), given or kind.TestCase.settings)
+        run_machine(MachineSource(kind, create, options.node, needs_test=True, position=position), given or kind.TestCase.settings)
 
 
 intercept_machine_tests(_run_test)

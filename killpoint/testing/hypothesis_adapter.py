@@ -241,7 +241,11 @@ def list_variables(machine: RuleBasedStateMachine) -> list[str]:
 
 def describe_value(value: object) -> str:
     """Return a value as Hypothesis prints it, on one line and without addresses."""
-    return re.sub(r" at 0x[0-9a-f]+(?=>)", "", re.sub(r"\n *", " ", _pretty(value)))
+    try:
+        text = _pretty(value)
+    except Exception:  # noqa: BLE001  # the user's `__repr__` must not fail a correct run
+        text = f"<{type(value).__name__}>"
+    return re.sub(r" at 0x[0-9a-f]+(?=>)", "", re.sub(r"\n *", " ", text))
 
 
 def _find_rule(machine: RuleBasedStateMachine, name: str) -> Any:

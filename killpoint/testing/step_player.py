@@ -48,6 +48,7 @@ class MachineSource:
     create: Callable[[], BaseMachine]
     node: str = ""
     needs_test: bool = False
+    position: int = 0
     errors: list[BaseException] = field(default_factory=list)
 
     def __call__(self, saved: MachineSteps) -> StepPlayer:
@@ -66,7 +67,7 @@ class MachineSource:
         else:
             reference = f"{place}:{'' if is_global else '<locals>.'}{kind.__name__}"
         PLAYERS[reference, kind.__name__] = self
-        return MachineSteps(reference, kind.__name__, check, kind._kp_is_restricted())
+        return MachineSteps(reference, kind.__name__, check, kind._kp_is_restricted(), position=self.position)
 
 
 class _RunStopped(BaseException):

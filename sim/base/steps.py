@@ -61,6 +61,7 @@ class MachineSteps(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unkno
         name: The name of its class.
         check: The rule or invariant that has failed.  A run that does not evaluate it is `unknown`.
         is_restricted: Whether the user has replaced or removed standard rules.  Shrinking then adds no new kind of action.
+        position: The number of machines that its test runs before it.
     """
 
     reference: str
@@ -68,3 +69,4 @@ class MachineSteps(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unkno
     check: str
     is_restricted: bool = False
     steps: tuple[Step, ...] = ()
+    position: int = 0

@@ -149,6 +149,22 @@ def test_secret_arguments_are_replayed_without_being_saved(monkeypatch):
     assert killpoint.load(path).comparison == "same failure"
 
 
+def test_an_argument_whose_repr_raises_still_reaches_its_rule():
+    class Unprintable:
+        def __repr__(self):
+            raise RuntimeError
+
+    class Taking(ClusterMachine):
+        scenario = Shelf
+
+        @initialize(value=st.builds(Unprintable))
+        def take(self, value):
+            del value
+            raise AssertionError
+
+    assert "state.take(value=<Unprintable>)" in fail(Taking, [Phase.generate])[0]
+
+
 @pytest.mark.parametrize("recovers", [False, True])
 def test_an_assertion_in_teardown_is_replayed(recovers):
     class Late(ClusterMachine):
@@ -172,6 +188,8 @@ def test_the_command_replays_a_machine_that_needs_a_fixture(monkeypatch):
         "def least(request):\n"
         "    return request.param\n"
         "def test_shelf(least):\n"
+        "    idle = type('Modelled', (Modelled,), {'fetch': None})\n"  # an earlier machine with the same name
+        "    run_state_machine_as_test(lambda: idle(least), settings=settings(max_examples=3))\n"
         "    run_state_machine_as_test(lambda: Modelled(least), settings=settings(phases=[Phase.generate]))\n"
     )
     subprocess.run([sys.executable, "-m", "pytest", "--killpoint-seed=1"], check=False)
