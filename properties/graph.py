@@ -113,7 +113,9 @@ class GrowingGraph:
         """Return a read-only view of the graph of `history`, which must continue the history of the last update."""
         if len(history) > self._length:
             # A later write of the same value makes the source of a read ambiguous.
-            self._graph.remove_edges_from(self._reads)
+            for read in self._reads:
+                if self._graph.has_edge(*read):
+                    self._graph.remove_edge(*read)
             self._reads = _add_operations(self._graph, history.operations)
             _add_trace(self._graph, history_events(history, self._length), self._latest)
             self._length = len(history)

@@ -5,7 +5,8 @@ for pytest.  `run` goes through four stages:
 
 1. Validate the options, the scenario and the output folder, so that a mistake does not cost a whole search.
 2. Rerun the saved failures.  After an edit, the user first wants to know whether the last bug is gone, and the same seed may no longer
-   lead to it.  `--examples` and `--start` ask for particular schedules, so they skip this stage.
+   lead to it.  `--examples` and `--start` ask for particular schedules, so they skip this stage.  If all schedules from 0
+   pass, the nearby timings of fixed failures are still tried afterwards.
 3. Search, for `--examples` schedules or else for a minute.
 4. Shrink the first failure, save it, and confirm it in a fresh process.  (`--results` continues after failures instead, and
    `explore_results.py` then replaces stages 2 to 4.)
@@ -307,6 +308,16 @@ class _Campaign:
                     self.fixed += 1
         return None
 
+    def find_nearby_failure(self, interrupt: Interruptible) -> SavedFailure | None:
+        """Return a new failure at a nearby timing of a fixed one, or None.  Skip the files that fail as saved, which are known."""
+        options = self.options
+        options.heartbeat.begin(f"trying the nearby timings of the failures saved in {options.out}")
+        for saved in saved_failures(self.scenario, options.out, mutant=options.mutant, budget=options.budget, stop=interrupt):
+            if saved.notice and saved.record.failure is not None:
+                saved.explain(interrupt)
+                return saved
+        return None
+
     def shrink(self, record: Record, interrupt: Interruptible) -> Finding:
         """Shrink a failure, save it, and confirm it in a fresh process.
 
@@ -386,6 +397,8 @@ def run(options: Namespace) -> int:
             if not interrupt:
                 with suppress(RunAbandoned):
                     complete_single_faults(options, scenario, campaign.tally)
+                    if finding is None and asks_for_schedules and not options.start:
+                        finding = campaign.find_nearby_failure(interrupt)
         elif saved.shrunk:
             check_shrink_limit()  # explaining reads the limit too, but would report a mistyped one as a `ValueError`
             saved.explain(interrupt)

@@ -7,6 +7,7 @@ import trio
 from hypothesis import Phase, settings
 
 from killpoint import Call, Inject, Scenario, faults, machine, operation
+from killpoint.cli import main
 from killpoint.explore.findings.nearby import list_nearby
 from killpoint.explore.findings.regressions import saved_failures
 from killpoint.explore.storage.schedule_files import save
@@ -120,3 +121,12 @@ def test_a_corpus_file_of_another_size_is_replayed_at_that_size(tmp_path):
     save(run(Schedule("Delayed", 0, (Call(0.1, "c9", "work"), TIMED)), larger), larger, tmp_path, "kept")
     (saved,) = saved_failures(make_scenario(), None, corpus=tmp_path, owns=lambda *_: True)
     assert "c9" in saved.record.hosts
+
+
+def test_a_search_of_a_given_length_reports_a_nearby_failure(tmp_path, capsys, monkeypatch):
+    monkeypatch.setattr(Delayed, "nemesis", lambda _: [Call(0.1, "c1", "work")])
+    command = ["explore", machine(Delayed).reference, "--examples=1", "--jobs=1", f"--out={tmp_path}"]
+    assert main(command) != 1
+    save_other_failure(tmp_path)
+    assert main(command) == 1
+    assert "another property" in " ".join(capsys.readouterr().out.split())
