@@ -16,6 +16,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from ...properties._secrets.masking import list_labels, note_labels
 from ...report.run_secrets import note_run_secrets
 from ...sim.engines.debugging import ignoring_breakpoints
 from ...sim.record import Record
@@ -38,11 +39,12 @@ _Explain = Callable[[Record, type[Scenario]], FailureReport]
 
 
 class _Outcome(NamedTuple):
-    """The digest of a run, the name of the property that failed or "", and any report."""
+    """The digest of a run, the name of the property that failed or "", and any report with the secrets to mask in it."""
 
     digest: str
     failed: str
     report: FailureReport | None = None
+    labels: tuple[tuple[str, str], ...] = ()
 
 
 class SeededReplays(NamedTuple):
@@ -96,6 +98,7 @@ class SeededReplays(NamedTuple):
         outcome = self.replay(path, seed, explained=True)
         if outcome is None or outcome.report is None:
             return None
+        note_labels(outcome.labels)
         note_run_secrets(outcome.report.record)
         advice = f"This run is from a fresh process with the hash seed {seed}.  To repeat it in Python, start with PYTHONHASHSEED={seed}."
         return replace(outcome.report, warnings=(*outcome.report.warnings, advice))
@@ -108,4 +111,5 @@ def _replay(path: Path, explain: _Explain | None, parent: Connection) -> None:
         if record.failure is None:
             parent.send(_Outcome(record.digest, ""))
         else:
-            parent.send(_Outcome(record.digest, record.failure.signature[0], explain(record, scenario) if explain else None))
+            report = explain(record, scenario) if explain else None
+            parent.send(_Outcome(record.digest, record.failure.signature[0], report, list_labels()))

@@ -34,6 +34,7 @@ from .secret_patterns import (
 __all__ = [
     "LONGEST_SECRET",
     "are_secrets_shown",
+    "list_labels",
     "mask",
     "mask_bytes",
     "mask_document",
@@ -43,6 +44,7 @@ __all__ = [
     "note_arguments",
     "note_file",
     "note_hidden",
+    "note_labels",
     "note_settings",
     "note_text",
     "note_variable",
@@ -108,6 +110,16 @@ def show_secrets(show: bool = True) -> None:
 def are_secrets_shown() -> bool:
     """Return True if the user has turned masking off."""
     return _secrets.are_shown
+
+
+def list_labels() -> tuple[tuple[str, str], ...]:
+    """Return each spelling of the known secrets with its label, for a process that will print this one's report."""
+    return (*_secrets.seen.items(), *_secrets.configured.items())
+
+
+def note_labels(labels: Sequence[tuple[str, str]]) -> None:
+    """Remember the result of `list_labels` in another process."""
+    _secrets.configured.update(labels)
 
 
 def note_settings(settings: Mapping[str, object], *, from_file: bool = False) -> None:

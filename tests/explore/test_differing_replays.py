@@ -13,7 +13,12 @@ from pathlib import Path
 import pytest
 
 from killpoint.cli.restart import choose_hash_seed
+from killpoint.explore.findings.finding import explain_in_time
+from killpoint.explore.findings.other_seeds import SeededReplays
 from killpoint.explore.support.hash_seeds import read_hash_seed
+from killpoint.properties._secrets.masking import mask
+from killpoint.sim import codec
+from killpoint.sim.schedule import Schedule
 
 PROGRAM = """
 import os, zlib
@@ -109,3 +114,19 @@ def test_only_a_plain_command_restarts(launch, seed, monkeypatch):
 def test_an_unusable_seed_in_a_file_is_ignored(notes):
     Path("saved.json").write_text(json.dumps({"made_by": notes}))
     assert read_hash_seed(Path("saved.json")) is None
+
+
+def test_a_secret_that_only_the_fresh_process_has_recognized_is_masked(tmp_path):
+    source, saved = tmp_path / "refusing.py", tmp_path / "run.json"
+    source.write_text(
+        "from killpoint import Scenario\n"
+        "async def refuse(host):\n"
+        "    api_token = 'Qw83' + 'kdLp02Zx'\n"
+        "    host.observe(last=api_token)\n"
+        "    raise ValueError(f'bad {api_token}')\n"
+        "class Refusing(Scenario):\n"
+        "    hosts = {'n1': refuse}\n"
+    )
+    codec.write(saved, Schedule(f"{source}:Refusing", seed=1))
+    report = SeededReplays(explain_in_time, lambda: False).report(saved, 3)
+    assert "bad ***" in mask(repr(report.record.failure.evidence))
