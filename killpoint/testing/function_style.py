@@ -12,7 +12,7 @@ from contextvars import ContextVar
 from functools import partial, update_wrapper
 from typing import TYPE_CHECKING, Any
 
-from hypothesis import settings
+from hypothesis import Phase, settings
 
 from ..explore.storage.schedule_files import sanitize_name
 from ..explore.support.options import current
@@ -48,7 +48,7 @@ def offer_machine(machine: BaseMachine) -> None:
     raise _MachineFound(kind)
 
 
-def _find_kind(test: Callable[[], None], factory: Any) -> Any:
+def _find_kind(test: Callable[[], None], factory: Any, given: settings | None) -> Any:
     """Return the class of the factory's machines.  If they are not ours to run, run Hypothesis's test and return None."""
     is_free = not has_reproduce_failure(factory)
     is_new_class = getattr(factory, "_kp_machine_run", True) is None and hasattr(factory, "scenario")
@@ -56,6 +56,10 @@ def _find_kind(test: Callable[[], None], factory: Any) -> Any:
         return factory
     token = _is_waiting.set(is_free)
     try:
+        if is_free and is_new_class:
+            chosen = given or factory.TestCase.settings
+            if Phase.generate not in chosen.phases:
+                offer_machine(factory())  # Hypothesis would skip the test without creating a machine
         with drop_seed_advice(lambda: is_free and not _is_waiting.get()):
             test()
     except _MachineFound as found:
@@ -66,7 +70,7 @@ def _find_kind(test: Callable[[], None], factory: Any) -> Any:
 
 
 def _run_test(test: Callable[[], None], factory: Any, given: settings | None) -> None:
-    kind = _find_kind(test, factory)
+    kind = _find_kind(test, factory, given)
     if kind is not None:
         options = current()
         # The plugin learns only now which saved files this test replays.

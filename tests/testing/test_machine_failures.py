@@ -6,6 +6,7 @@ import sys
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
+from unittest import SkipTest
 
 import pytest
 from hypothesis import Phase, note, settings
@@ -197,3 +198,22 @@ def test_the_command_replays_a_machine_that_needs_a_fixture(monkeypatch):
     ended = subprocess.run([sys.executable, "-m", "killpoint", "replay", "--json", path], check=False, stdout=subprocess.PIPE)
     replayed = json.loads(ended.stdout)
     assert (replayed["comparison"], replayed["identical"]) == ("same failure", True)
+
+
+def test_a_class_with_its_own_init_replays_without_the_generate_phase():
+    class Counting(ClusterMachine):
+        scenario = Shelf
+
+        def __init__(self):
+            super().__init__()
+            self.limit = 1
+
+        @invariant()
+        def stays_below_the_limit(self):
+            assert len(self.cluster.history.operations) < self.limit
+
+    _, path = fail(Counting, [Phase.generate])
+    try:
+        fail(Counting, [Phase.explicit], corpus=path.parent)
+    except SkipTest:
+        pytest.fail("the saved failure was not replayed")
