@@ -5,6 +5,7 @@ It runs just before the recovery phase of a schedule with `keeps_fault`.  Its ca
 1. A connected quorum owes service (`lasting_faults.py`).
 2. No call of the operation succeeds in the allowed time.
 3. None succeeds after that time either, although the clients ask the healthy hosts.  So their choice of a host is not to blame.
+   Clients under test have to find those hosts by themselves.
 4. It succeeds repeatedly once the fault has ended.  So neither a held lock nor its arguments are to blame.
 """
 
@@ -130,6 +131,11 @@ class _Requests:
     def has_asked_all(self, name: str) -> bool:
         """Return True if every healthy host was asked."""
         return not self._healthy.difference(*self._asked.get(name, {}).values())
+
+    def describe(self, name: str) -> str:
+        """Return the hosts that were asked, as a clause."""
+        peers = sorted({peer for each in self._asked.get(name, {}).values() for peer in each})
+        return f"{name} keeps asking {', '.join(peers)}" if peers else f"{name} sends nothing to any host"
 
     def has_moved(self, name: str) -> bool:
         """Return True if one client has asked a healthy host and another host, as it does when it follows a redirection."""
@@ -264,11 +270,17 @@ class _Check:
         if (excuse := self._find_excuse()) is not None:  # a further host has failed by itself
             return self._conclude(Service.UNDECIDED, f"no {' or '.join(unserved)} succeeded under a lasting fault, but {excuse}")
         suspects = [name for name in unserved if self._requests.has_asked_all(name) or self._requests.has_moved(name)]
+        failures = [result for result in self._results if result.outcome is not OK]
+        choices = {name: self._requests.describe(name) for name in unserved if name not in suspects}
+        if self._caller.clients.are_under_test:
+            suspects = unserved
         if not suspects:
             problem = f"no {' or '.join(unserved)} succeeded under a lasting fault, but the clients did not try the healthy hosts"
-            return self._conclude(Service.UNDECIDED, f"{problem}; let the operation choose another host after an error")
+            stalled = (self._caller.describe(each.probe) for each in failures if each.probe.operation in unserved)
+            facts = f"{next(stalled, unserved[0])} stalled first; {choices[unserved[0]]}"
+            remedy = "set `clients_under_test = True` to fail such a run, or let the operation choose another host after an error"
+            return self._conclude(Service.UNDECIDED, f"{problem} ({facts}); {remedy}")
         quorum, ended = self._faults.find_quorum(), self._world.now
-        failures = [result for result in self._results if result.outcome is not OK]
         errors = {result.probe.operation: result.error for result in failures}
         name = self._find_cured(suspects, len(failures))
         if name is None:
@@ -278,6 +290,7 @@ class _Check:
         lines = (
             *self._faults.describe(),
             *(f"{each} keeps ending with: {errors[each]}" for each in suspects if each in errors),
+            *(f"{choices[each]}, and the clients are under test" for each in suspects if each in choices),
             *cycle,
             f"{name} works again once the fault ends at {ended:.3f} s; if the system needs longer than that, raise `within`",
         )

@@ -33,16 +33,22 @@ _STARTUP = 1.0
 
 
 class Probe(NamedTuple):
-    """A call that can be made again and again.  It gets new `unique` values each time."""
+    """A call that can be made again and again.  It gets new `unique` values each time, unless it `is_exact`."""
 
     operation: str
     arguments: dict[str, Value]
     client: str
+    is_exact: bool = False
 
     @property
     def identity(self) -> tuple[str, str]:
         """The operation and its arguments, which are the same for all clients."""
         return self.operation, repr(self.arguments)
+
+    @property
+    def subjects(self) -> tuple[str, tuple[str, str], tuple[str, str]]:
+        """The operation, the `identity`, and the operation on this client."""
+        return self.operation, self.identity, (self.operation, self.client)
 
 
 class Result(NamedTuple):
@@ -100,11 +106,15 @@ class Caller:
         """The events and wake-ups of the run so far.  Waiting for an idle system costs none."""
         return self.world.event_log.digest.length
 
+    def renew(self, probe: Probe) -> Probe:
+        """Return the probe with `unique` values that no call has used."""
+        return probe._replace(arguments=renew_unique(self.operations[probe.operation], probe.arguments, self._unused))
+
     def start(self, probe: Probe) -> bool:
         """Start a call.  Return False if its client is not idle, or the run has stopped."""
         if self.status.stopped:
             return False
-        arguments = renew_unique(self.operations[probe.operation], probe.arguments, self._unused)
+        arguments = probe.arguments if probe.is_exact else self.renew(probe).arguments
         if not self.clients.call(Call(self.world.now, probe.client, probe.operation, arguments)):
             return False
         self._open[probe.client] = probe, self.world.now
@@ -170,7 +180,9 @@ class Caller:
             world.now, log.history = ended, history
 
     def describe(self, probe: Probe) -> str:
-        """Return `put(key='k1', value=...)`, with dots for the arguments that have `unique` values."""
-        renewed = renew_unique(self.operations[probe.operation], probe.arguments, iter(range(10**6, 10**7)))
+        """Return `put(key='k1', value=...)`, with dots for the arguments that get new `unique` values."""
+        renewed = probe.arguments
+        if not probe.is_exact:
+            renewed = renew_unique(self.operations[probe.operation], probe.arguments, iter(range(10**6, 10**7)))
         parts = [f"{name}={render(value) if value == probe.arguments.get(name) else '...'}" for name, value in renewed.items()]
         return f"{probe.operation}({', '.join(parts)})"

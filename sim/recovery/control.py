@@ -71,6 +71,7 @@ class Excuses:
             (self.answered if result.is_answered else self.unanswered).add(result.probe.identity)
             if result.outcome is not OK:
                 self.refused.add(result.probe.identity)
+                self.refused.add((result.probe.operation, result.probe.client))
                 self.errors.add(_generalize_error(result))
         if is_long:
             self.refused |= {result.probe.operation for result in control.results} - control.succeeded

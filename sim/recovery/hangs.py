@@ -30,6 +30,7 @@ from .control import Excuses, call_control_rounds, call_suspects, list_due_keys,
 from .glances import is_glance, limit_wait
 from .probes import Probes
 from .read_back import await_keys, list_unreadable, read_key
+from .retries import check_retries
 from .rounds import Round, Rounds, list_starts
 from .slow_round import SlowRound
 from .symptoms import Symptoms
@@ -105,6 +106,7 @@ class HangCheck:
         self._work = None if terms.is_owed else _OPTIONAL_WORK
         self._probes = Probes(caller.operations, record.history.operations)
         self._rounds = Rounds(self._probes, caller.world.clients, terms.began, caller.clients.refused)
+        self._tests_clients = caller.clients.are_under_test
         self._excuses = Excuses()
         self._thefts = list_thefts(record)
         self._is_judging_theft = False
@@ -138,9 +140,12 @@ class HangCheck:
 
     def check_recovery(self, tear_down: Callable[[], None]) -> Verdict | Doubt | None:
         """Return an invalid verdict or a doubt if the system does not recover.  `tear_down` tears the run's hosts down."""
+        if self._tests_clients:
+            self._rounds.add_each_client(self._caller.clients.refused)
         with self._caller.detach() as events:
             missing = list_unreadable(self._caller, self._terms.missing)  # first, because a probe may write such a key again
             stall = self._probe(self._caller, events, may_stop_early=not is_glance())
+            retried = self._check_retries(stall)
             tear_down()  # entering the drive once more would cost as much as the probes
         checks: list[Callable[[], Verdict | Doubt | None]] = []
         if missing:
@@ -159,7 +164,15 @@ class HangCheck:
                 return result
             if result is not None:
                 doubts.append(result)
+        if retried is not None:
+            doubts.append(retried)
         return min(doubts, key=lambda doubt: doubt.severity.rank, default=None)
+
+    def _check_retries(self, stall: _Stall) -> Doubt | None:
+        """Return a warning if a system that serves new requests never answers an interrupted one."""
+        if is_glance() or stall.rounds[-1].is_dead:
+            return None
+        return check_retries(self._caller, self._probes, self._record.strikes, self._terms.deadline)
 
     def _begin_judging_theft(self) -> None:
         """Leave the thefts out of later control runs, and excuse all refusals but those of a whole operation."""
@@ -235,7 +248,29 @@ class HangCheck:
             result = self._check_revived(stall, slow, revived)
             if result is not None:
                 return result
+        if stall.restarted is not None and not self._is_judging_theft:
+            cured = stall.restarted.succeeded.intersection(self._rounds.expected)
+            cured.difference_update(self._excuses.refused, *(each.succeeded for each in (*stall.rounds, *stall.overtime)))
+            if results := stall.rounds[-1].select(cured):
+                return self._judge_clients(results, stall.symptoms)
         return _doubt_refusal(self._describe_errors(self._list_stuck(stall))[0], stall.rounds[-1].start)
+
+    def _judge_clients(self, results: Sequence[Result], symptoms: Sequence[str], *, is_certain: bool = True) -> Verdict | Doubt:
+        """Judge calls that work again only after a restart of the clients."""
+        errors = self._describe_errors(results)
+        call = self._probes.find_first_stalled(result.probe for result in results)
+        probe = results[0].probe if call is None else self._probes.copy_exactly(call)
+        when = "after the recovery phase" if call is None else f"at {call.invoked_at:.3f} s"
+        first = f"{self._caller.describe(probe)} by {probe.client} stalled first, {when}"
+        problem = "calls were answered again only when the clients were restarted"
+        if not self._tests_clients:
+            remedy = "To fail such a run, set `clients_under_test = True`.  Otherwise let the operation reconnect after an error."
+            return Doubt("stuck-operation", Severity.WARNING, f"After faults, {problem} ({first}; {errors[0]}).", remedy)
+        if doubt := self._doubt_failure(f"{problem} ({errors[0]})", is_certain=is_certain):
+            return doubt
+        advice = "if a client may need a restart, set `clients_under_test = False`"
+        calls = [each for each in self._probes.calls if (probe.operation, probe.client) in self._probes.copy_exactly(each).subjects]
+        return self._fail("no-recovery", problem, [*errors, *results[0].describe_reply(), first, advice, *symptoms], calls)
 
     def _seek_excuses(self, stall: _Stall, slow: SlowRound, control: Caller, steps: Iterable[None]) -> list[Probe] | None:
         """Take the steps of a control run until it excuses the stall, or else return None.  Return the calls whose excuse does not last."""
@@ -279,7 +314,10 @@ class HangCheck:
             if evidence is Status.UNKNOWN:
                 doubt = _doubt_mixed(error)
             elif blames_clients:
-                doubt = _doubt_clients(error)
+                result = self._judge_clients([failed], lines, is_certain=attempts.is_complete)
+                if isinstance(result, Verdict):
+                    return result
+                doubt = result
             elif is_refused and (slow.has_success or not stall.rounds[-1].is_dead):
                 doubt = _doubt_refusal(error, self._terms.deadline)
             else:
@@ -364,7 +402,7 @@ class HangCheck:
         if enough := next(filter(excuses.is_whole, stall.overtime), None):
             advice = _advise_deadline(enough.start)
         elif stall.restarted is not None and excuses.is_whole(stall.restarted):
-            return _doubt_clients(errors[0])
+            return self._judge_clients(results, stall.symptoms)
         else:
             advice = _advise_declaration(results[0], stall.overtime[-1].start if stall.overtime else None)
         calls = [call for call in self._probes.calls if last.is_dead or self._probes.copy(call).identity == results[0].probe.identity]
@@ -392,7 +430,7 @@ class HangCheck:
         if doubt := self._doubt_failure(f"{problem} ({error})", is_certain=waited >= deadline and failed.end is not None):
             return doubt
         if blames_clients:
-            return _doubt_clients(error)
+            return self._judge_clients([failed], lines)
         advice = "the key is readable after the same calls without faults" if still_failed else _advise_deadline(deadline + longer)
         calls = [call for call in self._probes.calls if key in self._probes.copy(call).arguments.values()]
         return self._fail("unreadable-key", problem, [error, *failed.describe_reply(), advice, *lines], calls)
@@ -477,11 +515,6 @@ def _doubt_refusal(error: str, seconds: float) -> Doubt:
 def _doubt_mixed(error: str) -> Doubt:
     message = f"A call was answered only without faults, but not always, so its recovery is not confirmed ({error})."
     return Doubt("stuck-operation", Severity.WARNING, message, "Let the operation return or raise `Failed` for the errors that are right.")
-
-
-def _doubt_clients(error: str) -> Doubt:
-    message = f"After faults, calls were answered again only when the clients were restarted ({error})."
-    return Doubt("stuck-operation", Severity.WARNING, message, "Let the operation reconnect after an error.")
 
 
 def _doubt_exhaustion(error: str) -> Doubt:

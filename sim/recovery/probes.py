@@ -40,8 +40,25 @@ class Probes:
 
     def copy(self, call: Operation) -> Probe:
         """Return the probe that repeats a call on its client."""
+        exact = self.copy_exactly(call)
+        return self._create(exact.operation, exact.arguments, exact.client)
+
+    def copy_exactly(self, call: Operation) -> Probe:
+        """Return the probe that repeats a call on its client, with the same `unique` values."""
         arguments = name_arguments(self.operations[call.function], call.argument)
-        return self._create(call.function, arguments, call.process.partition(".")[0])
+        return Probe(call.function, arguments, call.process.partition(".")[0], is_exact=True)
+
+    def find_first_stalled(self, stalled: Iterable[Probe]) -> Operation | None:
+        """Return the run's first call from which a stalled operation never succeeded again on its client."""
+        failing = {(probe.operation, probe.client) for probe in stalled}
+        first = None
+        for call in reversed(self.calls):
+            subject = call.function, self.copy_exactly(call).client
+            if call.ok:
+                failing.discard(subject)
+            elif subject in failing:
+                first = call
+        return first
 
     def repeat(self, name: str, client: str) -> Probe:
         """Return a probe like the latest successful call of an operation, or else like its latest call."""

@@ -20,7 +20,7 @@ from .probes import Probes
 __all__ = ["Round", "Rounds", "Subject", "list_starts"]
 
 Subject = str | tuple[str, str]
-"""The name of an operation, or the `identity` of one of its calls."""
+"""The name of an operation, the `identity` of one of its calls, or its name with that of a client."""
 
 _MOST_REPEATS = 30
 """The distinct unsuccessful calls that a round repeats."""
@@ -62,11 +62,11 @@ class Round:
     def succeeded(self) -> set[Subject]:
         """The calls that were `ok`, and their operations."""
         probes = [result.probe for result in self.results if result.outcome is OK]
-        return {subject for probe in probes for subject in (probe.operation, probe.identity)}
+        return {subject for probe in probes for subject in probe.subjects}
 
     def select(self, subjects: set[Subject]) -> list[Result]:
         """Return the results of these operations and calls."""
-        return [result for result in self.results if not subjects.isdisjoint((result.probe.operation, result.probe.identity))]
+        return [result for result in self.results if not subjects.isdisjoint(result.probe.subjects)]
 
 
 class Rounds:
@@ -106,6 +106,16 @@ class Rounds:
                     by_identity.setdefault(probes.copy(call).identity, []).append(call)
                 # One success says little about a call such as `create`, which succeeds only once.
                 self.expected += [each for each in failed if _is_reliable(by_identity.get(each, ()), refused, least=2)]
+
+    def add_each_client(self, refused: Container[int]) -> None:
+        """Probe each operation on each client from the first round on, so that working clients cannot hide a broken one."""
+        probes = self._probes
+        for client in self._clients:
+            own = [call for call in probes.calls if probes.copy_exactly(call).client == client]
+            for name in probes.names:
+                self._short.append(probes.repeat(name, client))
+                if _is_reliable([call for call in own if call.function == name], refused, least=1):
+                    self.expected.append((name, client))
 
     def call_all(self, caller: Caller, starts: Iterable[float], deadline: float = inf, work: int | None = None) -> Iterator[Round]:
         """Yield a short round and then long ones, until a wait costs more than `work`.  No round runs into the one at the deadline."""

@@ -27,7 +27,7 @@ __all__ = ["REPLICATION_ROLES", "Scenario"]
 REPLICATION_ROLES = ("primary", "replica")
 """The roles of a scenario that names none and has replicated servers."""
 
-_LATER_SETTINGS = ("run_for", "shared_localhost", "minimal", "drills", "waive", "recovery_time", "extra_faults")
+_LATER_SETTINGS = ("run_for", "shared_localhost", "minimal", "drills", "waive", "recovery_time", "extra_faults", "clients_under_test")
 """The settings whose names the scenarios of earlier releases could use for their own methods."""
 
 
@@ -75,6 +75,8 @@ class Scenario:
         recovery_time: The virtual seconds within which the system must answer again after the recovery phase.  The default, None, is 600
             plus twice the run's longest outage.
         check_hangs: Whether a run fails if the system stops working for good, with or without faults.  The default is True.
+        clients_under_test: Whether a run fails if a client works again only after its own restart, or keeps asking a dead host under
+            `Available`.  The default, None, means True with `shared_memory=True`, and otherwise False.
         tolerated_errors: The exception types, or their names, that may end an asyncio task or callback without failing the run.  The
             default has connection errors, timeouts and cancellations.  Add `AssertionError` to let hosts log failed assertions.
         tolerated_refusals: The calls, such as `subprocess.Popen`, that the program works without.  Any other call that Killpoint
@@ -133,6 +135,7 @@ class Scenario:
     _kp_reported_roles: ClassVar[Sequence[str]] = REPLICATION_ROLES  # a subclass with other hosts replaces them
     recovery_time: ClassVar[float | None] = None
     check_hangs: ClassVar[bool] = True
+    clients_under_test: ClassVar[bool | None] = None
     waive: ClassVar[Collection[str]] = ()
     mutants: ClassVar[Mapping[str, str]] = {}
     drills: ClassVar[Sequence[object] | str] = ()
@@ -278,6 +281,12 @@ class Scenario:
         """Return `recovery_time`, or None if a subclass has a method of its own with that name."""
         value: object = cls.recovery_time
         return None if callable(value) or isinstance(value, property) else cls.recovery_time
+
+    @classmethod
+    def _kp_tests_clients(cls) -> bool:
+        """Return True if the clients are under test.  A `clients_under_test` of another type is the subclass's own member."""
+        value = cls.clients_under_test
+        return value if isinstance(value, bool) else cls._kp_clients_share_host
 
     @classmethod
     def _kp_draws_calls(cls) -> bool:

@@ -20,7 +20,7 @@ SCENARIO_SETTINGS = tuple(name for name in inspect.get_annotations(Scenario) if 
 _SCENARIO_ONLY = (
     *("name", "hosts", "clients", "outsiders", "spares", "versions", "settings"),  # a marked test is its own host, and has `servers`
     *("faults", "message_noise", "extra_faults", "nemesis", "roles", "phases", "keys", "killpoints"),  # it has no faults
-    *("tolerates", "survives_outages", "calm", "recovery_time", "persistence", "drills"),  # so it has no recovery
+    *("tolerates", "survives_outages", "calm", "recovery_time", "clients_under_test", "persistence", "drills"),  # so it has no recovery
     *("properties", "liveness", "mutants", "minimal"),  # its assertions judge it
     *("run_for", "check_hangs"),  # it passes only by returning
 )
@@ -98,6 +98,8 @@ def _would_change(scenario: type[Scenario], name: str, value: object) -> bool:
         return False
     if name in _OPTIONS:
         return type(value) in _OPTIONS[name].types
+    if name == "clients_under_test" and not isinstance(value, bool):
+        return False
     is_method = hasattr(value, "__get__")
     if value is None or is_method or name == "name":  # many classes have a name, and it changes no result
         return False

@@ -29,7 +29,7 @@ __all__ = ["first_scenario_problem", "list_properties_in", "list_spelling_warnin
 NEAR = 0.82
 """The difflib ratio from which a name counts as a misspelling.  `rules` and `roles` have a ratio of 0.8."""
 
-UNHARMED = ("name", "minimal")
+UNHARMED = ("name", "minimal", "clients_under_test")
 """Declarations that are not checked for misspellings.  A typo in them is harmless, and users may well define `names`."""
 
 RECENT = (

@@ -63,6 +63,7 @@ class Clients:
 
     Attributes:
         operations: The scenario's operations, by name.
+        are_under_test: Whether a stall that only the clients cause is a violation.
         started: The number of calls that have started, which is also the id of the latest.
         skipped: The number of calls whose client was busy, paused or down.
         last_unanswered: The virtual time at which a call last ended without success, or -1.
@@ -77,6 +78,7 @@ class Clients:
     def __init__(self, scenario: Scenario, operations: Mapping[str, OperationSpec], label: str) -> None:
         self._scenario = scenario
         self.operations = operations
+        self.are_under_test = scenario._kp_tests_clients()
         self._label = label
         self._blocking = {name for name, spec in operations.items() if not inspect.iscoroutinefunction(spec.function)}
         self.states: dict[str, _ClientState] = {}

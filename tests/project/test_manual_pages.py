@@ -342,3 +342,16 @@ def test_the_doubt_of_the_marked_test_can_be_removed_or_waived(paste, shell):
     assert shell(f"pytest --killpoint-strict {options}").returncode == 0
     paste(DOUBTS, "mark.killpoint", 'mark.killpoint(waive=["no-overlap"])')
     assert shell(f"pytest --killpoint-strict {options}").returncode == 0
+
+
+@pytest.mark.smoke
+@pytest.mark.slow
+def test_the_pool_stays_broken_unless_it_drops_a_failed_connection(paste, shell):
+    page = "docs/how-to/test-a-client.md"
+    (failure,) = blocks(page, "console")
+    paste(page)
+    assert "only when the clients were restarted" in check_search(shell, failure, "NoHang", options="--jobs 1")
+    paste(page, *blocks(page, "py"))
+    fixed = shell("killpoint explore pool.py:Pooled --examples 20 --jobs 1")
+    assert fixed.returncode == 0, fixed.stdout
+    assert "stuck-operation" not in fixed.stdout

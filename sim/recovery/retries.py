@@ -1,0 +1,71 @@
+"""Check that an interrupted request can be retried.  Probes take new `unique` values, so they miss a stale claim on an old one.
+
+A scenario never promises that a `unique` value may be used twice.  So the result is at most a warning, and each retry is compared with the
+duplicate of a request that no fault has touched.  That needs no further run, because the faults have ended.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ...properties.history import Operation
+from ..record import Doubt, Severity, Strike
+from ..scenario.unique_values import has_unique
+from .caller import Caller, Probe, Result
+from .control import CONFIRMATIONS, Excuses
+from .probes import Probes
+from .rounds import Round
+
+__all__ = ["check_retries"]
+
+_MOST_CALLS = 12
+"""The calls that are retried.  Healthy runs pay for them too."""
+
+_SHARES = [(number / CONFIRMATIONS) ** 3 for number in range(CONFIRMATIONS + 1)]
+"""The time of each attempt, as a share of the deadline.  Most are early, so that a short lease costs a short wait."""
+
+
+def check_retries(caller: Caller, probes: Probes, strikes: Sequence[Strike], deadline: float) -> Doubt | None:
+    """Return a warning if a call of the run is never answered with its own `unique` values, although new ones are."""
+    names = [name for name in probes.names if has_unique(probes.operations[name])]
+    unanswered = [call for call in probes.calls if not call.ok and call.id not in caller.clients.refused]
+    calls = [call for call in unanswered if call.function in names]
+    calls.sort(key=lambda call: (not _is_interrupted(call, strikes), not call.pending))
+    for call in calls[:_MOST_CALLS]:
+        began, overdue = caller.world.now, caller.clients.overdue
+        stuck = _retry(caller, probes.copy_exactly(call), deadline)
+        caller.clients.overdue = overdue  # `must_end` says nothing about duplicates
+        if stuck is not None:
+            problem = f"{caller.describe(stuck.probe)} was retried in vain for {caller.world.now - began:,.0f} virtual seconds"
+            message = f"After faults, {problem} ({stuck.error}), although new requests work."
+            remedy = "Let a retry take over the interrupted work.  If a host refuses it as a duplicate, raise `Failed`."
+            return Doubt("stuck-operation", Severity.WARNING, message, remedy)
+    return None
+
+
+def _is_interrupted(call: Operation, strikes: Sequence[Strike]) -> bool:
+    """Return True if a fault began during the call.  A call that begins during an outage rarely leaves anything behind."""
+    later = [strike.time for strike in strikes if strike.struck and strike.time >= call.invoked_at]
+    return any(call.completed_at is None or time <= call.completed_at for time in later)
+
+
+def _retry(caller: Caller, request: Probe, deadline: float) -> Result | None:
+    """Return the last result of a request that stays unanswered, unless a new request or its duplicate ends in the same way."""
+    began, duplicate = caller.world.now, caller.renew(request)
+    others, excuses = Round(0.0), Excuses()
+    stuck = None
+    for share in _SHARES:
+        if not caller.wait(began + share * deadline - caller.world.now):
+            break
+        [stuck] = caller.call(request)
+        if not stuck.is_answered:  # the wait may have closed a connection
+            [stuck] = caller.call(request)
+        if stuck.is_answered:
+            return None
+        # A new request comes between the duplicates, because a host may remember only the latest reply to each client.
+        for probe in (duplicate, caller.renew(request), duplicate):
+            others.results += caller.call(probe)
+        excuses.add(others, is_long=False)
+        if excuses.has_error(stuck):
+            return None
+    return stuck if others.has_success and not caller.world.stopped else None

@@ -1,0 +1,120 @@
+"""Clients under test must recover and fail over by themselves, and an interrupted request must not stay stuck in silence."""
+
+import pytest
+import trio
+
+from killpoint import Call, Failed, Inject, Scenario, Schedule, Unknown, faults, operation, unique
+from killpoint.properties import Available
+from killpoint.sim.session import run
+
+pytestmark = pytest.mark.medium
+
+PASS, WARNING = ("valid", []), ("valid", ["stuck-operation"])
+KILL = Inject(1.0, faults.Kill(target="db", duration=0.1))
+
+
+def summarize(record):
+    return record.status, [doubt.code for doubt in record.doubts]
+
+
+async def report_incarnation(host):
+    while True:
+        (await host.receive()).reply(host.incarnation)
+
+
+def play_session(*later, error=Unknown, renews=False, is_shared=False, **members):
+    async def query(self, client):
+        session = await client.request("db", "query", timeout=0.5)
+        if client.memory.setdefault("session", session) != session:
+            if renews:
+                client.memory.clear()
+            raise error("stale session")
+
+    members |= {"hosts": {"db": report_incarnation}, "query": operation()(query)}
+    scenario = type("Sessions", (Scenario,), members, shared_memory=is_shared)
+    return run(Schedule("any", 0, (Call(0.1, "c2", "query"), KILL, *later), budget="unlimited"), scenario)
+
+
+@pytest.mark.parametrize("error", [Unknown, Failed])
+@pytest.mark.parametrize("declared", [{"is_shared": True}, {"clients_under_test": True}])
+def test_a_client_under_test_must_recover_without_a_restart(declared, error):
+    assert "only when the clients were restarted" in play_session(error=error, **declared).failure.reason
+    assert summarize(play_session(error=error, renews=True, **declared)) == PASS
+
+
+@pytest.mark.parametrize("declared", [{}, {"is_shared": True, "clients_under_test": False}])
+def test_other_clients_get_a_warning_with_the_setting_and_the_first_call(declared):
+    record = play_session(Call(2.0, "c2", "query"), Call(3.0, "c2", "query"), **declared)
+    assert summarize(record) == WARNING
+    assert "query() by c2 stalled first, at 2.000 s" in record.doubts[0].message
+    assert "`clients_under_test = True`" in record.doubts[0].remedy
+
+
+@pytest.mark.parametrize("name", ["clients_under_test", "client_under_test", "hosts_under_test"])
+@pytest.mark.parametrize("own", [2, ["c1"], lambda self: True])
+def test_a_member_of_the_user_is_not_the_setting(name, own):
+    assert summarize(play_session(Call(2.0, "c2", "query"), **{name: own})) == WARNING
+
+
+@pytest.mark.parametrize(
+    ("is_tested", "moves", "status", "text"),
+    [(True, False, "invalid", "ask keeps asking n1"), (False, False, "unknown", "clients_under_test"), (True, True, "valid", "")],
+)
+def test_a_client_under_test_must_leave_a_dead_host(is_tested, moves, status, text):
+    class Trio(Scenario):
+        hosts = dict.fromkeys(["n1", "n2", "n3"], report_incarnation)
+        liveness = (Available(within=5),)
+        clients_under_test = is_tested
+
+        @operation()
+        async def ask(self, client):
+            await client.request(client.random.choice(client.servers) if moves else "n1", "ask", timeout=0.2)
+
+    record = run(Schedule("any", 0, (Call(0.1, "c1", "ask"), Inject(1.0, faults.Kill(target="n1"))), keeps_fault=True), Trio)
+    assert record.status == status
+    assert text in repr(record.verdicts)
+
+
+def play_job(interrupted, duplicate, *, expires=1e9, must_end=False):
+    """Kill the server during job 1.  The first two arguments are its replies to that job, and to any other that it has seen before."""
+
+    async def serve(host):
+        seen, began = [], trio.current_time()
+        while True:
+            message = await host.receive()
+            reply = duplicate if message.body in seen[:-1] else "done"
+            if message.body == 1 and trio.current_time() - began < expires:
+                reply = interrupted
+            seen.append(message.body)
+            if host.incarnation == 1:
+                reply = "busy"
+                await trio.sleep(0.5)
+            assert reply != "crash"
+            message.reply(reply)
+
+    class Jobs(Scenario):
+        hosts = dict.fromkeys(["db"], serve)
+
+        @operation(job=unique, must_end=must_end)
+        async def submit(self, client, job):
+            reply = await client.request("db", job, timeout=0.5)
+            if reply == "wait":
+                await trio.sleep_forever()
+            if reply != "done":
+                raise (Failed if reply == "exists" else Unknown)(reply)
+
+    return run(Schedule("any", 0, (Call(0.9, "c1", "submit", {"job": 1}), KILL), budget="unlimited"), Jobs)
+
+
+@pytest.mark.parametrize("interrupted", ["busy", "wait"])
+@pytest.mark.parametrize("duplicate", ["done", "exists", "status 500"])
+def test_an_interrupted_request_must_be_answered_in_the_end(interrupted, duplicate):
+    record = play_job(interrupted, duplicate)
+    assert summarize(record) == WARNING
+    assert "submit(job=1)" in record.doubts[0].message
+    assert summarize(play_job(interrupted, "done", expires=550)) == PASS
+
+
+@pytest.mark.parametrize("reply", ["done", "exists", "status 500", "wait", "crash"])
+def test_a_system_may_treat_duplicates_in_any_way(reply):
+    assert summarize(play_job(reply, reply, must_end=True)) == PASS
