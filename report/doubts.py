@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable
 from ..sim.base.doubts import Doubt, Severity
 from .formatting import clean
 
-__all__ = ["advise_waiver", "describe_waived", "format_doubt", "list_codes", "make_stale_doubt"]
+__all__ = ["advise_waiver", "describe_waived", "format_doubt", "list_codes", "list_replay", "make_stale_doubt"]
 
 _LONGEST = 1000
 """The most characters of one doubt.  Its message may quote a program's error, and JSON has all of it."""
@@ -17,6 +17,11 @@ _LONGEST = 1000
 def format_doubt(doubt: Doubt) -> str:
     """Return the doubt as one printable line."""
     return clean(str(doubt), _LONGEST)
+
+
+def list_replay(command: str) -> list[str]:
+    """Return the line with a doubt's replay command, or no line."""
+    return [f"    Replay: {command}"] if command else []
 
 
 def list_codes(doubts: Iterable[Doubt]) -> list[str]:

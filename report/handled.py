@@ -83,9 +83,10 @@ def find_error_doubts(errors: Mapping[str, Mapping[str, int]]) -> Iterator[Doubt
     """Yield the doubts about caught refusals, differences from Linux, old tails of files, and hidden files."""
     for label in sorted(errors.get(Handling.REFUSED, {})):
         message = f"A call cannot be simulated, and the program went on without it: {clean(label, 300)}."
-        yield Doubt("refused-call", Severity.WARNING, message, "Replace the call if it matters, or else name it in `tolerated_refusals`.")
+        remedy = "Replace the call if it matters, or else name it in `tolerated_refusals`."
+        yield Doubt("refused-call", Severity.WARNING, message, remedy, label)
     for label in sorted(errors.get(Handling.DIFFERS, {})):
-        yield Doubt("unlike-linux", Severity.WARNING, f"{clean(label, 300)}.", "Check that the program does not depend on it.")
+        yield Doubt("unlike-linux", Severity.WARNING, f"{clean(label, 300)}.", "Check that the program does not depend on it.", label)
     yield from _warn_about_tails(sorted(errors.get(Handling.TAIL, {})))
     # The system's files are left out, because libraries try many in vain.
     if hidden := [clean(label, 200) for label in sorted(errors.get(Handling.HIDDEN, {})) if not label.startswith(_SYSTEM)]:

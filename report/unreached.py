@@ -41,7 +41,8 @@ def find_unreached_doubts(attempts: Collection[Unreached]) -> list[Doubt]:
         more = f" ({format_count(len(alike) - 1, 'more such case')})" if len(alike) > 1 else ""
         names = {"host": clean(host, 40), "owner": clean(alike[0].owner, 40), "protocol": protocol, "port": port, "more": more}
         message, remedy = (sentence.format_map(names) for sentence in sentences)
-        doubts.append(Doubt("host-unreached", Severity.UNKNOWN, message, f"{remedy}  If the attempt is meant to fail, set it to False."))
+        remedy += "  If the attempt is meant to fail, set it to False."
+        doubts.append(Doubt("host-unreached", Severity.UNKNOWN, message, remedy, str(obstacle.value)))
     return doubts
 
 

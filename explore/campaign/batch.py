@@ -14,6 +14,7 @@ from typing import NamedTuple
 import msgspec
 
 from ...properties._support.interruption import check_watcher
+from ...report.campaigns.counts import FirstRun
 from ...report.campaigns.stats import Tally
 from ...sim.base.user_errors import AuthorError
 from ...sim.record import Record
@@ -23,6 +24,7 @@ from ..storage.schedule_files import encode_run
 from ..support.sources import LoadedSources, ModuleSource
 from .check_timeout import LONGEST, CheckTimer, check_time_limit, monitor_checks
 from .coverage import make_empty_tally
+from .doubtful_runs import find_first_runs
 from .loop import search
 from .profiler import Sampler
 from .sampling_timer import sample_main_thread
@@ -91,10 +93,13 @@ def run_batch(campaign: Campaign, first: int, examples: int) -> Batch:
     scenario = _load_scenario(campaign.scenario, campaign.faults, campaign.persistence)
     batch = Batch(first)
     empty = make_empty_tally(scenario, campaign.mutant, campaign.nemesis)
+    known: dict[str, FirstRun] = {}
 
     def count(number: int, record: Record) -> None:
         tally = deepcopy(empty)
         tally.add(record)
+        tally.first_runs = find_first_runs(record, tally, scenario, (campaign.seed, number), known)
+        known.update(tally.first_runs)
         batch.tallies.append(tally)
         if record.failure is not None:
             batch.failures.append(_make_failure(scenario, number, record))

@@ -8,13 +8,14 @@ from ...report.formatting import clean, format_count
 from ...sim.base.doubts import Doubt, Severity
 from ...sim.base.thread_observer import observe_threads
 from ...sim.record import Record
+from ...sim.scenario import Scenario
 from ...sim.schedule import CollectionNoise, DelayNoise, Schedule
 from ...sim.servers import FAILOVER, ServerProgram
 from ...sim.session import run
 from .overlap import OverlapWatch
 from .scenario import CONCURRENT, TIMED_OUT, MarkedTest
 
-__all__ = ["GapFinder"]
+__all__ = ["GapFinder", "find_unfinished_work"]
 
 _SHOWN = 3
 
@@ -61,8 +62,7 @@ class GapFinder:
         doubts = []
         if message := self._describe_overlap():
             doubts.append(Doubt("no-overlap", Severity.WARNING, message, "Let two threads or tasks run at once, in several runs."))
-        if message := self._describe_unfinished():
-            doubts.append(Doubt("unfinished-work", Severity.WARNING, message, "Join or await them, or their errors are missed."))
+        doubts += self.list_unfinished()
         if not self._has_collected and self._scenario.find_schedules(self._seed).leaves_garbage:
             message = "It leaves garbage with finalizers, but no run could start a garbage collection."
             doubts.append(Doubt("garbage-not-collected", Severity.WARNING, message, "Call gc.collect() where a finalizer could do harm."))
@@ -81,17 +81,28 @@ class GapFinder:
             return "No two threads or tasks ever overlapped, because a thread has no target: write `target=work`, not `target=work()`."
         return "No two threads or tasks ever overlapped, so no race could show."
 
-    def _describe_unfinished(self) -> str:
+    def list_unfinished(self) -> list[Doubt]:
+        """Return a warning if threads or tasks have outlived the test."""
         if not self._unfinished:
-            return ""
+            return []
         ordered = sorted(self._unfinished.items(), key=lambda item: (-item[1], item[0]))
         phrases = [clean(phrase, 160) + self._describe_share(runs) for phrase, runs in ordered[:_SHOWN]]
         if len(ordered) > _SHOWN:
             phrases.append(f"{len(ordered) - _SHOWN:,} more")
-        return f"Still unfinished when the test returned: {', '.join(phrases)}."
+        message = f"Still unfinished when the test returned: {', '.join(phrases)}."
+        return [Doubt("unfinished-work", Severity.WARNING, message, "Join or await them, or their errors are missed.")]
 
     def _describe_share(self, runs: int) -> str:
         return "" if runs == self._runs else f" in {runs:,} of {format_count(self._runs, 'run')}"
+
+
+def find_unfinished_work(record: Record, scenario: type[Scenario]) -> list[Doubt]:
+    """Return the doubt `unfinished-work` of one run, if it is the run of a marked test."""
+    if not issubclass(scenario, MarkedTest):
+        return []
+    gaps = GapFinder(scenario, record.schedule.seed)
+    gaps.add(record)
+    return gaps.list_unfinished()
 
 
 def _has_active_servers(scenario: type[MarkedTest]) -> bool:

@@ -31,7 +31,9 @@ def repeat_with_catch_up(record: Record, run: Callable[[Schedule], Record], *, i
     if failure is None or again.failure is not None:
         return again
     message = f"{failure.name} failed at the end of `calm`, and held only after time to catch up ({failure.reason})."
-    doubt = Doubt("short-calm", Severity.WARNING, message, "If the system may need that long, raise `calm`, or waive this doubt.")
+    doubt = Doubt(
+        "short-calm", Severity.WARNING, message, "If the system may need that long, raise `calm`, or waive this doubt.", "catch-up"
+    )
     return replace(again, doubts=(*again.doubts, doubt))
 
 

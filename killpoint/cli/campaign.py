@@ -46,7 +46,7 @@ def show_report(report: CampaignReport, *, plain: bool) -> None:
             {**head, **counts, "doubts": report.tally.doubts, "failures": [msgspec.structs.asdict(group) for group in report.groups]}
         )
         return
-    result_console().print(summary_table(report.tally), soft_wrap=False)
+    result_console().print(summary_table(report.tally), soft_wrap=False, crop=False)
     show(["", *seed_lines(report.seeds), *failure_lines(report)])
 
 

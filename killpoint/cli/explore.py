@@ -41,6 +41,7 @@ from rich.progress import Progress
 from ..explore.calibration import RUNS
 from ..explore.campaign.abandon import RunAbandoned, abandon_runs
 from ..explore.campaign.coverage import Novelty, make_empty_tally
+from ..explore.campaign.doubtful_runs import find_first_runs
 from ..explore.campaign.loop import search
 from ..explore.campaign.preflight import preflight_warnings
 from ..explore.campaign.profiler import why_slow
@@ -66,7 +67,7 @@ from .arguments import FAILED, INTERRUPTED, UsageError
 from .batches import tallies_of
 from .console import ProgressLog, exit_code_for, print_json, progress_bar, result_console, show, tell, verdict_to_dict
 from .cores import count_usable_cores, is_worth_workers
-from .explore_results import campaign_of, complete_single_faults, describe_failed_call, pool_for, run_into_results
+from .explore_results import campaign_of, complete_single_faults, describe_failed_call, pool_for, run_into_results, save_doubts
 from .interrupt import Interruptible, is_interrupted
 from .scenarios import load_valid_scenario
 from .shrink import check_shrink_limit, shrinker_with_progress
@@ -244,10 +245,11 @@ class _Campaign:
         # A run whose check we cut short would make the whole search `unknown`.  Leave it for a resumed search, unless it is the only run.
         if check_watcher.stopped and self.tally.schedules and record.failure is None:
             return
-        single_run = Tally()
+        single_run = Tally(absent=dict.fromkeys(self.tally.absent, 0))
         single_run.add(record)
         self.novelty.add(single_run)
         self.tally.add(record)
+        self.tally.add_first_runs(find_first_runs(record, single_run, self.scenario, (self.options.seed, number), self.tally.first_runs))
         # The first `RUNS` schedules are the opening, which is drawn without the calibration.
         if self._calibration_seconds is None and number >= RUNS:
             self._calibration_seconds = time.monotonic() - self._started
@@ -411,6 +413,7 @@ def run(options: Namespace) -> int:
         stopped = bool(interrupt)
     if finding is None and campaign.tally.schedules and scenario._kp_private_hooks().is_unfinished():
         campaign.tally.given_doubts.append(UNFINISHED)
+    save_doubts(options, scenario, campaign.tally, is_whole=finding is None and not stopped and not options.start)
     print_result = _print_json if options.json else _print_text
     print_result(campaign, finding, stopped=stopped and finding is None)
     if finding is not None:  # even after Ctrl-C, because a script must not miss the failure
@@ -468,7 +471,7 @@ def _print_text(campaign: _Campaign, finding: Finding | SavedFailure | None, *, 
         show(finding.lines(verbose=options.verbose), console)
         return
     if options.verbose:
-        console.print(summary_table(campaign.tally), soft_wrap=False)
+        console.print(summary_table(campaign.tally), soft_wrap=False, crop=False)
     else:
         console.print(short_summary(campaign.tally))
     if finding is not None:

@@ -5,6 +5,7 @@ Such a campaign resumes where it was interrupted.  Campaigns with different seed
 
 from __future__ import annotations
 
+import os
 import time
 from argparse import Namespace
 from collections import Counter
@@ -17,6 +18,7 @@ from ..explore.campaign.failed_call import save_failed_call
 from ..explore.campaign.profiler import why_slow
 from ..explore.campaign.results import Results, ResultsError
 from ..explore.generate import generate, list_single_faults
+from ..explore.storage.doubt_files import save_first_runs
 from ..properties.verdict import Status
 from ..report.campaigns.stats import Tally
 from ..report.formatting import clean, format_count, format_speed
@@ -29,7 +31,7 @@ from .cores import count_usable_cores
 from .heartbeat import judging_limit
 from .interrupt import Interruptible
 
-__all__ = ["campaign_of", "complete_single_faults", "describe_failed_call", "pool_for", "run_into_results"]
+__all__ = ["campaign_of", "complete_single_faults", "describe_failed_call", "pool_for", "run_into_results", "save_doubts"]
 
 
 def campaign_of(options: Namespace) -> Campaign:
@@ -48,6 +50,12 @@ def describe_failed_call(options: Namespace, scenario: type[Scenario], tally: Ta
     """Return the result of `save_failed_call` for a campaign."""
     draw = partial(generate, scenario, options.seed, mutant=options.mutant, nemesis=options.nemesis)
     return save_failed_call(scenario, options.scenario, tally, draw, options.out)
+
+
+def save_doubts(options: Namespace, scenario: type[Scenario], tally: Tally, *, is_whole: bool) -> None:
+    """Call `save_first_runs` for a campaign."""
+    name = f"{scenario.label()}-{options.mutant}" if options.mutant else scenario.label()
+    save_first_runs(tally, options.out, name, os.path.relpath(options.scenario), is_whole=is_whole)
 
 
 def pool_for(options: Namespace, campaign: Campaign) -> AbstractContextManager[Pool]:
@@ -106,6 +114,7 @@ def run_into_results(options: Namespace, scenario: type[Scenario], limit: float)
         report.tally.is_strict = options.strict
         if not interrupt and len(report.seeds) == 1:  # each seed has its own list
             complete_single_faults(options, scenario, report.tally)
+        save_doubts(options, scenario, report.tally, is_whole=not interrupt)
         show_report(report, plain=options.json)
         if not interrupt and not options.json:
             show(describe_failed_call(options, scenario, report.tally))

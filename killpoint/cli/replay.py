@@ -8,6 +8,7 @@ from pathlib import Path
 
 from ..debugging.debugger import NoStopError, host_breakpoints
 from ..explore.campaign.abandon import abandon_runs
+from ..explore.campaign.doubtful_runs import repeat_doubts
 from ..explore.explain.failure import FailureReport, ask_lines, explain_failure
 from ..explore.storage.unchanged import list_replay_doubts
 from ..report.doubts import format_doubt
@@ -156,7 +157,8 @@ def _format_report(replayed: Run, report: FailureReport, asked: float | None, op
 def _list_doubts(replayed: Run) -> list[Doubt]:
     if replayed._filed is None:
         return []
-    return list_replay_doubts(replayed._filed, replayed.record, replayed.scenario)
+    replay = replayed._filed, replayed.record, replayed.scenario
+    return [*list_replay_doubts(*replay), *repeat_doubts(*replay)]
 
 
 def _describe_comparison(replayed: Run, *, variant: bool) -> str:

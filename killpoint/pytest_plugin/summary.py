@@ -76,18 +76,21 @@ def _list_doubts(passed: Notes) -> list[str]:
     noted = [(nodeid, fields) for nodeid, notes in passed for fields in json.loads(notes.get("doubts", "[]"))]
     if not noted:
         return []
+    from ..report.doubts import list_replay  # noqa: PLC0415
     from ..sim.base.doubts import Doubt, Severity  # noqa: PLC0415  # projects without Killpoint tests must not pay for it
 
-    tests: dict[Doubt, list[str]] = {}
+    tests: dict[Doubt, list[tuple[str, str]]] = {}
     for nodeid, fields in noted:
         doubt = Doubt(fields["code"], Severity(fields["severity"]), fields["message"], fields["remedy"])
-        tests.setdefault(doubt, []).append(nodeid.removesuffix("::runTest"))
+        tests.setdefault(doubt, []).append((nodeid.removesuffix("::runTest"), fields.get("replay", "")))
     lines = []
     for doubt in sorted(tests, key=lambda doubt: doubt.severity.rank):
-        nodeids = tests[doubt]
-        if len(nodeids) > _DETAILED:
-            nodeids = [f"{nodeids[0]} and {len(nodeids) - 1:,} more tests"]
-        lines += [f"{doubt.severity} [{doubt.code}]: {nodeid}: {doubt.text}" for nodeid in nodeids]
+        shown = tests[doubt]
+        if len(shown) > _DETAILED:
+            nodeid, replay = shown[0]
+            shown = [(f"{nodeid} and {len(shown) - 1:,} more tests", replay)]
+        for nodeid, replay in shown:
+            lines += [f"{doubt.severity} [{doubt.code}]: {nodeid}: {doubt.text}", *list_replay(replay)]
     return lines
 
 

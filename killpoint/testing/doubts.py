@@ -7,12 +7,14 @@ from collections.abc import Iterable, Sequence
 
 import msgspec
 
+from ..explore.storage.doubt_files import format_replay, save_first_runs
 from ..explore.support.options import ExploreOptions
-from ..report.doubts import advise_waiver, format_doubt
+from ..report.campaigns.stats import Tally
+from ..report.doubts import advise_waiver, format_doubt, list_replay
 from ..sim.base.doubts import Doubt
 from .errors import NeverHeldError, NothingSucceededError, UndecidedError, UntestedError
 
-__all__ = ["UNDECIDED", "list_failing", "make_doubt_error", "note_doubts"]
+__all__ = ["UNDECIDED", "list_failing", "make_doubt_error", "note_doubts", "save_doubts"]
 
 UNDECIDED = ("undecided", "never-decided", "failed-after-refusal")
 """The codes of `unknown` verdicts."""
@@ -33,13 +35,19 @@ _PROPERTIES = {
 """The released JUnit properties that hold the text of a doubt.  For all other codes it is `vacuous`."""
 
 
+def save_doubts(options: ExploreOptions, tally: Tally, name: str, owner: str, *, needs_test: bool = False) -> None:
+    """Save the first run behind each doubt of a test.  `needs_test` means that only pytest can load the scenario."""
+    command = options.replay_command if needs_test else format_replay
+    save_first_runs(tally, options.portable(options.folder), name, owner, command=command)
+
+
 def note_doubts(options: ExploreOptions, doubts: Sequence[Doubt]) -> None:
     """Add doubts to the test's notes.  They are stored as JSON, because xdist and JUnit XML carry only plain values."""
     if not doubts:
         return
     known = json.loads(options.notes.get("doubts", "[]"))
     for doubt in doubts:
-        fields = msgspec.structs.asdict(doubt)
+        fields = msgspec.to_builtins(doubt)
         if fields not in known:
             known.append(fields)
         options.add_note(_PROPERTIES.get(doubt.code, "vacuous"), doubt.text)
@@ -60,7 +68,7 @@ def list_failing(
 def make_doubt_error(failing: Sequence[Doubt], details: Iterable[str] = (), *, place: str = "scenario") -> AssertionError:
     """Return the error that lists the doubts.  The first one decides its type.  `place` is what takes `waive`."""
     kind = _ERRORS.get(failing[0].code, UntestedError)
-    lines = [format_doubt(doubt) for doubt in failing]
+    lines = [line for doubt in failing for line in (format_doubt(doubt), *list_replay(doubt.replay))]
     if not any(doubt.prevents_pass(strict=False) for doubt in failing):
         lines.append("The test fails only because an option, such as --killpoint-strict, forbids such doubts.")
     return kind("\n".join([*lines, advise_waiver(failing, place), *details]))

@@ -12,6 +12,7 @@ from traceback import walk_tb
 import pytest
 
 from ..explore.campaign.abandon import enforce_ctrl_c
+from ..explore.campaign.doubtful_runs import find_first_runs, repeat_saved_doubts
 from ..explore.campaign.loop import search
 from ..explore.campaign.preflight import find_guard_doubts
 from ..explore.determinism.compare import check_determinism
@@ -41,7 +42,7 @@ from ..sim.processes import prepare_process_hosts
 from ..sim.record import Handling, Record
 from ..sim.schedule import Noise, Schedule
 from ..sim.session import Session
-from .doubts import list_failing, make_doubt_error, note_doubts
+from .doubts import list_failing, make_doubt_error, note_doubts, save_doubts
 from .errors import NotDeterministicError, PropertyFailedError, warn_without_failing
 from .guard_warnings import warn_about_guards
 from .leaks import finding_leaks
@@ -159,6 +160,12 @@ class MarkedSearch:
             _hide_simulator(self.error)
         return record
 
+    def _count(self, number: int, record: Record) -> None:
+        alone = Tally()
+        alone.add(record)
+        self._tally.add(record)
+        self._tally.add_first_runs(find_first_runs(record, alone, self._scenario, (self._options.seed, number), self._tally.first_runs))
+
     # -- without reordering -----------------------------------------------------------------------
 
     def _run_quietly(self) -> PropertyFailedError | None:
@@ -166,7 +173,7 @@ class MarkedSearch:
         schedule = generate(self._scenario, self._options.seed, 0)
         with finding_leaks(self._shared) as leaks:
             record = self._run_and_catch(schedule)
-        self._tally.add(record)
+        self._count(0, record)
         self._gaps.add(record)
         if NO_REFUSAL in self._tally.reasons:
             raise NotExploredError.for_unsupported(self._tally.reasons[NO_REFUSAL])
@@ -238,9 +245,10 @@ class MarkedSearch:
         failed = self._replay(saved)
         if failed is None and saved.stale is not None:
             note_doubts(self._options, [make_stale_doubt(f"{path}: {saved.stale}")])
-        if failing := list_failing(saved.doubts, self._options):
+        doubts = [*saved.doubts, *repeat_saved_doubts(saved.filed, saved.record, self._scenario)]
+        if failing := list_failing(doubts, self._options):
             raise make_doubt_error(failing, place="marker")
-        note_doubts(self._options, saved.doubts)
+        note_doubts(self._options, doubts)
         if failed is None and "stale" in self._options.notes:
             raise unittest.SkipTest(self._options.notes["stale"])
         return failed
@@ -291,7 +299,7 @@ class MarkedSearch:
             first=1,
             examples=self._examples or self._most,
             execute=self._gaps.run,
-            each=lambda _number, record: self._tally.add(record),
+            each=self._count,
             stop=is_out_of_time,
         )
         if record is not None:
@@ -346,6 +354,7 @@ class MarkedSearch:
         tally.given_doubts += find_guard_doubts(self._scenario)
         if self._leaks:
             tally.given_doubts.append(Doubt("shared-state", Severity.WARNING, f"It {self._describe_changes()}", _LEAK_REMEDY))
+        save_doubts(options, tally, self._reporter.name, self._scenario.reference)
         note_doubts(options, tally.doubts)
         if tally.waived:
             options.notes["waived"] = describe_waived(tally.waived)

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 
 from ..explore.campaign.check_timeout import CheckTimer
 from ..explore.campaign.coverage import Novelty
+from ..explore.campaign.doubtful_runs import find_first_runs
 from ..properties._support.interruption import check_watcher
 from ..report.campaigns.checked import describe_guesses, describe_judged
 from ..report.campaigns.failover import describe_failover
@@ -20,7 +21,7 @@ from ..sim.base.doubts import Doubt, Severity
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from .config import Config
-from .doubts import note_doubts
+from .doubts import note_doubts, save_doubts
 from .hypothesis_adapter import Statistics
 from .observed_names import check_sought_names
 
@@ -70,6 +71,7 @@ class Progress:
         alone = Tally(aims=dict.fromkeys(self.tally.aims, 0), absent=dict.fromkeys(self.tally.absent, 0))
         alone.add(record)
         self._novelty.add(alone)
+        alone.first_runs = find_first_runs(record, alone, self._scenario, (self.config.seed, self.tally.schedules), self.tally.first_runs)
         self.tally.merge(alone)
         self._digests.add(record.digest)
 
@@ -88,6 +90,10 @@ class Progress:
         if undecided and not failed:
             parts.append(f"{format_count(undecided, 'verdict')} unknown")
         self._add_own_doubts()
+        if not failed:
+            source = self.config.source
+            owner = f"{options.node} {source.kind.__qualname__} {source.kind.mutant} {source.position}"
+            save_doubts(options, tally, self.config.name, owner, needs_test="<locals>" in self._scenario.__qualname__)
         note_doubts(options, tally.doubts)
         notes = {"summary": ", ".join(parts), "struck": tally.in_short, "waived": describe_waived(tally.waived)}
         notes["errors"] = "\n".join([*describe_errors(tally.errors), *tally.call_error_lines])

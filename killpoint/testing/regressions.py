@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from hypothesis import Phase
 
+from ..explore.campaign.doubtful_runs import repeat_saved_doubts
 from ..explore.catalog import refers_to
 from ..explore.findings.regressions import SavedFailure, saved_failures
 from ..explore.storage.unchanged import list_replay_doubts
@@ -62,7 +63,9 @@ class Regressions:
             raise codec.ScheduleError(f"{path} is not a schedule of {wanted}, which {self._config.name} explores")
         saved = SavedFailure(path, kind.scenario, execute=self._execute)
         failed = self._replay(saved)
-        if failed is None and (failing := list_failing(saved.doubts, self._options)):
+        repeated = repeat_saved_doubts(saved.filed, saved.record, kind.scenario)
+        note_doubts(self._options, repeated)
+        if failed is None and (failing := list_failing([*saved.doubts, *repeated], self._options)):
             return make_doubt_error(failing)
         if failed is None and "stale" in self._options.notes:
             raise unittest.SkipTest(self._options.notes["stale"])

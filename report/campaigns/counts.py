@@ -24,7 +24,7 @@ from ..formatting import clean, format_count
 from ..handled import describe_call_errors, label_call_error, label_error
 from .single_faults import SingleFaultCounts
 
-__all__ = ["NO_PHASE", "Counts"]
+__all__ = ["FIRST_RUNS", "NO_PHASE", "Counts", "FirstRun"]
 
 NO_PHASE = "no phase"
 
@@ -35,6 +35,32 @@ _ENDINGS = ("heal", "restart", "resume", "notice-theft")
 """The kinds that only end another fault."""
 
 _BADNESS = (Status.VALID, Status.UNKNOWN, Status.INVALID)
+
+FIRST_RUNS = 100
+"""The most doubts whose runs are kept.  The subjects of a program's errors may all differ."""
+
+
+class FirstRun(msgspec.Struct, omit_defaults=True):
+    """The first run behind a doubt.
+
+    Attributes:
+        position: The seed and the number of the run.
+        doubt: The doubt that this run alone gives.
+        schedule: The content of its file.
+        replay: The command that replays the file, once it is written.
+        problem: The reason why the run cannot be saved.
+    """
+
+    position: tuple[int, int]
+    doubt: Doubt
+    schedule: str = ""
+    replay: str = ""
+    problem: str = ""
+
+    @property
+    def rank(self) -> tuple[int, int, int]:
+        """The sort key that puts the earliest of the gravest runs first."""
+        return self.doubt.severity.rank, *self.position
 
 
 class Counts(msgspec.Struct):
@@ -131,6 +157,8 @@ class Counts(msgspec.Struct):
     single_faults: SingleFaultCounts = msgspec.field(default_factory=SingleFaultCounts)
     damaged_reads: int = 0
     """The reads of files that a fault had damaged."""
+    first_runs: dict[str, FirstRun] = {}
+    """The first run behind each doubt, by the doubt's key."""
 
     def expect(
         self, *, faults: Iterable[str] = (), functions: Iterable[str] = (), hosts: Iterable[str] = (), aims: Iterable[str] = ()
@@ -255,6 +283,13 @@ class Counts(msgspec.Struct):
         self.run_doubts[doubt.code] = min(known, doubt, key=lambda each: (each.severity.rank, each.text))
         _count(self.doubtful_runs, doubt.code, runs)
 
+    def add_first_runs(self, runs: Mapping[str, FirstRun]) -> None:
+        """Keep the earlier run of each doubt, in whichever order workers finish."""
+        for key, first in runs.items():
+            self.first_runs[key] = min(self.first_runs.get(key, first), first, key=lambda each: each.rank)
+        if len(self.first_runs) > FIRST_RUNS:
+            self.first_runs = dict(sorted(self.first_runs.items(), key=lambda item: item[1].rank)[:FIRST_RUNS])
+
     def _add_call_errors(self, record: Record) -> None:
         if not all(outcomes.get("ok") for outcomes in self.operations.values()):
             for operation in record.history.operations:
@@ -318,6 +353,7 @@ class Counts(msgspec.Struct):
         self.guessed_effects = self.guessed_effects or other.guessed_effects
         for code, doubt in other.run_doubts.items():
             self.add_run_doubt(doubt, other.doubtful_runs[code])
+        self.add_first_runs(other.first_runs)
         self.given_doubts = list(dict.fromkeys([*self.given_doubts, *other.given_doubts]))
         self.waive = sorted({*self.waive, *other.waive})
         self.liveness = list(dict.fromkeys([*self.liveness, *other.liveness]))

@@ -24,7 +24,7 @@ from .failover import find_failover_doubts
 from .key_use import find_key_doubts, find_unreadable_doubts
 from .threaded_code import find_code_doubts
 
-__all__ = ["OF_ONE_RUN", "SOON", "find_baseline_doubts", "find_doubts", "find_unmet_needs"]
+__all__ = ["OF_ONE_RUN", "SOON", "find_baseline_doubts", "find_call_doubts", "find_doubts", "find_event_doubts", "find_unmet_needs"]
 
 SOON = 20
 """A search that fails within this many schedules gets no doubts about what it had no time to try."""
@@ -91,6 +91,27 @@ def find_baseline_doubts(record: Record) -> tuple[Doubt, ...]:
     return tuple(doubt for doubt in find_doubts(counts) if doubt.code in OF_ONE_RUN or doubt.code in counts.run_doubts)
 
 
+def find_event_doubts(alone: Counts) -> Iterator[Doubt]:
+    """Yield the doubts about things that happened in one run.  No single run shows that something never happened."""
+    yield from alone.run_doubts.values()
+    yield from _check_verdicts(alone)
+    yield from (doubt for doubt in _check_hosts(alone) if doubt.code != "server-unused")
+    yield from find_error_doubts(alone.errors)
+    yield from find_unreached_doubts(alone.unreached)
+    yield from find_unreadable_doubts(alone.unreadable_runs, alone.first_unreadable)
+
+
+def find_call_doubts(alone: Counts) -> list[Doubt]:
+    """Return the doubts about the operations that one run has called without any success."""
+    return [doubt for doubt in _check_operations(alone) if doubt.subject or doubt.code == "nothing-ok"]
+
+
+def _quote_first_run(doubt: Doubt, counts: Counts) -> Doubt:
+    """Return the doubt of the run that is saved, so that its replay has the same words.  The severity never changes."""
+    first = counts.first_runs.get(doubt.key)
+    return first.doubt if first is not None and first.doubt.severity is doubt.severity else doubt
+
+
 def _is_cut_short(counts: Counts) -> bool:
     """Return True if a violation has ended the search so early that low coverage is expected."""
     return counts.schedules <= SOON and counts.has_failed
@@ -102,7 +123,8 @@ def _describe_share(runs: int, counts: Counts) -> str:
 
 def _list_run_doubts(counts: Counts) -> Iterator[Doubt]:
     has_hung = bool(counts.properties.get("NoHang", {}).get("invalid"))
-    for code, doubt in sorted(counts.run_doubts.items()):
+    for code, example in sorted(counts.run_doubts.items()):
+        doubt = _quote_first_run(example, counts)
         if has_hung and code == "no-recovery":  # its remedy is how to get that failure
             continue
         if counts.schedules == 1:
@@ -189,7 +211,8 @@ def _check_operations(counts: Counts) -> Iterator[Doubt]:
         code = "write-never-ok" if function in (counts.writers or ()) else "operation-never-ok"
         if calls := sum(outcomes.values()):
             is_void = code == "write-never-ok" and _is_beyond_chance(counts, calls)
-            yield Doubt(code, Severity.UNKNOWN if is_void else Severity.WARNING, f"No {function} was ok of {calls:,}.", _SEE_ERRORS)
+            severity = Severity.UNKNOWN if is_void else Severity.WARNING
+            yield Doubt(code, severity, f"No {function} was ok of {calls:,}.", _SEE_ERRORS, function)
         else:
             yield Doubt(code, Severity.WARNING, f"No {function} was ok: it was never called.", "Run more schedules, or raise its weight.")
 
@@ -216,10 +239,10 @@ def _check_hosts(counts: Counts) -> Iterator[Doubt]:
             if host in counts.last_output:
                 message += f"  Its last output: {clean(counts.last_output[host], 200)}"
             remedy = "Let it keep serving.  If it is a job, name it in `versions`, with a program that returns too."
-            yield Doubt("host-exited", Severity.WARNING, message, remedy)
+            yield Doubt("host-exited", Severity.WARNING, message, remedy, host)
     for place, runs in sorted(counts.escapes.items()):
         message = f"Hosts reached the real world in {_describe_share(runs, counts)}: {place}."
-        yield Doubt("escape", Severity.WARNING, message, "Replace the call, or runs may not replay.")
+        yield Doubt("escape", Severity.WARNING, message, "Replace the call, or runs may not replay.", place)
 
 
 def _check_names(counts: Counts) -> Iterator[Doubt]:
@@ -246,12 +269,14 @@ def _check_verdicts(counts: Counts) -> Iterator[Doubt]:
         if undecided <= expected or verdicts.get("invalid"):
             continue
         message = f"{clean(name, 60)}: {clean(counts.reasons.get(name, 'unknown'), 1500)}"
+        if first := counts.first_runs.get(f"undecided {name}"):  # a later run may have been counted earlier
+            message = first.doubt.message
         if name == NO_REFUSAL:
             yield Doubt("failed-after-refusal", Severity.UNKNOWN, message, "Replace the call, or catch and tolerate it.")
         elif name in counts.judged and undecided >= FEW and not verdicts.get("valid"):
-            yield Doubt("never-decided", Severity.UNKNOWN, message, "Remove the cause: no run decided this property.")
+            yield Doubt("never-decided", Severity.UNKNOWN, message, "Remove the cause: no run decided this property.", name)
         else:
-            yield Doubt("undecided", Severity.WARNING, message, f"Remove the cause to decide {_describe_share(undecided, counts)}.")
+            yield Doubt("undecided", Severity.WARNING, message, f"Remove the cause to decide {_describe_share(undecided, counts)}.", name)
 
 
 def find_unmet_needs(counts: Counts) -> Iterator[Doubt]:

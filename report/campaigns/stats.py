@@ -25,7 +25,15 @@ class Tally(Counts):
     @property
     def doubts(self) -> list[Doubt]:
         """The doubts that are not waived, gravest first."""
-        return [doubt for doubt in find_doubts(self) if doubt.code not in self.waive]
+        return [self._add_replay(doubt) for doubt in find_doubts(self) if doubt.code not in self.waive]
+
+    def _add_replay(self, doubt: Doubt) -> Doubt:
+        first = self.first_runs.get(doubt.key)
+        if first is None:
+            return doubt
+        if first.problem:
+            return msgspec.structs.replace(doubt, remedy=f"{doubt.remedy}  The run is not saved: {first.problem}.")
+        return msgspec.structs.replace(doubt, replay=first.replay)
 
     @property
     def waived(self) -> list[Doubt]:
@@ -59,6 +67,6 @@ class Tally(Counts):
 def as_json(tally: Tally) -> str:
     """Return the tally as one line of JSON, with its verdict and its doubts."""
     data = msgspec.structs.asdict(tally)
-    del data["run_doubts"], data["given_doubts"]  # `doubts` and `waived` have them
+    del data["run_doubts"], data["given_doubts"], data["first_runs"]  # `doubts` and `waived` have them
     data |= {"verdict": tally.status.value, "warnings": tally.warnings, "doubts": tally.doubts, "waived": tally.waived}
     return encode_json(data, order="deterministic").decode("utf-8")

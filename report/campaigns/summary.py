@@ -12,7 +12,7 @@ from rich.text import Text
 
 from ...properties.verdict import Status
 from ...sim.base.doubts import Severity
-from ..doubts import advise_waiver, describe_waived, format_doubt, list_codes
+from ..doubts import advise_waiver, describe_waived, format_doubt, list_codes, list_replay
 from ..formatting import clean, format_count
 from ..handled import count_errors, describe_errors
 from .checked import describe_guesses, describe_judged
@@ -192,7 +192,9 @@ def _verdict(tally: Tally) -> list[RenderableType]:
 def _list_doubts(tally: Tally) -> list[Text]:
     """Return the waived and the open doubts, and the messages of the operations that never succeeded."""
     lines = [Text(describe_waived(tally.waived))] if tally.waived else []
-    lines += [Text(format_doubt(doubt), style=_DOUBT_STYLES[doubt.severity]) for doubt in tally.doubts]
+    for doubt in tally.doubts:
+        lines.append(Text(format_doubt(doubt), style=_DOUBT_STYLES[doubt.severity]))
+        lines += [Text(line, no_wrap=True, overflow="ignore") for line in list_replay(doubt.replay)]  # a wrapped command cannot be copied
     return lines + [Text(line) for line in tally.call_error_lines]
 
 

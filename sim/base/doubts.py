@@ -40,6 +40,9 @@ CODES = (
 _RETIRED = {"stuck-clients": "stuck-operation", "availability-unconfirmed": "recovery-unconfirmed"}
 """The codes that others have absorbed.  Users store codes, so `waive` takes these for their successors."""
 
+_KINDS = {"never-decided": "undecided", "write-never-ok": "operation-never-ok"}
+"""The codes that are graver forms of others."""
+
 
 class Severity(StrEnum):
     """The effect of a doubt on the verdict of a search, gravest first."""
@@ -59,7 +62,7 @@ class Severity(StrEnum):
         return list(Severity).index(self)
 
 
-class Doubt(msgspec.Struct, frozen=True):
+class Doubt(msgspec.Struct, frozen=True, omit_defaults=True):
     """One reason to distrust a pass.
 
     Attributes:
@@ -67,12 +70,26 @@ class Doubt(msgspec.Struct, frozen=True):
         severity: The effect on the verdict.
         message: What was observed.
         remedy: What to do about it.
+        subject: The property, host or call that distinguishes this doubt from others with its code.
+        replay: The command that replays the first run behind the doubt, if that run is saved.
     """
 
     code: str
     severity: Severity
     message: str
     remedy: str
+    subject: str = ""
+    replay: str = ""
+
+    @property
+    def kind(self) -> str:
+        """The code, in its mildest form."""
+        return _KINDS.get(self.code, self.code)
+
+    @property
+    def key(self) -> str:
+        """The string that a search's doubt shares with the doubt of each run behind it."""
+        return f"{self.kind} {self.subject}"
 
     @property
     def text(self) -> str:
