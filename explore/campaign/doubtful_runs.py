@@ -69,7 +69,7 @@ def repeat_saved_doubts(filed: Filed, record: Record, scenario: type[Scenario]) 
 
 def _find_events(record: Record, alone: Counts, scenario: type[Scenario]) -> Iterator[Doubt]:
     yield from find_event_doubts(alone)
-    if scenario._kp_private_hooks().serves_clients:
+    if ".py::" not in record.schedule.scenario:
         return
     from ..marked.gaps import find_unfinished_work  # noqa: PLC0415  # only marked tests need that package
 

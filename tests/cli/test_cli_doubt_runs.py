@@ -24,7 +24,7 @@ async def leave(host):
 class Shop(Scenario):
     hosts = {"db": serve, "first": leave, "second": leave}
 
-    @operation(final=True)
+    @operation()
     async def read(self, client):
         return await client.request("db", "read", timeout=1)
 
