@@ -16,7 +16,7 @@ from hashlib import sha256
 from itertools import count
 from pathlib import Path
 
-from ...properties._secrets.secret_patterns import is_secret_setting
+from ...properties._secrets.secret_patterns import is_distinctive, is_secret_setting
 from ...properties._support.atomic_write import write_atomically
 from ...report.campaigns.stats import Tally
 from ...sim.base.doubts import Doubt
@@ -32,9 +32,6 @@ DOUBT = "doubt"
 _CHECKSUM = "doubt checksum"
 _CHECKSUM_VALUE = re.compile(rf'(?<="{_CHECKSUM}": ")\w*'.encode())
 
-_SHORTEST_SECRET = 8
-"""A shorter value could occur in a schedule by chance."""
-
 
 def encode_doubtful_run(record: Record, scenario: type[Scenario], doubt: Doubt) -> str:
     """Return the content of the run's file.  It lacks the doubt's message, which may quote a secret.
@@ -44,7 +41,7 @@ def encode_doubtful_run(record: Record, scenario: type[Scenario], doubt: Doubt) 
     """
     text = encode_run(record, scenario, {DOUBT: doubt.kind, _CHECKSUM: ""})
     for name, value in sorted(os.environ.items()):
-        if len(value) >= _SHORTEST_SECRET and json.dumps(value)[1:-1] in text and is_secret_setting(name, value):
+        if is_distinctive(value) and json.dumps(value)[1:-1] in text and is_secret_setting(name, value):
             raise ValueError(f"its schedule holds the value of ${name}")
     return text
 
