@@ -256,6 +256,10 @@ class World:
         """Call `run(world, machine)` for each slice.  It must call `World.run(world, machine)`."""
         vars(self)["run"] = partial(run, self)  # shadows the method, so that other runs pay nothing
 
+    def intercept_crashes(self, kill: Callable[..., str], terminate: Callable[..., None]) -> None:
+        """Call these functions in place of the methods of the same names."""
+        vars(self).update(kill=kill, terminate=terminate)
+
     def intercept_task_order(self, order: Callable[[Callable[[Batch], None], Batch], None]) -> None:
         """Call `order(usual, batch)` to arrange each batch of runnable tasks or threads.  It must call `usual(batch)`."""
         self.trap.order = partial(order, self.trap.order)

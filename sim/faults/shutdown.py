@@ -67,17 +67,16 @@ def restart_gracefully(world: World, machine: Machine, grace: float, downtime: f
 
     With a `downtime` of 0 the host stays down.  `action` is the fault's position in the schedule, and `cause` is the index of its event.
     """
-    incarnation = machine.incarnation
 
     def kill() -> None:
-        if machine.alive and machine.incarnation == incarnation:
+        if machine.alive and machine.stopping is shutdown:
             world.kill(machine, cause=cause)
 
     def schedule_restart() -> None:
         if downtime:
             world.schedule_end(world.now + downtime, action, partial(world.restart, machine))
 
-    machine.stopping = world.fault_ends.track(world, schedule_restart)
+    machine.stopping = shutdown = world.fault_ends.track(world, schedule_restart)
     world.schedule_timer(world.now + grace, machine, kill)
     world.terminate(machine, cause)
 

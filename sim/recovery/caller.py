@@ -95,11 +95,16 @@ class Caller:
         self.operations = clients.operations
         self.status = status
         self._list_used = list_used
+        self._reserved: Sequence[Action] = ()
         self._open: dict[str, tuple[Probe, float]] = {}
 
     @cached_property
     def _unused(self) -> Iterator[int]:
-        return count_unused(self.operations, self._list_used())
+        return count_unused(self.operations, [*self._list_used(), *self._reserved])
+
+    def reserve_unique(self, actions: Sequence[Action]) -> None:
+        """Keep the probes from taking the `unique` values of actions that are still to come."""
+        self._reserved = actions
 
     @property
     def work(self) -> int:

@@ -134,7 +134,8 @@ def make_control(record: Record, operations: Mapping[str, OperationSpec], began:
             arguments = name_arguments(operations[call.function], call.argument)
             actions.append(Call(call.invoked_at, call.process.partition(".")[0], call.function, arguments))
     actions.sort(key=lambda action: action.at)
-    return record.schedule.replace(actions=tuple(actions), noise=Noise(), overrides=(), calm_at=calm_at, catch_up=False, keeps_fault=False)
+    plain = record.schedule.replace(machine=None)  # its rules would inject their faults again
+    return plain.replace(actions=tuple(actions), noise=Noise(), overrides=(), calm_at=calm_at, catch_up=False, keeps_fault=False)
 
 
 def call_control_rounds(control: Caller, probes: Probes, rounds: Rounds, faulty: Sequence[Round], excuses: Excuses) -> Iterator[None]:

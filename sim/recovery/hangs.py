@@ -29,6 +29,7 @@ from .caller import Caller, Probe, Result
 from .control import Excuses, call_control_rounds, call_suspects, list_due_keys, list_thefts, make_control
 from .glances import is_glance, limit_wait
 from .probes import Probes
+from .promise import doubt_outage
 from .read_back import await_keys, list_unreadable, read_key
 from .retries import check_retries
 from .rounds import Round, Rounds, list_starts
@@ -54,7 +55,7 @@ class Terms(NamedTuple):
     """The facts of a run's recovery phase.
 
     Attributes:
-        is_owed: Whether the system has to recover.
+        is_owed: Whether to assume that the system has to recover.  If not, waits are short and a stall is a doubt.
         deadline: The virtual seconds that it gets.
         began: The virtual time at which the phase began.
         caught_up: The seconds that the phase was prolonged for.
@@ -110,6 +111,8 @@ class HangCheck:
         self._excuses = Excuses()
         self._thefts = list_thefts(record)
         self._is_judging_theft = False
+        self.problem = ""
+        """The first stall that the control run has not excused."""
 
     # -- without faults ---------------------------------------------------------------------------
 
@@ -173,6 +176,12 @@ class HangCheck:
         if is_glance() or stall.rounds[-1].is_dead:
             return None
         return check_retries(self._caller, self._probes, self._record.strikes, self._terms.deadline)
+
+    def is_stall(self, result: Verdict | Doubt | None) -> bool:
+        """Return True if the result of `check_recovery` is a violation, or may become one with a longer wait."""
+        if isinstance(result, Doubt):
+            return bool(self.problem) and (not self._terms.is_owed or result.severity is Severity.UNKNOWN)
+        return result is not None
 
     def _begin_judging_theft(self) -> None:
         """Leave the thefts out of later control runs, and excuse all refusals but those of a whole operation."""
@@ -463,9 +472,9 @@ class HangCheck:
 
     def _doubt_failure(self, problem: str, *, is_certain: bool) -> Doubt | None:
         """Return the reason why a problem that the control run does not have is not a violation, or None."""
+        self.problem = self.problem or problem
         if not self._terms.is_owed:
-            remedy = "More hosts than `tolerates` had crashed at once.  To fail such a run, set `survives_outages`."
-            return Doubt("no-recovery", Severity.WARNING, f"In the check of recovery, {problem}.", remedy)
+            return doubt_outage(problem)
         return None if is_certain else _doubt_confirmation(problem)
 
     def _fail(self, kind: str, reason: str, lines: Sequence[str], calls: Iterable[Operation]) -> Verdict:

@@ -2,27 +2,34 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable
 from enum import Enum, auto
 from math import inf
+from typing import NamedTuple
 
-from ...properties.history import Incident
+from ...properties.history import Event, Incident
 from ..budget import impaired
 from ..fault import Fault
-from ..record import Strike
+from ..record import Doubt, Severity, Strike
 from ..scenario import Scenario
 from ..world import World
 
-__all__ = ["Recovery", "classify_recovery", "find_deadline", "measure_longest_outage"]
+__all__ = [
+    "Crash",
+    "Recovery",
+    "classify_recovery",
+    "doubt_outage",
+    "find_crash_limit",
+    "find_deadline",
+    "list_crashes",
+    "measure_longest_outage",
+]
 
 _DEADLINE = 600.0
 """The default virtual seconds for a recovery.  Few leases and failure detectors take longer."""
 
 _BACK_OFF = 2.0
 """The further seconds for each second of the longest outage.  A delay that doubles can become as long as the outage, plus its jitter."""
-
-_REJOINING = 1 / 3
-"""The share of `calm` for which a restarted host still counts as crashed.  All of `calm` would excuse most runs with two crashes."""
 
 _OUTAGE_TAGS = ("crash", "halt", "cut", "restart")
 
@@ -31,59 +38,67 @@ class Recovery(Enum):
     """A scenario's promise of recovery after the faults of one run."""
 
     OWED = auto()
+    LIKELY = auto()
+    """Too many hosts have lost their memory, one after another.  `experiment.py` judges a stall."""
     POSSIBLE = auto()
-    """Too many hosts have lost their memory at once, but they are back."""
+    """Too many hosts were down at once.  The rule is the same, but stalls are common, so the reruns come before any long wait."""
     IMPOSSIBLE = auto()
     """Too many hosts are removed or have damaged disks."""
 
 
-def classify_recovery(world: World, scenario: type[Scenario], strikes: Sequence[Strike]) -> Recovery:
+class Crash(NamedTuple):
+    """The loss of a host's memory by a fault, with its virtual times."""
+
+    host: str
+    time: float
+    restarted: float = inf
+
+
+def classify_recovery(world: World, scenario: type[Scenario]) -> Recovery:
     """Decide whether the system must recover, once all faults have ended."""
     damaged = impaired(world)
     tolerated = scenario._kp_count_tolerated(world.membership.jobs)
     if len(damaged) > tolerated or (damaged and len(damaged) == len(world.membership.services)):
         return Recovery.IMPOSSIBLE
-    rejoining = 0.0 if _is_one_release(strikes) else _REJOINING * scenario.calm
-    # One crash is always owed, or a single server with the default `tolerates` would never have to restart.
-    if scenario.survives_outages or _count_crashed_at_once(world, strikes, rejoining) <= max(tolerated, 1):
+    if scenario.survives_outages:
         return Recovery.OWED
-    return Recovery.POSSIBLE
-
-
-def _is_one_release(strikes: Sequence[Strike]) -> bool:
-    """Return True if the run's only fault deploys a version.  A release is planned, so its pace is no excuse."""
-    struck = [strike for strike in strikes if strike.struck]
-    return len(struck) == 1 and struck[0].fault == "rolling-restart" and bool(struck[0].detail)
-
-
-def _count_crashed_at_once(world: World, strikes: Sequence[Strike], rejoining: float) -> int:
-    """Return the most system hosts that were down at the same time, or had only just restarted.
-
-    A restarted host has lost its memory, and needs `rejoining` seconds to copy the state of its peers.
-    """
+    crashes = list_crashes(world.event_log.history, world.membership.services)
+    limit = find_crash_limit(world, scenario)
+    if len({crash.host for crash in crashes}) <= limit:
+        return Recovery.OWED
     down_until: dict[str, float] = {}
-    most = 0
-    services = world.membership.services
-    for event in world.event_log.history:
-        if type(event) is not Incident or event.host not in services:
+    for crash in crashes:
+        down_until[crash.host] = crash.restarted
+        if sum(until >= crash.time for until in down_until.values()) > limit:
+            return Recovery.POSSIBLE
+    return Recovery.LIKELY
+
+
+def find_crash_limit(world: World, scenario: type[Scenario]) -> int:
+    """Return the number of hosts that may lose their memory.  It is at least 1, or a single server would never have to restart."""
+    return max(scenario._kp_count_tolerated(world.membership.jobs), 1)
+
+
+def list_crashes(history: Iterable[Event], hosts: Container[str]) -> list[Crash]:
+    """Return the crashes of these hosts in order.  A kill that ends a shutdown is not another crash."""
+    crashes: list[Crash] = []
+    down: dict[str, int] = {}
+    for event in history:
+        if type(event) is not Incident or event.host is None or event.host not in hosts:
             continue
-        if event.kind in ("kill", "power-loss", "sigterm"):
-            down_until[event.host] = inf
-            most = max(most, sum(until > event.time for until in down_until.values()))
-        elif event.kind == "restart" and down_until.get(event.host) == inf:
-            down_until[event.host] = _find_undisturbed_end(strikes, event.time, rejoining)
-    return most
+        if event.kind in ("kill", "power-loss", "sigterm") and event.host not in down:
+            down[event.host] = len(crashes)
+            crashes.append(Crash(event.host, event.time))
+        elif event.kind == "restart" and event.host in down:
+            position = down.pop(event.host)
+            crashes[position] = crashes[position]._replace(restarted=event.time)
+    return crashes
 
 
-def _find_undisturbed_end(strikes: Sequence[Strike], start: float, seconds: float) -> float:
-    """Return the end of the first `seconds` after `start` without a pause or a partition.  The strikes are in order of time."""
-    for strike in strikes:
-        if strike.time >= start + seconds:
-            break
-        tags = Fault.registry.get(strike.fault, Fault).tagged()
-        if strike.struck and not tags.isdisjoint(("halt", "cut")):
-            start = max(start, inf if strike.ended is None else strike.ended)
-    return start + seconds
+def doubt_outage(problem: str) -> Doubt:
+    """Return the warning for a stall that too many crashes excuse."""
+    remedy = "More hosts than `tolerates` had crashed before they could recover.  To fail such a run, set `survives_outages`."
+    return Doubt("no-recovery", Severity.WARNING, f"In the check of recovery, {problem}.", remedy)
 
 
 def find_deadline(scenario: Scenario | type[Scenario], longest_outage: float) -> float:

@@ -126,6 +126,11 @@ class RecoveryPhase:
         self._injector.strike(number, self._injector.waiting.pop(number))
         self._world.advance(seconds)
 
+    def end_faults_early(self, header: Schedule) -> None:
+        """End the active faults before the phase begins."""
+        self._header = header
+        self._end_faults()
+
     def _end_faults(self) -> None:
         """Stop the noise, end all faults and restart the dead hosts."""
         world = self._world
@@ -135,7 +140,7 @@ class RecoveryPhase:
         revive_hosts(world, find_finished(world, standalone=is_standalone(type(self._scenario), self._header)))
         if world.membership.deploying:
             self._await_release()
-        self.promise = classify_recovery(world, type(self._scenario), world.fault_ends.annotate(self._injector.strikes))
+        self.promise = classify_recovery(world, type(self._scenario))
 
     def _await_release(self) -> None:
         """Let a release with jobs finish.  Hurrying it would start new code before its migration."""
@@ -195,7 +200,7 @@ class RecoveryPhase:
 
     def state_terms(self) -> Terms:
         """Return the facts that the check `NoHang` needs."""
-        return Terms(self.promise is Recovery.OWED, self._find_deadline(), self.began, self._caught_up, self.unread.keys)
+        return Terms(self.promise is not Recovery.POSSIBLE, self._find_deadline(), self.began, self._caught_up, self.unread.keys)
 
     def call_finals(self) -> None:
         """Call the final operations on the first client, once it is idle."""

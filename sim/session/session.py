@@ -27,6 +27,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from copy import copy
+from functools import partial
 
 from msgspec.structs import asdict, replace
 
@@ -41,15 +42,17 @@ from ..engines.debugging import ignoring_breakpoints
 from ..fault import Fault
 from ..faults import PowerLoss
 from ..machine import Machine
-from ..record import Record, Strike
+from ..record import Doubt, Record, Strike
 from ..recording.certificates import CertificateDates, RealValidity
 from ..recording.monitoring import start_monitor
 from ..recording.trace import TraceEvent
 from ..recovery.availability import check_availability, is_service_owed
 from ..recovery.caller import Caller
+from ..recovery.experiment import UNFINISHED, Experiment
 from ..recovery.glances import skips_probes
 from ..recovery.hangs import HangCheck, judge_overdue
-from ..recovery.promise import Recovery
+from ..recovery.promise import Recovery, find_crash_limit
+from ..recovery.spacing import Plan, Spacer
 from ..scenario import Scenario
 from ..schedule import QUORUM_SAFE, Action, Call, Inject, Noise, Override, Schedule
 from ..trials.learning import prepare_hosts
@@ -105,6 +108,8 @@ class Session:
 
     _may_lose_power = True
     _player: Player | None = None
+    _plan: Plan | None = None
+    """The changes to the schedule, if this is a rerun of an experiment."""
 
     def __init__(
         self,
@@ -499,6 +504,8 @@ class Session:
         if self._clients.overdue is None and self._needs_probes():
             check = HangCheck(self._caller, record, self._recovery.state_terms(), self._replay)
             result = check.check_recovery(self._tear_down) if self._is_disturbed() else check.check_silence()
+            if self._recovery.promise in (Recovery.LIKELY, Recovery.POSSIBLE) and check.is_stall(result):
+                result = self._judge_outage(record, check.problem, result)
             record = replace(record, judged={**record.judged, "NoHang": Judged(1, "probed run")})
         elif self._clients.has_open_call():
             with self._caller.detach():
@@ -513,19 +520,70 @@ class Session:
             return record
         return replace(record, doubts=(*record.doubts, result))
 
+    def _judge_outage(self, record: Record, problem: str, stall: Verdict | Doubt | None) -> Verdict | Doubt | None:
+        """Return the result of a run that has stalled after more crashes than the scenario tolerates."""
+        terms = self._recovery.state_terms()
+
+        def confirm() -> Verdict | Doubt | None:
+            if terms.is_owed:
+                return stall
+            with self._open_rerun(record.schedule) as other:
+                other._play(record.schedule, is_control=False)
+                return HangCheck(other._caller, record, terms._replace(is_owed=True), other._replay).check_recovery(other._tear_down)
+
+        limit = find_crash_limit(self.world, type(self.scenario))
+        return Experiment(self._caller, record, limit, self.scenario.calm, terms.deadline).judge(problem, self._find_stall, confirm)
+
+    def _find_stall(self, plan: Plan, is_owed: bool) -> Verdict | Doubt | None:
+        """Play a plan, and return the stall of that run if it has one."""
+        with self._open_rerun(plan.schedule) as other:
+            spacer = other._play_plan(plan)
+            if not spacer.is_tolerated or other._recovery.promise is Recovery.IMPOSSIBLE:
+                return None
+            if spacer.is_hurried or other.stopped:
+                return UNFINISHED
+            terms = other._recovery.state_terms()._replace(is_owed=is_owed)
+            check = HangCheck(other._caller, other._make_record(), terms, other._replay)
+            result = check.check_recovery(other._tear_down)
+            return result if check.is_stall(result) else None
+
     @contextmanager
     def _replay(self, schedule: Schedule, is_control: bool) -> Iterator[Caller]:
         """Close this run, execute a schedule and its recovery phase without properties, and yield the caller of that run."""
+        plan = None if is_control else self._plan
+        with self._open_rerun(schedule if plan is None else plan.schedule) as other:
+            if plan is None:
+                other._play(schedule, is_control=is_control)
+            else:
+                other._play_plan(plan)
+            yield other._caller
+
+    @contextmanager
+    def _open_rerun(self, schedule: Schedule) -> Iterator[Session]:
         self.close()  # the other run needs the modules in their original state
         with observe_threads(None), ignoring_breakpoints(), closing(Session.under(schedule, self._declared_scenario, judge=False)) as other:
-            with other.world.drive:
-                for action in schedule.actions:
-                    if is_control and isinstance(action, Call):  # every call must be made, although its timing differs
-                        other.world.run_to(action.at)
-                        other._caller.await_idle(action.client)
-                    other.apply(action)
-                other.calm()
-            yield other._caller
+            yield other
+
+    def _play(self, schedule: Schedule, *, is_control: bool) -> None:
+        with self.world.drive:
+            for action in schedule.actions:
+                if is_control and isinstance(action, Call):  # every call must be made, although its timing differs
+                    self.world.run_to(action.at)
+                    self._caller.await_idle(action.client)
+                self.apply(action)
+            self.calm()
+
+    def _play_plan(self, plan: Plan) -> Spacer:
+        self._plan = plan
+        spacer = Spacer(plan, self._caller, partial(self._recovery.end_faults_early, self._header))
+        with self.world.drive:
+            spacer.play(self.apply)
+            self._header = self._header.replace(calm_at=self._header.calm_at + spacer.delay)
+            self.linger()
+            spacer.finish()
+            if not self.stopped:
+                self._recovery.run(self._header)
+        return spacer
 
 
 class _BatchSession(Session):

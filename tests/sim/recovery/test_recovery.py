@@ -271,20 +271,27 @@ def crash(*others):
     [
         ((), {}, ("invalid", [])),
         ((), {"tolerates": 0}, ("invalid", [])),
-        (("n2",), {}, ("valid", ["no-recovery"])),
-        (("n2",), {"tolerates": 0}, ("valid", ["no-recovery"])),
+        (("n2",), {}, ("invalid", [])),
+        (("n2",), {"tolerates": 0}, ("invalid", [])),
         (("n2",), {"tolerates": 2}, ("invalid", [])),
         (("n2", "n3"), {"survives_outages": True}, ("invalid", [])),
     ],
 )
-def test_recovery_is_owed_unless_too_many_hosts_have_crashed_at_once(also_crashed, members, expected):
+def test_other_crashes_do_not_excuse_the_stall_of_one(also_crashed, members, expected):
     assert summarize(play(after_restart("status 500"), *crash(*also_crashed), others=["n2", "n3"], **members)) == expected
 
 
 @pytest.mark.medium
 def test_a_failure_to_recover_replaces_the_warning_of_other_runs():
+    async def needs_peer(host):
+        while host.incarnation > 1:
+            with trio.move_on_after(30):
+                await host.request("n2" if host.name == "db" else "db", ("get", "k1"), timeout=60)
+                break
+        await after_restart("done")(host)
+
     tally = Tally()
-    tally.add(play(after_restart("status 500"), *crash("n2"), others=["n2", "n3"]))
+    tally.add(play(needs_peer, *crash("n2"), others=["n2", "n3"]))
     assert "no-recovery" in [doubt.code for doubt in tally.doubts]
     tally.add(play(after_restart("status 500")))
     assert "no-recovery" not in [doubt.code for doubt in tally.doubts]

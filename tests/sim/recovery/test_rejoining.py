@@ -1,4 +1,4 @@
-"""A host counts as crashed until it has had time to copy the state of its peers."""
+"""A correct pair is excused if one host crashes before the other has copied its state."""
 
 from functools import partial
 

@@ -176,15 +176,9 @@ quick = settings(max_examples=400 if os.environ.get("NIGHTLY") else 30, deadline
 @given(systems, changes, crash_counts, extras)
 @example(System("loses keys", 2, 1), {"guard": "rate limit", "back_off": 0.01}, 1, [("write", "k3")])
 @example(System("no writes", 2, 1), {"guard": "rate limit", "back_off": 0.01}, 1, [("write", "k3")])
-def test_a_system_fails_exactly_if_it_is_broken_and_owes_recovery(system, change, crashes, extra):
+def test_a_system_fails_exactly_if_it_is_broken(system, change, crashes, extra):
     system = replace(system, **change)
-    is_owed = min(crashes, system.size) <= max(system.tolerates, 1)
-    if system.bug in HARMLESS:
-        expected = "valid", False
-    elif is_owed or system.bug in ("repeats ids", "diverges"):
-        expected = "invalid", False
-    else:
-        expected = "valid", True
+    expected = "valid" if system.bug in HARMLESS else "invalid", False  # the first crash alone causes each bug
     assert check(system, crashes, extra) == expected
 
 

@@ -1,0 +1,127 @@
+"""Decide by reruns whether a stall is excused, after more hosts have lost their memory than the scenario tolerates.
+
+Nothing in a run shows when a restarted host has copied the state of its peers.  So the stall is a violation only if a similar run, which
+certainly owes recovery, stalls too.  Each rerun gets the whole check `NoHang`, because other calls may succeed in it than in the original.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from itertools import combinations, islice, pairwise
+
+from msgspec.structs import replace
+
+from ...properties.verdict import Verdict
+from ..record import Doubt, Record, Severity
+from ..schedule import Action, Inject, pin_choices
+from .caller import Caller
+from .glances import limit_wait
+from .probes import Probes
+from .promise import Crash, doubt_outage, list_crashes
+from .spacing import Plan, only_crashes
+
+__all__ = ["UNFINISHED", "Experiment"]
+
+_MOST_GROUPS = 20
+"""The groups of hosts that are tried besides those that crashed in a row.  That covers all groups of six hosts."""
+
+UNFINISHED = Doubt(
+    "recovery-unconfirmed",
+    Severity.UNKNOWN,
+    "The system stalled after several crashes, and a rerun with fewer crashes at a time could not be simulated to its end.",
+    "Lower `recovery_time`.",
+)
+
+
+class Experiment:
+    """The reruns of one run that has stalled.
+
+    Args:
+        caller: The caller of the run.
+        record: Its record.
+        limit: The number of hosts that may lose their memory.
+        calm: The scenario's `calm`.
+        deadline: The virtual seconds within which the system must recover.
+    """
+
+    def __init__(self, caller: Caller, record: Record, limit: int, calm: float, deadline: float) -> None:
+        self._caller = caller
+        self._record = record
+        self._calm = calm
+        self._deadline = limit_wait(deadline)
+        self._crashes = list_crashes(record.history, caller.world.membership.services)
+        self._batches = _split_crashes(self._crashes, limit)
+        played = record.pinned or record.schedule  # it has the actions of a machine's rules too
+        self._plan = Plan(played.replace(actions=pin_choices(played.actions), machine=None, keeps_fault=False), limit)
+
+    def judge(
+        self, problem: str, rerun: Callable[[Plan, bool], Verdict | Doubt | None], confirm: Callable[[], Verdict | Doubt | None]
+    ) -> Verdict | Doubt | None:
+        """Return the result of the run.
+
+        Args:
+            problem: The description of its stall.
+            rerun: Plays a plan and returns its stall, if it has one.  Without the flag, it may give up before the deadline.
+            confirm: Returns the result of the original run if that owes recovery.
+        """
+        doubt = doubt_outage(problem)
+        for plan, line in self._list_plans(rerun):
+            stall = rerun(plan, True)
+            if isinstance(stall, Verdict):
+                return _add_evidence(confirm(), line)
+            if stall is not None:
+                doubt = UNFINISHED
+        return doubt
+
+    def _list_plans(self, rerun: Callable[[Plan, bool], object]) -> Iterator[tuple[Plan, str]]:
+        """Yield the plans, the cheapest first, each with the line of evidence for its stall."""
+        hosts = _list_hosts(self._crashes)
+        groups = [*map(_list_hosts, self._batches), *islice(combinations(hosts, self._plan.limit), _MOST_GROUPS)]
+        for group in dict.fromkeys(groups):
+            yield self._spare([host for host in hosts if host not in group]), f"it also stalls after only the crashes of {', '.join(group)}"
+        # Most correct systems need little time, and the deadline is expensive to simulate.
+        if rerun(self._space([self._calm]), False) is not None:
+            yield self._space([self._deadline, self._calm]), f"it also stalls with {self._deadline:,.0f} s to recover between the crashes"
+
+    def _spare(self, hosts: Sequence[str]) -> Plan:
+        """Return the plan in which these hosts never crash."""
+        spared = {(crash.host, crash.time) for crash in self._crashes if crash.host in hosts}
+        fatal = {strike.action for strike in self._record.strikes if any((host, strike.time) in spared for host in strike.hosts)}
+        faults = [
+            action.fault for number, action in enumerate(self._record.schedule.actions) if number in fatal and isinstance(action, Inject)
+        ]
+
+        def is_kept(action: Action) -> bool:
+            return not isinstance(action, Inject) or only_crashes(action.fault) or action.fault not in faults
+
+        schedule = self._plan.schedule
+        return self._plan._replace(schedule=schedule.replace(actions=tuple(filter(is_kept, schedule.actions))), spared=hosts)
+
+    def _space(self, waits: Sequence[float]) -> Plan:
+        """Return the plan with a recovery after each batch.  It comes early, so that the next crash still interrupts the same calls."""
+        breaks = [min(max(crash.restarted for crash in batch), following[0].time) for batch, following in pairwise(self._batches)]
+        probes = Probes(self._caller.operations, self._record.history.operations)
+        traffic = [probes.repeat(name, client) for name in probes.names for client in self._caller.world.clients]
+        downtimes = {crash.host: min(crash.restarted, self._record.ended) - crash.time for crash in self._crashes}
+        return self._plan._replace(breaks=breaks, waits=waits, traffic=traffic, downtimes=downtimes)
+
+
+def _list_hosts(crashes: Sequence[Crash]) -> tuple[str, ...]:
+    return tuple(sorted({crash.host for crash in crashes}))
+
+
+def _split_crashes(crashes: Sequence[Crash], limit: int) -> list[list[Crash]]:
+    """Split the crashes into consecutive batches that each hit at most `limit` hosts."""
+    batches: list[list[Crash]] = [[]]
+    for crash in crashes:
+        if len(_list_hosts([*batches[-1], crash])) > limit:
+            batches.append([])
+        batches[-1].append(crash)
+    return batches
+
+
+def _add_evidence(result: Verdict | Doubt | None, line: str) -> Verdict | Doubt | None:
+    if not isinstance(result, Verdict) or result.evidence is None:
+        return result
+    lines = result.evidence.lines
+    return replace(result, evidence=replace(result.evidence, lines=(*lines[:1], line, *lines[1:])))
