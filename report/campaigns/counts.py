@@ -159,6 +159,8 @@ class Counts(msgspec.Struct):
     """The reads of files that a fault had damaged."""
     first_runs: dict[str, FirstRun] = {}
     """The first run behind each doubt, by the doubt's key."""
+    ineffective_in_budget: dict[str, int] = {}
+    """The part of `ineffective` that was injected in quorum-safe runs."""
 
     def expect(
         self, *, faults: Iterable[str] = (), functions: Iterable[str] = (), hosts: Iterable[str] = (), aims: Iterable[str] = ()
@@ -206,10 +208,14 @@ class Counts(msgspec.Struct):
         self.first_unreadable = self.first_unreadable or record.statistics.unreadable
         for strike in record.strikes:
             phases = self.struck.setdefault(strike.fault, {})
-            if strike.struck:
+            if strike.held_back:
+                _count(self.idle.setdefault(strike.fault, {}), "over-budget")
+            elif strike.struck:
                 _count(phases, strike.phase or NO_PHASE)
                 if record.schedule.budget == UNLIMITED:
                     _count(self.unlimited, strike.fault)
+                elif not strike.effective:
+                    _count(self.ineffective_in_budget, strike.fault)
                 if not strike.effective:
                     _count(self.ineffective, strike.fault)
             else:
@@ -330,7 +336,8 @@ class Counts(msgspec.Struct):
                 into = mine.setdefault(key, {})
                 for inner, number in counts.items():
                     _count(into, inner, number)
-        for name in ("aims", "absent", "escapes", "boundaries", "nemeses", "conditions", "ineffective", "servers", "unlimited"):
+        by_kind = ("ineffective", "ineffective_in_budget", "unlimited")
+        for name in ("aims", "absent", "escapes", "boundaries", "nemeses", "conditions", "servers", *by_kind):
             for key, number in getattr(other, name).items():
                 _count(getattr(self, name), key, number)
         self._trim_call_errors()

@@ -151,6 +151,7 @@ def _check_faults(counts: Counts) -> Iterator[Doubt]:
     unasked = [] if counts.has_chosen_nemeses else counts.background_kinds
     for kind in sorted(counts.struck.keys() - unasked):
         injected = sum(counts.struck[kind].values())
+        allowed = injected - counts.unlimited.get(kind, 0)
         idle = counts.idle.get(kind, {})
         tried = sum(idle.values()) - idle.get("run-ended", 0)
         if not injected and tried:
@@ -164,7 +165,15 @@ def _check_faults(counts: Counts) -> Iterator[Doubt]:
         elif injected == counts.ineffective.get(kind):
             problem = f"was injected {format_count(injected, 'time')}, but never changed anything"
             yield _doubt_fault(counts, "fault-ineffective", kind, problem, is_proven=injected >= _MANY_INJECTIONS)
-        yield from _check_budget(counts, kind, injected)
+        elif counts.ineffective_in_budget.get(kind) == allowed and allowed >= _MANY_ATTEMPTS and _skips_liveness(counts):
+            message = f"{kind} never changed anything in quorum-safe runs, so liveness was not checked under it."
+            yield Doubt("fault-ineffective", Severity.ADVICE, message, "Run more schedules, or raise `tolerates`.")
+        yield from _check_budget(counts, kind, injected, allowed)
+
+
+def _skips_liveness(counts: Counts) -> bool:
+    """Return True if a search has passed, and some of its runs did not check liveness."""
+    return not counts.has_failed and any(sum(counts.properties.get(name, {}).values()) < counts.schedules for name in counts.liveness)
 
 
 def _doubt_fault(counts: Counts, code: str, kind: str, problem: str, *, is_proven: bool) -> Doubt:
@@ -186,18 +195,20 @@ def _allow_for_chance(doubt: Doubt, counts: Counts, *, is_proven: bool) -> Doubt
     return msgspec.structs.replace(doubt, severity=Severity.ADVICE)
 
 
-def _check_budget(counts: Counts, kind: str, injected: int) -> Iterator[Doubt]:
-    """Yield a doubt if the budget held back every fault of a kind, or every one in the runs that check liveness."""
+def _check_budget(counts: Counts, kind: str, injected: int, allowed: int) -> Iterator[Doubt]:
+    """Yield a doubt if the budget held back every fault of a kind, or every effective one in the runs that check liveness."""
     refused = counts.idle.get(kind, {}).get("over-budget", 0)
-    if not refused or injected > counts.unlimited.get(kind, 0):
+    if not refused or allowed > counts.ineffective_in_budget.get(kind, 0):
         return
     times = format_count(refused, "time")
     if not injected:
         message = f"{kind} was always over budget ({times})."
         yield Doubt("fault-over-budget", Severity.WARNING, message, "Raise `tolerates`, or use the unlimited budget.")
-    elif not counts.has_failed and any(sum(counts.properties.get(name, {}).values()) < counts.schedules for name in counts.liveness):
-        message = f"{kind} was always over budget in quorum-safe runs ({times}), so liveness was not checked under it."
-        yield Doubt("fault-over-budget", Severity.WARNING, message, "Raise `tolerates`.")
+    elif _skips_liveness(counts):
+        unless = " or changed nothing" if allowed else ""
+        message = f"{kind} was always over budget in quorum-safe runs ({times}){unless}, so liveness was not checked under it."
+        may_be_chance = allowed and refused < max(allowed, _MANY_ATTEMPTS)
+        yield Doubt("fault-over-budget", Severity.ADVICE if may_be_chance else Severity.WARNING, message, "Raise `tolerates`.")
 
 
 def _check_operations(counts: Counts) -> Iterator[Doubt]:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 from functools import partial
+from itertools import dropwhile
 from random import Random
 from typing import TYPE_CHECKING, ClassVar, Self
 
@@ -137,6 +138,8 @@ class RollingRestart(Fault, frozen=True):
         if jobs:
             run_steps(world, self._kp_release(world, jobs, cause, action))
         else:
+            if world.tolerates == 0:
+                world.fault_ends.mark_held_back(action)
             self._kp_roll(world, self.version, world.now, cause, action)
             if self.duration:
                 self._kp_roll(world, "", world.now + self.duration, cause, action)
@@ -159,6 +162,8 @@ class RollingRestart(Fault, frozen=True):
                     if not affords(world, [name]):
                         yield self.gap
                 if not affords(world, [name]):
+                    if world.tolerates == 0 and self._kp_has_programs_from(world, name):
+                        world.fault_ends.mark_held_back(action)
                     break
                 self._kp_restart(world, name, self.version, cause, action)
                 while machine.stopping is not None:
@@ -168,6 +173,12 @@ class RollingRestart(Fault, frozen=True):
                     yield POLL_SECONDS
         if self.duration:
             self._kp_roll(world, "", max(rollback, world.now), cause, action)
+
+    def _kp_has_programs_from(self, world: World, name: str) -> bool:
+        """Return True if the version has a program for this host or a later one."""
+        assert world.scenario is not None
+        remaining = dropwhile(lambda host: host != name, world.system)
+        return any(host in world.scenario.versions[self.version] for host in remaining)
 
     def _kp_roll(self, world: World, version: str, start: float, cause: int | None, action: int) -> None:
         hosts = [name for name in world.membership.members if name not in world.membership.jobs]

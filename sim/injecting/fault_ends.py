@@ -70,6 +70,7 @@ class FaultEnds:
         self._times: dict[int, float] = {}
         self._watches: dict[int, list[_Watch]] = {}
         self._ineffective: set[int] = set()
+        self._held_back: set[int] = set()
         self._ending: tuple[int | None, Described | None] = None, None
         """The action whose callback is running, and the fault that was being injected when the callback began."""
 
@@ -106,6 +107,10 @@ class FaultEnds:
         """Undo `mark_ineffective`."""
         self._ineffective.discard(action)
 
+    def mark_held_back(self, action: int) -> None:
+        """Record that the budget forbids the restarts of action number `action`."""
+        self._held_back.add(action)
+
     def annotate(self, strikes: Iterable[Strike]) -> tuple[Strike, ...]:
         """Return the strikes with `effective` set for each injected fault, and `ended` for each that is over."""
         return tuple(map(self._annotate, strikes))
@@ -117,6 +122,8 @@ class FaultEnds:
         unchanged = watches and not any(watch.has_grown() for watch in watches)
         if unchanged or strike.action in self._ineffective:
             strike = msgspec.structs.replace(strike, effective=False)
+        if strike.action in self._held_back:
+            strike = msgspec.structs.replace(strike, held_back=True)
         if self._pending.get(strike.action):
             return strike
         return msgspec.structs.replace(strike, ended=self._times.get(strike.action, strike.time))

@@ -56,6 +56,7 @@ class Strike(msgspec.Struct, frozen=True):
         losses: For a power loss, its effect on the disk of each of `hosts`.
         cancelled: For a cancellation, the task and its await.
         sites: For each host that it killed, the lines at which the program was.  Only the record in a failure's report has them.
+        held_back: True for a deployment in a run whose budget allows no restart.  A search counts it as over budget.
     """
 
     action: int
@@ -71,6 +72,7 @@ class Strike(msgspec.Struct, frozen=True):
     losses: tuple[UnsyncedLoss, ...] = ()
     cancelled: CancelledAwait | None = None
     sites: Mapping[str, tuple[str, ...]] = {}
+    held_back: bool = False
 
     @property
     def struck(self) -> bool:

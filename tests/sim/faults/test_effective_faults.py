@@ -8,6 +8,8 @@ import pytest
 import trio
 
 from killpoint import Scenario, faults, operation
+from killpoint.report.campaigns.counts import Counts
+from killpoint.report.campaigns.doubts import find_doubts
 from killpoint.sim.schedule import Inject, Schedule
 from killpoint.sim.session import run
 
@@ -75,6 +77,42 @@ def test_a_rolling_restart_is_effective_only_if_the_budget_lets_it_stop_a_host()
 
     assert inject(QUIET, faults.RollingRestart()).effective
     assert not run(Schedule("test", 1, (Inject(QUIET, faults.RollingRestart()),)), Fragile).strikes[0].effective
+
+
+@pytest.mark.parametrize(
+    ("changed", "tolerated", "is_injected"), [(["n1"], 0, False), (["job", "n1"], 0, False), (["job"], 0, True), (["job", "n1"], 1, True)]
+)
+def test_a_deployment_that_may_not_start_its_programs_is_over_budget(changed, tolerated, is_injected):
+    async def job(_host):
+        pass
+
+    programs = {"job": job, "n1": work} if "job" in changed else {"n1": work}
+    releases = {"v2": {name: programs[name] for name in changed}}
+
+    class Release(Workers):
+        hosts = programs
+        versions = releases
+        tolerates = tolerated
+
+    deployment = Inject(QUIET, faults.RollingRestart(version="v2", gap=0.05))
+    counts = Counts()
+    counts.add(run(Schedule("test", 1, (deployment,), jobs=tuple(programs.keys() - {"n1"})), Release))
+    assert bool(counts.struck["rolling-restart"]) == is_injected
+    assert any(doubt.code == "fault-over-budget" for doubt in find_doubts(counts)) != is_injected
+
+
+@pytest.mark.parametrize(("at", "refused", "expected"), [(QUIET, 1, ["advice"]), (QUIET, 5, ["warning"]), (BUSY, 5, [])])
+def test_a_fault_without_effect_does_not_hide_those_over_budget(at, refused, expected):
+    counts = Counts(liveness=["Progress"], idle={"partition": {"over-budget": refused}})
+    counts.add(run(Schedule("test", 1, (Inject(at, faults.Partition(target="n1", duration=0.5)),)), Workers))
+    assert [doubt.severity for doubt in find_doubts(counts) if doubt.code == "fault-over-budget"] == expected
+
+
+def test_a_kind_that_was_effective_only_without_liveness_gets_advice():
+    idle = {"loss": 5}
+    counts = Counts(schedules=6, liveness=["Progress"], struck={"loss": {"": 6}}, unlimited={"loss": 1}, ineffective=idle)
+    counts.merge(Counts(ineffective_in_budget=idle))
+    assert [doubt.severity for doubt in find_doubts(counts) if doubt.code == "fault-ineffective"] == ["advice"]
 
 
 def test_a_kill_and_a_kind_of_the_user_are_effective_when_they_strike():
