@@ -60,6 +60,7 @@ class BatchMonitor:
     ) -> None:
         self.was_undecided = False
         """Whether a check during the run has ended without a decision."""
+        self._violation: Verdict | None = None
         self._revealing = revealing
         self._property = prop
         self._functions = None if whole else prop.functions
@@ -81,6 +82,7 @@ class BatchMonitor:
                 self._next_check = int(self._next_check * self._growth)
                 verdict = self.finish()
                 if verdict.status is Status.INVALID and self._is_permanent(verdict):
+                    self._violation = verdict
                     return verdict
                 self.was_undecided |= verdict.status is Status.UNKNOWN
         return None
@@ -99,9 +101,12 @@ class BatchMonitor:
         """Return the verdict on all operations so far.  Open operations count as `info`."""
         pairs = ((invoke, self._completed.get(number)) for number, invoke in self._invoked.items())
         try:
-            return self._property.judge(operation_of(*pair) for pair in pairs)
+            verdict = self._property.judge(operation_of(*pair) for pair in pairs)
         except MODEL_MISMATCH_ERRORS as error:
             raise add_scenario_advice(self._property, error) from None
+        if verdict.status is Status.UNKNOWN and self._violation is not None:
+            return self._violation
+        return verdict
 
     def count_judged(self) -> Judged:
         """Count the successful operations, or none if none of them could reveal a violation.  A function must not always fail."""

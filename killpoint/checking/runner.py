@@ -15,7 +15,7 @@ from typing import NamedTuple
 import msgspec
 
 from ..properties._support.gc_control import gc_frozen
-from ..properties._support.interruption import CheckScope, Interrupted
+from ..properties._support.interruption import CheckScope, Interrupted, keep_violation
 from ..properties._support.phrases import join_with_and
 from ..properties.consistency import GUARANTEES, BoundedStaleness, KAtomic, Regular, Safe, SequentiallyConsistent, SessionGuarantee
 from ..properties.graph_properties import GraphProperty
@@ -35,6 +35,7 @@ from ..properties.refusals import refused
 from ..properties.specification import Specification, SpecificationError, UnknownFunctionError, call_of, unknown_of
 from ..properties.verdict import Status, Verdict
 from ..properties.workloads import ByKey, Workload, composed
+from ..properties.workloads.compose import judge_parts
 from ..recorder import Recorder
 from .catalog import LOCKING, MODELS, UnknownModelError, find_typos, fitting, functions_known, keyless_functions, none_fits
 from .first_violation import narrow_to_first_violation
@@ -64,7 +65,7 @@ from .normalize import (
 )
 from .request import Question
 from .user_models import is_user_model
-from .vacuity import reject_short_history, reject_vacuous
+from .vacuity import reject_empty, reject_short_history, reject_vacuous
 
 __all__ = ["Examined", "as_meant", "check", "examine"]
 
@@ -200,10 +201,17 @@ def examine(
         raise ReadError("there is no operation in this history, so there is nothing to check", path or IN_MEMORY)
     _reject_typos(history, question, path)
     is_long = len(history.operations) > 1000  # freezing counts all frozen objects, which can cost more than a short check
+    examined: list[Examined] = []
+
+    def check_model(name: str) -> Verdict:
+        examined.append(_check_with_location(question, name, history, timeout, path))
+        return examined[-1].verdict
+
     with gc_frozen() if is_long else nullcontext():
-        examined = [_check_with_location(question, name, history, timeout, path) for name in question.names]
-    verdicts = [one.verdict for one in examined]
-    verdict = add_type_mismatch_hint(verdicts[0] if len(verdicts) == 1 else composed(verdicts), history.operations)
+        verdicts = judge_parts(question.names, map(check_model, question.names))
+    verdict = verdicts[0] if len(verdicts) == 1 else composed(verdicts)
+    with keep_violation(lambda: verdict.status is Status.INVALID):
+        verdict = add_type_mismatch_hint(verdict, history.operations)
     return examined[0]._replace(verdict=verdict if history.invoked else append_hint(verdict, UNINVOKED))
 
 
@@ -273,16 +281,19 @@ def _check_model(question: Question, name: str, history: History, timeout: float
     given = operations if alone else judged
     if name not in question.specifications:
         examined = _check_transactions(question, name, history, given, timeout, path)
-        return examined._replace(verdict=reject_vacuous(examined.verdict, name, None, history.operations))
+        verdict = reject_vacuous(examined.verdict, name, None, judged)
+        return examined._replace(verdict=reject_empty(verdict, name, None, judged))
     if name in MODELS and known is not None:
         _refuse_unknown(question.specifications[name], known, given)
     returns = getattr(question.specifications[name], "cas_returns", "")
     spoken = given if is_user_model(name) else refused(given, returns=returns)
     meant = as_meant(question.specifications[name], spoken, operations, keys=history.keyed, name=name)
     examined = _check_specification(question.consistency, history, spoken, *meant, timeout, path)
-    verdict = reject_vacuous(examined.verdict, name, examined.specification, history.operations)
+    verdict = reject_vacuous(examined.verdict, name, examined.specification, judged)
+    verdict = reject_empty(verdict, name, *meant)
     if not question.consistency:
-        verdict = add_ignored_data_hint(verdict, *meant)
+        with keep_violation(lambda: verdict.status is Status.INVALID):
+            verdict = add_ignored_data_hint(verdict, *meant)
     return examined._replace(verdict=verdict)
 
 
@@ -312,7 +323,8 @@ def _check_workload(
     if split:
         checker.refuse_unfit(operations)
     verdict, parts = ByKey(checker).decided(judged) if split else (checker.judge(operations), ())
-    verdict = reject_vacuous(verdict, name, None, history.operations)
+    verdict = reject_vacuous(verdict, name, None, judged)
+    verdict = reject_empty(verdict, name, None, judged, keyed=split)
     if name.startswith("counter"):
         verdict = add_counter_result_hint(verdict, judged, keyed=split)
     return Examined(_add_line_numbers(verdict, history, path), history, judged, parts=parts)
@@ -337,7 +349,7 @@ def _check_transactions(
                 verdict = add_initial_value_hint(verdict, prop, given)
     except Interrupted as stop:
         stop.heard = True
-        verdict = found or Verdict(prop.name, Status.UNKNOWN, str(stop))
+        verdict = Verdict(prop.name, Status.UNKNOWN, str(stop)) if found is None else found
     return Examined(verdict, history, given, workload=name, level=level, places=places)
 
 
@@ -384,9 +396,11 @@ def _add_line_numbers(verdict: Verdict, history: History, path: str | None) -> V
     evidence = verdict.evidence
     if path is None or evidence is None or not 0 < len(evidence.operations) <= MOST_LINES:
         return verdict
-    numbers = history.places(evidence.operations)
-    lines = lines_of(path, numbers.values(), len(history.operations))
-    places = sorted({lines[number] for number in numbers.values() if number in lines})
+    places: list[int] = []
+    with keep_violation():
+        numbers = history.places(evidence.operations)
+        lines = lines_of(path, numbers.values(), len(history.operations))
+        places = sorted({lines[number] for number in numbers.values() if number in lines})
     if not places:
         return verdict
     told = f"(line{'s' if len(places) > 1 else ''} {join_with_and(map(str, places))} of the file)"

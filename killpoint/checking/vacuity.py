@@ -1,7 +1,7 @@
 """Detect histories that are valid only because nothing in them could have been wrong.
 
-Examples are a history in which every call timed out, and one without reads.  Their verdict becomes `unknown`, with a reason that names what
-is missing.
+Examples are a history in which every call timed out, one without reads, and a log that has lost its values.  Their verdict becomes
+`unknown`, with a reason that names what is missing.
 """
 
 from __future__ import annotations
@@ -10,16 +10,19 @@ from collections.abc import Sequence
 
 import msgspec
 
-from ..properties.history import OK, Operation, Outcome
+from ..properties.history import OK, Operation, Outcome, Value
 from ..properties.linearizability.checker import Linearizable
+from ..properties.models.independent import Independent
 from ..properties.models.registers import CasRegister
-from ..properties.models.revealing import BLIND_WRITES, UPDATES, contains_read
+from ..properties.models.revealing import BLIND_WRITES, QUERIES, REMOVALS, UPDATES, contains_read, find_revealing
+from ..properties.models.seen_writes import has_only_blank_writes
+from ..properties.registry import BUILT_IN
 from ..properties.specification import Specification
 from ..properties.verdict import Status, Verdict
 from .catalog import CHECKERS, MODELS, functions_of
 from .limits import Limits
 
-__all__ = ["reject_short_history", "reject_vacuous"]
+__all__ = ["reject_empty", "reject_short_history", "reject_vacuous"]
 
 OUTCOMES = frozenset({"stats", "unhandled-errors"})
 """Models that check only how operations ended."""
@@ -36,12 +39,63 @@ def reject_vacuous(verdict: Verdict, name: str, specification: Specification | N
     if verdict.status is not Status.VALID or name in OUTCOMES:
         return verdict
     each = getattr(specification, "each", specification)
-    name = next((model for model, made in MODELS.items() if type(made) is type(each)), name)
+    name = _find_model_name(name, specification)
     known = [one for one in operations if one.outcome is OK]
     what = "operation" if not known else _missing_operation(name, each, operations, known)
     if not what:
         return verdict
     return msgspec.structs.replace(verdict, status=Status.UNKNOWN, reason=f"no {what} ended ok, so nothing was tested")
+
+
+def _find_model_name(name: str, specification: Specification | None) -> str:
+    each = getattr(specification, "each", specification)
+    return next((model for model, made in MODELS.items() if type(made) is type(each)), name)
+
+
+def reject_empty(
+    verdict: Verdict, name: str, specification: Specification | None, operations: Sequence[Operation], *, keyed: bool = False
+) -> Verdict:
+    """Turn a valid verdict of a built-in model into `unknown` if the normalized operations have no data to compare."""
+    name = _find_model_name(name, specification)
+    if verdict.status is not Status.VALID or name in OUTCOMES or name not in BUILT_IN:
+        return verdict
+    lack = _describe_lack(name, specification, operations, keyed=keyed or isinstance(specification, Independent))
+    if not lack:
+        return verdict
+    return msgspec.structs.replace(verdict, status=Status.UNKNOWN, reason=f"{lack}, so nothing was tested")
+
+
+def _describe_lack(name: str, specification: Specification | None, operations: Sequence[Operation], *, keyed: bool) -> str:
+    """Describe the data that a history lacks, or return "" if it has enough."""
+    succeeded = (one for one in operations if one.outcome is OK)
+    if name in TRANSACTIONAL or name == "long-fork":
+        return "no write has a value" if has_only_blank_writes(operations) else ""
+    if name == "unique-ids":
+        return "" if len([*succeeded]) > 1 else "only one id was generated"
+    if name == "lease":
+        has_data = any(one.function in ("acquire", "renew") or _strip_key(one.result, keyed=keyed) for one in succeeded)
+        return "" if has_data else "no lease was granted"
+    if name == "versioned-register" and all(one.function == "write" for one in operations):
+        return "" if find_revealing(MODELS[name]).build_need(succeeded).met else "nothing was read, and no write returned its version"
+    blanks = (None, "") if specification is not None and specification.initial == "" else (None,)
+    results = (_strip_key(one.result, keyed=keyed) for one in succeeded if one.function not in BLIND_WRITES)
+    if any(result not in blanks for result in results):
+        return ""
+    writes = [one for one in operations if one.function not in QUERIES and one.function not in REMOVALS]
+    if not writes:
+        return ""  # the reads have checked the initial state
+    if name in ("causal-reverse", "monotonic"):
+        return "no read has a result"  # these models accept an empty read at any time
+    if all(one.function in BLIND_WRITES and _strip_key(one.argument, keyed=keyed or name == "kv") in blanks for one in writes):
+        return f"no {writes[0].function} has a value"
+    return ""
+
+
+def _strip_key(value: Value, *, keyed: bool) -> Value:
+    if keyed and isinstance(value, tuple) and len(value) == 2:
+        inner: Value = value[1]
+        return inner
+    return value
 
 
 def _missing_operation(name: str, each: Specification | None, operations: Sequence[Operation], known: Sequence[Operation]) -> str:

@@ -7,11 +7,12 @@ enforce a time limit sets `check_watcher.listener` and reads the clock itself.  
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from types import TracebackType
 from typing import Protocol, Self
 
-__all__ = ["CheckListener", "CheckScope", "Interrupted", "check_watcher"]
+__all__ = ["CheckListener", "CheckScope", "Interrupted", "check_watcher", "keep_violation"]
 
 
 class Interrupted(BaseException):
@@ -22,6 +23,18 @@ class Interrupted(BaseException):
     """
 
     heard = False
+
+
+@contextmanager
+def keep_violation(is_proved: Callable[[], bool] = lambda: True) -> Iterator[None]:
+    """Let a time or memory limit end only the block, if a violation is proved by then."""
+    try:
+        yield
+    except (Interrupted, MemoryError) as stop:
+        if not is_proved():
+            raise
+        if isinstance(stop, Interrupted):
+            stop.heard = True
 
 
 class CheckListener(Protocol):

@@ -25,7 +25,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import dataclass, field
 
-from .._support.interruption import CheckScope, Interrupted
+from .._support.interruption import CheckScope, keep_violation
 from ..batch_monitor import BatchMonitor
 from ..history import Operation
 from ..linearizability.checker import analyse, parts_of
@@ -146,10 +146,8 @@ class SequentiallyConsistent:
         if outcome is None:
             return Status.UNKNOWN, Verdict(self.name, Status.UNKNOWN, f"not decided within {steps}, or before the deadline")
         further = Interleavings(self.specification, counting, required, awaiting, stubborn=True)
-        try:
+        with keep_violation():
             further.run(EXPLANATION_BUDGET, expired)
-        except Interrupted as stop:  # already invalid, so only the explanation is cut short
-            stop.heard = True
         return Status.INVALID, self._kp_dead_end_verdict(max(further, search, key=lambda one: len(one.longest_order())))
 
     def _kp_build_saturation(self, members: Sequence[Operation]) -> Saturation | None:

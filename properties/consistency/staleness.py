@@ -25,6 +25,7 @@ from dataclasses import dataclass, field
 
 import msgspec
 
+from .._support.interruption import keep_violation
 from ..batch_monitor import BatchMonitor
 from ..history import Operation, Value
 from ..linearizability.checker import DEFAULT_BUDGET, LinearizabilityAnalysis, analyse
@@ -317,8 +318,12 @@ def _invalid_verdict(
     note: tuple[str, ...],
 ) -> Verdict:
     """Build an invalid verdict from the search's explanation, using the event indices of the original `operations`."""
-    assert analysis.deepest is not None
-    explanation = explain(analysis.specification or specification, analysis.deepest, analysis.reason)
     known = {one.id: one for one in operations}
-    evidence = build_evidence(kind, (*explanation.lines, *note), [known[number] for number in explanation.operations])
-    return Verdict(name, Status.INVALID, explanation.reason, evidence)
+    if analysis.deepest is not None:
+        with keep_violation():
+            explanation = explain(analysis.specification or specification, analysis.deepest, analysis.reason)
+            evidence = build_evidence(kind, (*explanation.lines, *note), [known[number] for number in explanation.operations])
+            return Verdict(name, Status.INVALID, explanation.reason, evidence)
+    stuck = [] if analysis.stuck is None else [known[analysis.stuck.id]]
+    lines = (*(one.describe() for one in stuck), *note, "(a limit cut the explanation short)")
+    return Verdict(name, Status.INVALID, "no order of the operations explains every result", build_evidence(kind, lines, stuck))

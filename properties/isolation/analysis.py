@@ -19,6 +19,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from .._support.interruption import keep_violation
 from ..history import FAIL, Operation, Value
 from ..models.user_model import check_outcome_types
 from ..specification import SpecificationError
@@ -27,7 +28,7 @@ from .cycles import classify_cycles
 from .explain_cycle import build_cycle_anomaly
 from .explain_transactions import READ
 from .inferred_order import ForcedEdges, at_least_single
-from .levels import implied_anomalies, ruled_out, strongest
+from .levels import LEVELS, implied_anomalies, ruled_out, strongest
 from .list_append import ListAppendHistory
 from .rw_register import RegisterHistory
 from .serial import serial_order
@@ -123,7 +124,10 @@ def analyse(
     unasked: list[str] = []
     # Lists reveal their version order, so an acyclic list history already has a serial order.
     if not consistent or isinstance(history, RegisterHistory):
-        undecided, unasked = _check_other_levels(history, suspects, level, weak=weak)
+        refuted = ruled_out(history.findings.counts)
+        undecided = [other for other in LEVELS if other not in refuted]
+        with keep_violation(lambda: level in ruled_out(anomaly.kind for anomaly in history.findings.anomalies())):
+            undecided, unasked = _check_other_levels(history, suspects, level, weak=weak)
     counts = history.findings.counts
     anomalies = history.findings.anomalies()
     kinds = dict.fromkeys(anomaly.kind for anomaly in anomalies)

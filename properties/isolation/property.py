@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
+from .._support.interruption import keep_violation
 from ..batch_monitor import BatchMonitor
 from ..history import Operation, Value
 from ..models.revealing import READING_TRANSACTIONS
@@ -110,9 +111,10 @@ class Isolation:
         if self.level in analysis.ruled_out:
             # Users want to know which levels do hold, but deciding that is slow on long histories.
             if analysis.unasked and len(chosen) <= FULL_ANALYSIS_LIMIT:
-                full = self._kp_analyse(chosen, None)
-                if self.level in full.ruled_out:  # its searches have budgets too
-                    analysis = full
+                with keep_violation():
+                    full = self._kp_analyse(chosen, None)
+                    if self.level in full.ruled_out:  # its searches have budgets too
+                        analysis = full
             return self._kp_invalid_verdict(analysis, chosen)
         if analysis.ambiguous:
             return Verdict(self.name, Status.UNKNOWN, self._kp_ambiguity_reason(analysis, chosen))

@@ -18,7 +18,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from .._support.interruption import CheckScope, Interrupted
+from .._support.interruption import CheckScope, Interrupted, keep_violation
 from .._support.time_format import Places
 from ..batch_monitor import MODEL_MISMATCH_ERRORS, BatchMonitor, add_scenario_advice
 from ..history import Complete, Event, Invoke, Operation, Outcome, operation_of, render
@@ -167,6 +167,8 @@ def analyse(
         why = "not decided, because the check ran out of memory"
     except (TypeError, RecursionError) as error:
         raise (find_unusable_value(operations) or error) from None
+    if progress.conflicting is not None:
+        return LinearizabilityAnalysis(Status.INVALID, progress.steps, reason=why, stuck=progress.conflicting)
     if progress.refuted is not None:
         part, search = progress.refuted
         return LinearizabilityAnalysis(
@@ -190,7 +192,7 @@ def _analyse(
     effective = _drop_failed(specification, operations)
     found = conflict(given, effective, fast=fast)
     if found is not None:
-        return _explain_conflict(given, specification, effective, found)
+        return _explain_conflict(given, specification, effective, found, progress)
     parts = _split_into_parts(specification, effective)
     progress.parts, progress.method = len(parts), method(given)
     memory = CacheLimit()
@@ -199,7 +201,7 @@ def _analyse(
         if found is None:
             progress.searches.append((part, LinearizationSearch(specification, members, memory, fast=fast)))
         elif found.operations:
-            return _explain_conflict(given, specification, members, found)
+            return _explain_conflict(given, specification, members, found, progress)
         else:
             progress.monitored += 1
     analysis = _take_turns(specification, parts, progress, budget, expired)
@@ -221,7 +223,7 @@ def _describe_search(steps: int) -> str:
 
 
 def _explain_conflict(
-    given: Specification, specification: Specification, operations: Sequence[Operation], found: Conflict
+    given: Specification, specification: Specification, operations: Sequence[Operation], found: Conflict, progress: SearchProgress
 ) -> LinearizabilityAnalysis:
     """Convert a specialized checker's result into an `LinearizabilityAnalysis`, using the search to explain a conflict.
 
@@ -231,6 +233,7 @@ def _explain_conflict(
     how = method(given) if operations else ""
     if not found.operations:
         return LinearizabilityAnalysis(Status.VALID, 0, method=how)
+    progress.conflicting = found.operations[-1]
     part = specification.partition(found.operations[0])
     if found.deepest is not None:
         return LinearizabilityAnalysis(Status.INVALID, 0, part, found.deepest, reason=found.why, method=how)
@@ -398,7 +401,9 @@ class Linearizable:
         def is_linearizable(others: Sequence[Operation]) -> bool:
             return analyse(self.specification, others, EXPLAINING, expired, fast=fast).status is Status.VALID
 
-        hint = false_failure_hint(given, operations, is_linearizable)
+        hint = ""
+        with keep_violation():
+            hint = false_failure_hint(given, operations, is_linearizable)
         lines = (*explanation.lines, hint) if hint else explanation.lines
         evidence = Evidence("cannot-be-placed", lines, explanation.operations, explanation.events)
         return Verdict(self.name, Status.INVALID, explanation.reason, evidence)
@@ -451,10 +456,18 @@ class _OnlineMonitor(BatchMonitor):
         except MODEL_MISMATCH_ERRORS as error:
             raise add_scenario_advice(self._linearizable, error) from None
         if fate is not ALIVE and fate is WitnessStatus.REFUTED:
-            verdict = super().finish()
-            self.was_undecided |= verdict.status is Status.UNKNOWN
-            return verdict if verdict.status is Status.INVALID else None
+            assert isinstance(event, Complete)
+            return self._explain_refutation(operation_of(self._invoked[event.operation], event))
         return None
+
+    def _explain_refutation(self, stuck: Operation) -> Verdict | None:
+        """Return the violation that the witness has proved.  The check that explains it shares its budget among all parts."""
+        proof = LinearizabilityAnalysis(Status.INVALID, 0, reason="a limit cut the explanation short", stuck=stuck)
+        self._violation = self._linearizable._kp_brief_verdict(proof)
+        with keep_violation():
+            verdict = super().finish()
+            self._violation = verdict if verdict.status is Status.INVALID else None
+        return self._violation
 
     def _flush_invocations(self) -> None:
         """Pass the deferred invocations to the witness."""

@@ -28,6 +28,7 @@ class SearchProgress:
         searches: Each remaining part with its search.
         refuted: The part that was refuted, with its search.
         stretches: The segment checker, if it refuted that part before the search did.
+        conflicting: An operation of the conflict that a specialized checker found.
     """
 
     parts: int = 0
@@ -36,6 +37,7 @@ class SearchProgress:
     searches: list[tuple[Hashable, LinearizationSearch]] = field(default_factory=list)
     refuted: tuple[Hashable, LinearizationSearch] | None = None
     stretches: SegmentChecker | None = None
+    conflicting: Operation | None = None
 
     @property
     def steps(self) -> int:

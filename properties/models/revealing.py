@@ -17,7 +17,9 @@ from .versioned_register import VersionedRegister
 __all__ = [
     "ANY_OPERATION",
     "BLIND_WRITES",
+    "QUERIES",
     "READING_TRANSACTIONS",
+    "REMOVALS",
     "UPDATES",
     "RevealingOperations",
     "contains_read",
@@ -31,10 +33,10 @@ BLIND_WRITES = frozenset({"append", "delete", "enqueue", "insert", "push", "put"
 UPDATES = frozenset({"add", "dec", "decr", "decrement", "inc", "incr", "increment", "remove"})
 """Updates that reveal nothing either, except on a set, where the result may say whether the set changed."""
 
-_QUERIES = frozenset({"assign", "audit", "contains", "get", "lookup", "read", "revoked", "subscribe"})
+QUERIES = frozenset({"assign", "audit", "contains", "get", "lookup", "read", "revoked", "subscribe"})
 """The functions of the built-in models and workloads that change no data."""
 
-_REMOVALS = frozenset({"delete", "dequeue", "drain", "poll", "pop", "release", "remove", "revoke"})
+REMOVALS = frozenset({"delete", "dequeue", "drain", "poll", "pop", "release", "remove", "revoke"})
 """The functions that cannot change an empty object."""
 
 
@@ -63,9 +65,9 @@ class RevealingOperations:
         return sum(map(self._may_write, calls)) if self.needs_writes else None
 
     def _may_write(self, call: Invoke) -> bool:
-        if call.function in _QUERIES:
+        if call.function in QUERIES:
             return False
-        if call.function in _REMOVALS:
+        if call.function in REMOVALS:
             return self.is_preset
         return call.function != "txn" or not _only_reads(call.argument)
 

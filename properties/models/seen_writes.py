@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from ..history import OK, Operation, Value
 from ..judged import Need, list_attempted_need
 
-__all__ = ["READS", "list_seen_write_need"]
+__all__ = ["READS", "has_only_blank_writes", "list_seen_write_need"]
 
 READS = frozenset({"r", "read"})
 _WRITES = frozenset({"append", "w", "write"})
@@ -32,6 +32,17 @@ def list_seen_write_need(transactions: Sequence[Operation]) -> list[Need]:
     readers = [transaction for transaction in succeeded if any(_list_accesses(transaction.result or transaction.argument, READS))]
     is_met = any(_has_seen_write(reader, writers) for reader in readers)
     return list_attempted_need("a read that returns another transaction's write", met=is_met, failures=len(readers))
+
+
+def has_only_blank_writes(transactions: Sequence[Operation]) -> bool:
+    """Return True if there are writes, but no transaction has written or read a value."""
+    has_writes = False
+    for transaction in transactions:
+        parts = (transaction.argument, transaction.result)
+        if any(value not in (None, ()) for _key, value in _list_accesses(parts, READS | _WRITES)):
+            return False
+        has_writes |= any(_list_accesses(parts, _WRITES))
+    return has_writes
 
 
 def _has_seen_write(reader: Operation, writers: _Writers) -> bool:

@@ -8,11 +8,12 @@ from typing import ClassVar, Protocol, runtime_checkable
 
 from msgspec.structs import replace
 
+from .._support.interruption import keep_violation
 from ..history import Event, Operation
 from ..specification import SpecificationError
 from ..verdict import Monitor, Periodic, Property, Status, Verdict
 
-__all__ = ["Compose", "composed"]
+__all__ = ["Compose", "composed", "judge_parts"]
 
 SEVERITY = (Status.VALID, Status.UNKNOWN, Status.INVALID)
 
@@ -20,6 +21,15 @@ SEVERITY = (Status.VALID, Status.UNKNOWN, Status.INVALID)
 @runtime_checkable
 class _JudgingProperty(Protocol):
     def judge(self, operations: Iterable[Operation]) -> Verdict: ...
+
+
+def judge_parts(names: Sequence[str], checks: Iterable[Verdict]) -> list[Verdict]:
+    """Run the lazy `checks`, one for each name.  A limit that is reached after a violation leaves only the remaining parts `unknown`."""
+    verdicts: list[Verdict] = []
+    with keep_violation(lambda: any(verdict.status is Status.INVALID for verdict in verdicts)):
+        for verdict in checks:
+            verdicts.append(verdict)  # noqa: PERF402  # the loop may be interrupted
+    return verdicts + [Verdict(name, Status.UNKNOWN, "not decided within the limits") for name in names[len(verdicts) :]]
 
 
 def composed(verdicts: Sequence[Verdict]) -> Verdict:
@@ -89,12 +99,12 @@ class Compose:
             SpecificationError: A property needs the events of a run, or rejects an operation.
         """
         given = [*operations]
-        verdicts = []
+        judges = []
         for prop in self.properties:
             if not isinstance(prop, _JudgingProperty):
                 raise SpecificationError(f"{prop.name} looks at the events of a run, so it cannot check a list of operations")
-            verdicts.append(prop.judge(given))
-        return composed(verdicts)
+            judges.append(prop.judge)
+        return composed(judge_parts([prop.name for prop in self.properties], (judge(given) for judge in judges)))
 
 
 class _ComposeMonitor:
@@ -104,27 +114,42 @@ class _ComposeMonitor:
         self._verdicts: list[Verdict] = []
 
     def feed(self, event: Event) -> Verdict | None:
-        found = [monitor.feed(event) for monitor in self._monitors]
-        if all(verdict is None for verdict in found):
-            return None
-        return self._stop(found)
+        for place, monitor in enumerate(self._monitors):
+            if (verdict := monitor.feed(event)) is None:
+                continue
+            found: list[Verdict | None] = [None] * len(self._monitors)
+            found[place] = verdict
+            with keep_violation():
+                for later in range(place + 1, len(found)):
+                    found[later] = self._monitors[later].feed(event)
+                self._check_rest(found)
+            return self._stop(found)
+        return None
 
     def so_far(self) -> Verdict | None:
-        verdict = self._stop([None] * len(self._monitors))
+        found: list[Verdict | None] = [None] * len(self._monitors)
+        self._check_rest(found)
+        verdict = self._stop(found)
         return verdict if verdict.status is Status.INVALID else None
 
+    def _check_rest(self, found: list[Verdict | None]) -> None:
+        """Give the parts without a verdict a last check, as they would get on their own."""
+        with keep_violation(lambda: any(verdict is not None for verdict in found)):
+            for place, monitor in enumerate(self._monitors):
+                if found[place] is None and isinstance(monitor, Periodic):
+                    found[place] = monitor.so_far()
+
     def _stop(self, found: Sequence[Verdict | None]) -> Verdict:
-        """Combine the verdicts of a run that ends early.  The parts without one get a last check, as they would on their own."""
+        """Combine the verdicts of a run that ends early."""
         self._verdicts = []
-        for part, monitor, verdict in zip(self._property.properties, self._monitors, found, strict=True):
-            latest = monitor.so_far() if verdict is None and isinstance(monitor, Periodic) else verdict
-            if latest is None:
-                latest = Verdict(part.name, Status.UNKNOWN, "the run was stopped at the first violation of another property")
-            self._verdicts.append(latest)
+        for part, verdict in zip(self._property.properties, found, strict=True):
+            stopped = Verdict(part.name, Status.UNKNOWN, "the run was stopped at the first violation of another property")
+            self._verdicts.append(stopped if verdict is None else verdict)
         return composed(self._verdicts)
 
     def finish(self) -> Verdict:
-        self._verdicts = [monitor.finish() for monitor in self._monitors]
+        names = [part.name for part in self._property.properties]
+        self._verdicts = judge_parts(names, (monitor.finish() for monitor in self._monitors))
         return composed(self._verdicts)
 
     def list_violations(self) -> list[tuple[Property, Monitor, Verdict]]:

@@ -16,6 +16,7 @@ from ..linearizability.linearizations import Part
 from ..models.independent import operations_by_key
 from ..models.revealing import READING_TRANSACTIONS
 from ..verdict import Monitor, Status, Verdict
+from .compose import judge_parts
 from .findings import count_noun
 from .workload import Workload, WorkloadMonitor
 
@@ -83,7 +84,8 @@ class ByKey:
         """
         functions = self.functions
         by_key = operations_by_key(self.name, [one for one in operations if functions is None or one.function in functions])
-        verdicts = {key: self.each.judge(part) for key, part in by_key.items()}
+        found = judge_parts([self.each.name] * len(by_key), map(self.each.judge, by_key.values()))
+        verdicts = dict(zip(by_key, found, strict=True))
         parts = [Part(key, tuple(part), verdicts[key].status) for key, part in by_key.items()]
         for status in (Status.INVALID, Status.UNKNOWN):
             keys = [key for key, verdict in verdicts.items() if verdict.status is status]

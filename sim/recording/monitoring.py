@@ -124,7 +124,11 @@ def verdict_after_stop(prop: Property, monitor: Monitor) -> Verdict:
     """
     if isinstance(monitor, InterruptedMonitor):
         return monitor.finish()
-    verdict = monitor.so_far() if isinstance(monitor, Periodic) else None
+    try:
+        verdict = monitor.so_far() if isinstance(monitor, Periodic) else None
+    except Interrupted as stop:
+        stop.heard = True
+        return Verdict(prop.name, Status.UNKNOWN, str(stop))
     if verdict is not None:
         return verdict
     return Verdict(prop.name, Status.UNKNOWN, "the run was stopped at the first violation of another property")

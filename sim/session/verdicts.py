@@ -44,7 +44,9 @@ def collect_verdicts(
     """
     log = world.event_log
     if log.inconclusive is not None and log.verdict is None:
-        return Verdicts([log.inconclusive], {})
+        latest = map(verdict_after_stop, properties, log.monitors)
+        proved = [verdict for verdict in latest if verdict.status is Status.INVALID]
+        return Verdicts([*map(world.errors.doubt, proved), log.inconclusive], {})
     # A run without properties can still have a verdict, such as for a flood of events or a host that never yields.
     verdicts = [log.verdict] if log.verdict is not None and not properties else []
     monitors = list(zip(properties, log.monitors, strict=True))

@@ -92,7 +92,9 @@ def long_runs(ctx: Context) -> Sequence[Action] | None:
 
     examples = [*list_examples(ctx.kinds, ctx.cast), *(action.fault for action in background if isinstance(action, Inject))]
     record = run_with(play, ctx.header, ctx.scenario, examples)
-    if any(gave_up) or _is_too_hard(record, scenario):
+    if any(gave_up) and record.failure is not None:
+        record = run(record.schedule, ctx.scenario)  # with the whole budget, a check may stop the run earlier
+    elif any(gave_up) or _is_too_hard(record, scenario):
         record = run_with(partial(play, is_light=True), ctx.header, ctx.scenario, examples)
     ctx.is_long = True
     ctx.record = confirm_long_run(record, ctx.scenario)

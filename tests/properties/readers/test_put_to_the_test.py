@@ -70,6 +70,26 @@ def test_without_any_value_nothing_can_be_wrong(tmp_path: Path) -> None:
     assert judged(tmp_path, "mutex", ("acquire", None, "ok", None)).status is Status.VALID
 
 
+@pytest.mark.parametrize(
+    ("model", "calls"),
+    [
+        ("kv", [("put", ["k", None]), ("get", ["k", None])]),
+        ("kv", [("put", ["k", ""]), ("get", ["k", None])]),
+        ("register", [("write", ["k", None]), ("read", ["k", None])]),
+        ("register,mutex", [("write", 1), ("acquire", None)]),
+        ("versioned-register", [("write", 1)]),
+        ("causal-reverse", [("write", 1), ("write", 2), ("read", None)]),
+        ("unique-ids", [("generate", 1)]),
+        ("lease", [("release", None)]),
+        *((model, [("txn", [["w", "k", None]]), ("txn", [["r", "k", None]])]) for model in ("multi-register", "long-fork")),
+    ],
+)
+def test_a_history_without_data_to_compare_is_unknown(model: str, calls: list[tuple[str, object]], tmp_path: Path) -> None:
+    verdict = judged(tmp_path, model, *((function, value, "ok", value) for function, value in calls))
+    assert verdict.status is Status.UNKNOWN
+    assert "so nothing was tested" in verdict.reason
+
+
 # -- what a compare-and-set returns -----------------------------------------------------------
 
 TAKEN = ("write", 7, "ok", 7)
