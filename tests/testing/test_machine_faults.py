@@ -29,6 +29,7 @@ from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.properties import KeyValue, Linearizable, Register
 from killpoint.sim import codec
 from killpoint.sim.schedule import follows_read_back
+from killpoint.sim.session import run
 from killpoint.testing.progress import Progress
 
 
@@ -210,9 +211,8 @@ def test_a_failed_invariant_saves_the_faults_that_struck():
     with pytest.raises(AssertionError):
         explore(Watched, 50)
     (path,) = Path(".killpoint").glob("*.json")
-    injected = list_faults(codec.read(path, Store).schedule)
-    assert injected
-    assert not any(isinstance(action.boundary, Trigger) for action in injected)
+    replayed = run(codec.read(path, Store).schedule.replace(machine=None), Store)
+    assert [strike.effect for strike in replayed.strikes if strike.kind == "kill"] == ["struck"]
 
 
 def list_kinds(records):
