@@ -8,8 +8,6 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = pytest.mark.medium
-
 SHOP = """
 import os
 from killpoint import Failed, Scenario, operation
@@ -74,6 +72,7 @@ def execute(*words):
     return subprocess.run([sys.executable, "-m", *words], capture_output=True, text=True, check=False, timeout=300)
 
 
+@pytest.mark.medium
 def test_each_replay_repeats_its_doubt_and_answers_questions(killpoint):
     doubts = [doubt for doubt in explore(killpoint, "--json", name="Refused").document["doubts"] if "replay" in doubt]
     assert sorted(doubt["subject"] for doubt in doubts) == ["first", "second", "write"]
@@ -99,6 +98,7 @@ def test_workers_save_the_same_runs(killpoint, options):
     assert all(f"Replay: killpoint replay {path}\n" in out for path in expected)
 
 
+@pytest.mark.medium
 def test_a_search_replaces_and_removes_only_its_own_files(killpoint):
     explore(killpoint)
     edited, foreign = read_files()
@@ -117,6 +117,7 @@ def test_a_search_replaces_and_removes_only_its_own_files(killpoint):
     assert mine.items() <= read_files().items()
 
 
+@pytest.mark.medium
 def test_an_unwritable_folder_keeps_the_verdict(killpoint):
     Path(".killpoint").mkdir()
     Path(".killpoint/doubts").write_text("mine")
@@ -125,6 +126,7 @@ def test_an_unwritable_folder_keeps_the_verdict(killpoint):
     assert "The run is not saved: .killpoint/doubts cannot be written" in ended.out
 
 
+@pytest.mark.medium
 def test_a_secret_of_the_environment_is_not_saved(killpoint, monkeypatch):
     monkeypatch.setenv("SHOP_PASSWORD", "Zq81-very-private")
     assert "holds the value of $SHOP_PASSWORD" in explore(killpoint, name="Refused").out
