@@ -25,6 +25,8 @@ import trio
 
 from ..explore.catalog import find_scenario
 from ..sim.base.exit_status import is_clean_exit
+from ..sim.engines import is_among
+from ..sim.scenario import Scenario
 from ..sim.threaded.wrappers import advise_async_def
 from .apps.start import AppStarter
 from .blocking_sockets import gate_sockets
@@ -56,7 +58,7 @@ def main(up: int, orders: int) -> None:
     if scenario.loop == "trio" and any(map(inspect.iscoroutinefunction, (program, type(program).__call__))):
         trio.run(_run_program, setup.identity, program, line, source)
     else:
-        _run_threaded_program(setup, program, scenario.loop, line, source)
+        _run_threaded_program(setup, program, scenario, line, source)
 
 
 def _die_with_the_supervisor() -> None:
@@ -100,9 +102,11 @@ async def _run_program(identity: RealHostConfig, program: Callable[[Any], object
         await _run_to_end(partial(program, host), partial(_end_process, line))
 
 
-def _run_threaded_program(setup: Setup, program: Callable[[Any], object], loop: str, line: ProcessChannel, source: socket.socket) -> None:
+def _run_threaded_program(
+    setup: Setup, program: Callable[[Any], object], scenario: Scenario, line: ProcessChannel, source: socket.socket
+) -> None:
     """Run a plain or asyncio program in the main thread, where it can handle signals.  The transport gets a thread of its own."""
-    identity = setup.identity
+    identity, loop = setup.identity, scenario.loop
     started: Future[ThreadedHost] = Future()
 
     async def serve() -> None:
@@ -121,6 +125,12 @@ def _run_threaded_program(setup: Setup, program: Callable[[Any], object], loop: 
     def end_process(error: BaseException | None) -> None:
         host.bridge.call_sync(partial(_end_process, line, error))
 
+    def end_thread(raised: threading.ExceptHookArgs) -> None:
+        if raised.exc_value is None or is_among(raised.exc_value, (SystemExit, *scenario.tolerated_errors)):
+            threading.__excepthook__(raised)
+        else:
+            end_process(raised.exc_value)
+
     async def run_in_main_thread(rest: Callable[[], Any]) -> None:
         gate = host.transport.gate
         gate_trio_sockets(identity.name, identity.addresses, identity.ports, gate, gate.poll_until_open)
@@ -130,7 +140,7 @@ def _run_threaded_program(setup: Setup, program: Callable[[Any], object], loop: 
     host = started.result()
     gate_sockets(identity.name, identity.addresses, host.transport.gate, in_trio)
     host.app_runner = AppStarter(identity, setup.path)
-    threading.excepthook = lambda raised: None if raised.exc_type is SystemExit else end_process(raised.exc_value)
+    threading.excepthook = end_thread
     try:
         rest = _call_main(program, host, loop)
         if rest is not None and loop == "asyncio":

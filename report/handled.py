@@ -37,7 +37,7 @@ _HEADINGS = {
     Handling.REJECTED: "TLS",
     Handling.LOGGED: "Logged",
     Handling.UNRETRIEVED: "Never retrieved",
-    Handling.TOLERATED: "Tolerated in tasks",
+    Handling.TOLERATED: "Tolerated in tasks and threads",
 }
 
 

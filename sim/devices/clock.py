@@ -255,6 +255,10 @@ class MachineClock:
         """Account for a blocking call of `seconds` by the host's clock.  The host's other tasks run only after that time."""
         if self._start:
             self._machine.suspend()
+        self.run_ahead(seconds)
+
+    def run_ahead(self, seconds: float) -> None:
+        """Advance the host's clocks without ending its slice.  The machine then pauses until the world has caught up."""
         self.blocked += seconds
         self._stray += seconds
         self._lead_at = self._elapsed()

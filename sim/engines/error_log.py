@@ -42,7 +42,7 @@ class ErrorLog:
         counts: How often each (handling, exception, source line) occurred.
         messages: The last message of each counted exception.
         tails: The writes that left the old end of a file.
-        tolerated: The types, or names of types, that may reach an event loop's exception handler or a log.
+        tolerated: The types, or names of types, that may end a thread, or reach an event loop's exception handler or a log.
         tolerated_refusals: The refused calls that are neither counted nor cast doubt on a failure.
         has_died_of_refusal: Whether a refusal has ended a program, so that the crash explains itself.
         reporting: The exception whose crash is being recorded, for a debugger.

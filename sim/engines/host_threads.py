@@ -26,6 +26,7 @@ from ..base.decisions import CodeUse
 from ..base.frames import walk_frames
 from ..cpython.tracing import Probe
 from . import driving as running
+from .busy_loops import BusyLoop
 from .engine import Watch, Watched
 from .watchdog import NeverYieldsError, interrupt_thread, watchdog
 
@@ -63,6 +64,7 @@ class HostThread:
         self._wait: Wait | None = None
         self._ending = 0
         self._lost = False
+        self.busy_loop = BusyLoop()
         # Create a real thread and real locks.  A Thread keeps a reference to `sys.stderr`, and a host's stream would keep its world alive.
         with running.outside(), contextlib.redirect_stderr(getattr(sys.stderr, "real", sys.stderr)):
             self._go = threading.Lock()
@@ -98,6 +100,7 @@ class HostThread:
     def begin(self, call: Callable[[], object], name: str | None) -> Wait | None:
         """Start `call` and run it until it blocks or returns.  See `go_on`."""
         self._call, self._result = call, None
+        self.busy_loop = BusyLoop()
         self._thread.name = name or "host thread"
         return self.go_on()
 

@@ -11,6 +11,8 @@ from types import FunctionType
 from typing import Any, NamedTuple, Protocol
 from weakref import WeakKeyDictionary
 
+from .busy_loops import BusyLoop
+
 __all__ = ["Ids", "Incarnation", "ProcessState", "forget_state", "state_of"]
 
 _THRESHOLDS = gc.get_threshold()
@@ -48,6 +50,7 @@ class ProcessState:
         module_globals: The process's copy of the globals of each standard module that keeps state there, by the module's name.
         libpq: The sockets and connections of PostgreSQL's C client, once the program has used it.
         tls_contexts: The process's additions to each `ssl.SSLContext` that it has used.
+        busy_loop: The calls that trio's event loop repeats.
         previous: The state of the last incarnation.  Freeing its hooks before teardown could run finalizers.
     """
 
@@ -74,6 +77,7 @@ class ProcessState:
     module_globals: dict[str, dict[str, Any]] = field(default_factory=dict)
     libpq: Any = None
     tls_contexts: WeakKeyDictionary[Any, Any] = field(default_factory=WeakKeyDictionary)
+    busy_loop: BusyLoop = field(default_factory=BusyLoop)
     previous: ProcessState | None = None
 
     def bind(self, function: FunctionType, initial: Mapping[str, Any]) -> FunctionType:

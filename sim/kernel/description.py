@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, TypeAlias
 from trio.lowlevel import checkpoint
 
 from ..engines import driving as running
+from ..engines.busy_loops import EMPTY_READ, FAILED_SEND, WOULD_BLOCK, Repeat
 from ..engines.refused_calls import refuse_blocking
 from ..threaded import blocking as threads
 from .errors import raise_errno
@@ -79,6 +80,10 @@ class Description:
 
     mode = 0
     """The `st_mode` that `os.fstat` reports."""
+    inode = 0
+    """The `st_ino` that `os.fstat` reports.  Unlike a descriptor, it is never reused."""
+    _exhausted_at = -1
+    """The sum of the edges when a call last achieved nothing."""
     access = os.O_RDWR
     """The access mode that F_GETFL reports."""
 
@@ -178,11 +183,21 @@ class Description:
 
     # -- calls that may block ---------------------------------------------------------------------
 
+    def note_futile(self, kind: Repeat) -> bool:
+        """Note a call that achieved nothing.  Return True if time has passed because the program keeps repeating it."""
+        edges = self.read_edges + self.write_edges
+        if edges != self._exhausted_at or self.fenced:
+            self._exhausted_at = edges
+            return False
+        return threads.repeat(self.machine, kind)
+
     def recv(self, size: int, flags: int = 0) -> bytes:
         """Receive at most `size` bytes.  Return empty bytes at the end of the stream."""
         if flags & WAIT_ALL and self.may_block(flags):
             return self._receive_all(size, flags)
         data = self.receive_now(size, flags)
+        if data == b"":
+            self.note_futile(EMPTY_READ)
         if data is not None:
             return data
         deadline = Deadline(self.receive_timeout)
@@ -204,6 +219,8 @@ class Description:
                     break  # the next call reports the error
                 part = self.receive_now(size - len(data), flags) or b""
                 data += part
+                if not data:
+                    self.note_futile(EMPTY_READ)
                 if not part or flags & PEEK:
                     return data
         if not data:
@@ -212,13 +229,18 @@ class Description:
 
     def send(self, data: Bytes, flags: int = 0) -> int:
         """Send `data`, and return the number of bytes.  A blocking call sends all of it, unless an error or the timeout stops it."""
-        sent = self.send_now(data)
+        try:
+            sent = self.send_now(data)
+        except BrokenPipeError:
+            self.note_futile(FAILED_SEND)
+            raise
         if sent == len(data):
             return sent
         if self.may_block(flags):
             with Hold((self,)):
                 sent = self._send_rest(memoryview(data), sent or 0) or None
         if sent is None:
+            self.note_futile(FAILED_SEND)
             raise would_block()
         return sent
 
@@ -251,6 +273,7 @@ class Description:
             BlockingIOError: The call is non-blocking, or the deadline has passed.
         """
         if not self.may_block(flags) or not self.wait_until(ready, deadline):
+            self.note_futile(WOULD_BLOCK)
             raise would_block()
         self.enter()
 

@@ -31,7 +31,10 @@ def check_room(used: int, limit: int = OPEN_FILES[0]) -> None:
 
 
 class DescriptorTable:
-    """The descriptors of the running process, other than those of files.  Only `dup2` uses a number twice.
+    """The descriptors of the running process, other than those of files.
+
+    A new descriptor gets the lowest free number.  The numbers of a process begin above those of the host's earlier processes, whose
+    objects are still in the interpreter, and whose finalizers must not close a descriptor of this process.
 
     Attributes:
         open: The description of each open descriptor.
@@ -40,16 +43,16 @@ class DescriptorTable:
         too_large: The descriptors that would be above 1023 on Linux, so that `select` rejects them.
     """
 
-    def __init__(self, count_files: Callable[[], int]) -> None:
+    def __init__(self, count_files: Callable[[], int], reuses_numbers: Callable[[], bool]) -> None:
         self.open: dict[int, Description] = {}
         self.live: dict[Description, None] = {}
         self.inheritable: set[int] = set()
         self.too_large: set[int] = set()
         self.limit = OPEN_FILES
         self._count_files = count_files
-        self._last = FIRST_DESCRIPTOR
-        self._slots: dict[int, int] = {}
-        """The position of each descriptor in a table that, like Linux's, fills the lowest gap first."""
+        self._reuses_numbers = reuses_numbers
+        self._first = FIRST_DESCRIPTOR + 1
+        self._last = self._last_inode = FIRST_DESCRIPTOR
         self._gaps: list[int] = []
 
     def check_room(self, count: int = 1) -> None:
@@ -58,13 +61,22 @@ class DescriptorTable:
 
     def add(self, description: Description) -> int:
         """Return a new descriptor for `description`.  The caller has checked that there is room."""
+        self._last_inode += 1
+        description.inode = description.inode or self._last_inode
+        number = self._take_number()
+        self._install(number, description)
+        return number
+
+    def _take_number(self) -> int:
+        while self._gaps:
+            number = heappop(self._gaps)
+            if number not in self.open:  # `dup2` may have filled the gap
+                return number
         self._last += 1
-        self._install(self._last, description)
         return self._last
 
     def _install(self, number: int, description: Description) -> None:
-        slot = heappop(self._gaps) if self._gaps else len(self._slots)
-        self._slots[number] = slot
+        slot = min(number - self._first, len(self.open))
         if _STANDARD_STREAMS + self._count_files() + slot >= _FD_SETSIZE:
             self.too_large.add(number)
         self.open[number] = description
@@ -103,13 +115,15 @@ class DescriptorTable:
         """Close a descriptor, and its description if this was the last reference."""
         description = self.find(number)
         del self.open[number]
-        heappush(self._gaps, self._slots.pop(number))
+        if number >= self._first and self._reuses_numbers():
+            heappush(self._gaps, number)
         self.inheritable.discard(number)
         self.too_large.discard(number)
         description.drop()
 
     def clear(self) -> None:
         """Forget everything, because the process has ended."""
-        for collection in (self.open, self.live, self.inheritable, self.too_large, self._slots, self._gaps):
+        for collection in (self.open, self.live, self.inheritable, self.too_large, self._gaps):
             collection.clear()
+        self._first = self._last + 1
         self.limit = OPEN_FILES

@@ -42,7 +42,7 @@ class NetworkStack:
         self.datagrams: dict[int, list[DatagramSocket]] = {}
         self.bound: dict[SimSocket, None] = {}
         """The sockets that have a port."""
-        self.descriptors = DescriptorTable(self._count_files)
+        self.descriptors = DescriptorTable(self._count_files, lambda: not machine.disk.legacy)
         self.sockets = self.descriptors.open
         self.limits: dict[int, tuple[int, int]] = {}
         """The resource limits that the running process has set, other than the one on descriptors."""

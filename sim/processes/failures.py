@@ -140,6 +140,8 @@ class Failures:
             return
         error = msgspec.structs.replace(error, frames=self._resolve(error.frames), cause_frames=self._resolve(error.cause_frames))
         match error.origin:
+            case _Origin.THREAD if self._is_tolerated(error):
+                self._count(Handling.TOLERATED, error)
             case _Origin.THREAD:
                 self.fatal = self._describe(error)
             case _Origin.MAIN if error.pid == self._first_pid:
@@ -153,6 +155,9 @@ class Failures:
                 self._count(Handling.LOGGED, error)
             case _:
                 self._judge(error, Handling.LOGGED, is_abandoned=error.origin is _Origin.LOOP)
+
+    def _is_tolerated(self, error: GuestError) -> bool:
+        return all(member.is_among(self._machine.world.errors.tolerated) for member in error.members)
 
     def _keep(self, error: GuestError, *keys: str) -> None:
         self._pending.append(_Pending(keys, error))
@@ -189,7 +194,7 @@ class Failures:
         world = self._machine.world
         if world.stopped:
             return
-        if all(member.is_among(world.errors.tolerated) for member in error.members):
+        if self._is_tolerated(error):
             self._count(Handling.TOLERATED if error.origin in (_Origin.LOOP, _Origin.TASK) else handling, error)
         elif is_abandoned or any(member.is_assertion for member in error.members):
             world.crash(self._machine, *self._describe(error, _REMARKS[error.origin]))

@@ -121,7 +121,7 @@ class Handling(StrEnum):
     LOGGED = "logged"
     """The program caught it and logged it."""
     TOLERATED = "tolerated"
-    """It ended an asyncio task or callback, and its type is among the scenario's `tolerated_errors`."""
+    """It ended a thread, an asyncio task or a callback, and its type is among the scenario's `tolerated_errors`."""
     UNRETRIEVED = "unretrieved"
     """It ended a task or an executor job, and no code retrieved it."""
     REFUSED = "refused"

@@ -77,7 +77,7 @@ class Scenario:
         check_hangs: Whether a run fails if the system stops working for good, with or without faults.  The default is True.
         clients_under_test: Whether a run fails if a client works again only after its own restart, or keeps asking a dead host under
             `Available`.  The default, None, means True with `shared_memory=True`, and otherwise False.
-        tolerated_errors: The exception types, or their names, that may end an asyncio task or callback without failing the run.  The
+        tolerated_errors: The exception types, or their names, that may end a thread, an asyncio task or a callback.  The
             default has connection errors, timeouts and cancellations.  Add `AssertionError` to let hosts log failed assertions.
         tolerated_refusals: The calls, such as `subprocess.Popen`, that the program works without.  Any other call that Killpoint
             refuses gives a warning, and makes a later failure `unknown`.

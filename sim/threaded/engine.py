@@ -206,10 +206,11 @@ class ThreadEngine:
             self._os_thread = get_ident()
             self.world.drive.use_threads()
         self.halted = False
-        runnable, timers, now = self.runnable, self.timers, self.world.now + self.clock.ahead
+        runnable, timers = self.runnable, self.timers
         rounds = 0
         while rounds < _MAX_ROUNDS:
             rounds += 1
+            now = self.world.now + self.clock.ahead  # a busy loop advances it
             while timers and (timers[0][0] <= now or timers[0][2].ticket != timers[0][3]):
                 _, _, thread, ticket = heappop(timers)
                 if thread.ticket == ticket:

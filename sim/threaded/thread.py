@@ -11,6 +11,7 @@ from types import FrameType
 from typing import TYPE_CHECKING
 
 from ..base.frames import walk_frames
+from ..engines.busy_loops import BusyLoop
 from ..engines.deadlines import describe_deadline
 from ..engines.engine import Watch, Watched
 from .context import here
@@ -61,7 +62,7 @@ class SimThread:
     __slots__ = (
         *("__weakref__", "call", "carrier", "daemon", "deadline", "done", "engine", "ident", "interrupts", "joiners", "parked"),
         *("entering", "lines", "masked", "number", "preempted", "public", "spin_rounds", "spins", "ticket", "unwinds", "waiting_for"),
-        "idle_waits",
+        *("busy_loop", "idle_waits"),
     )
 
     def __init__(self, engine: ThreadEngine, call: Callable[[], object]) -> None:
@@ -79,6 +80,7 @@ class SimThread:
         self.joiners: list[SimThread] = []
         self.interrupts: list[Callable[[], None]] = []
         self.spins = self.spin_rounds = self.unwinds = self.masked = self.preempted = 0
+        self.busy_loop = BusyLoop()
         self.lines: LineEvents | None = None
 
     @property

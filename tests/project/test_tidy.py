@@ -295,6 +295,7 @@ ALLOWED = {
             ("entropy/randomness", ("random",)),
             ("entropy/uuids", ("uuid",)),
             ("process/daemon_threads", ("threading",)),
+            ("process/thread_errors", ("threading",)),
             ("process/mutexes", ("threading",)),
             ("threaded/threading_api", ("threading",)),
         )

@@ -69,7 +69,7 @@ def _list_process(machine: Machine, started: int) -> Tree:
     files = machine.files
     descriptors = {str(number): "/dev/null" for number in range(3)}
     if machine.stack is not None:
-        descriptors |= {str(number): f"socket:[{number}]" for number in machine.stack.descriptors.open}
+        descriptors |= {str(number): f"socket:[{each.inode}]" for number, each in machine.stack.descriptors.open.items()}
     descriptors |= {str(number): f"/{file.path}" for number, file in files.open.items()}
     return {
         "cmdline": lambda: "".join(f"{word}\0" for word in _list_arguments(machine)),

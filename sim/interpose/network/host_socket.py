@@ -16,6 +16,7 @@ from functools import partial
 from operator import attrgetter, index
 from typing import Any, Self, TypeVar
 
+from ...engines.busy_loops import EMPTY_READ
 from ...engines.refused_calls import make_descriptor_error, note_refusal
 from ...kernel.datagram_socket import DatagramSocket
 from ...kernel.description import AT_ONCE, PEEK, WAIT_ALL, Bytes, Deadline, Hold
@@ -470,6 +471,8 @@ class HostSocket(REAL_SOCKET):
         if flags == 0 and not handle.timeout:
             connection = handle.core.find_direct_connection(handle.descriptor)
             if connection is not None and (data := connection.receive(size)) is not None:
+                if not data:
+                    handle.core.note_futile(EMPTY_READ)
                 return data
             return handle.enter().recv(size)
         message = handle.receive(size, flags)

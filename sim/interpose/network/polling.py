@@ -254,7 +254,7 @@ class Epoll:
         if number in self._interests:
             if self._interests[number].description is description:
                 raise_errno(EEXIST)
-            self._remove(number)  # `os.dup2` has reused the number
+            self._remove(number)  # the number has been reused
         if description is self._description:
             raise_errno(EINVAL)
         if isinstance(description, _EpollDescription):

@@ -50,8 +50,8 @@ def _set_blocking(description: Description, _number: int, blocking: bool) -> Non
     description.nonblocking = not blocking
 
 
-def _fstat(description: Description, number: int) -> os.stat_result:
-    return os.stat_result((description.mode, number, 0, 1, 0, 0, 0, 0, 0, 0), {"st_blksize": 4096, "st_blocks": 0, "st_rdev": 0})
+def _fstat(description: Description, _number: int) -> os.stat_result:
+    return os.stat_result((description.mode, description.inode, 0, 1, 0, 0, 0, 0, 0, 0), {"st_blksize": 4096, "st_blocks": 0, "st_rdev": 0})
 
 
 def _dup2(description: Description, number: int, fd2: int, inheritable: bool = True) -> int:

@@ -15,6 +15,7 @@ import trio
 from trio import _socket as trio_socket
 from trio._socket import _resolver, _socket_factory, _SocketType
 
+from ...engines.busy_loops import EMPTY_READ
 from . import dns as names
 from .host_socket import HostSocket, as_bytes, create_socket, split_type
 
@@ -94,6 +95,8 @@ class TrioSocket(_SocketType):
             return await self._nonblocking_helper(trio.lowlevel.wait_readable, HostSocket.recv, buflen, flags)  # type: ignore[no-any-return]
         await checkpoint_if_cancelled()
         data = handle.enter().receive_now(buflen)
+        if data == b"" and handle.core.note_futile(EMPTY_READ):
+            await cancel_shielded_checkpoint()  # deadlines expire only in the event loop
         if data is not None:
             await self._yield_to_others()
             return data

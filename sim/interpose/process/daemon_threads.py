@@ -9,7 +9,6 @@ from __future__ import annotations
 import sys
 import threading
 from collections.abc import Callable
-from contextlib import suppress
 from contextvars import Context
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -21,6 +20,7 @@ from ...engines import host_threads
 from ...engines.patches import Patch, for_hosts
 from ...engines.refused_calls import note_refusal
 from .mutexes import HostLock
+from .thread_errors import run_thread
 from .unsupported import describe_caller
 
 if TYPE_CHECKING:
@@ -66,7 +66,7 @@ def _start(machine: Machine, bootstrap: Callable[[], object], *_: Any, **__: Any
     if not isinstance(public, threading.Thread) or not public.daemon:
         message = f"{machine.name} is a simulated host: it has no threads that outlive trio's event loop; {_ADVICE}{describe_caller()}"
         raise note_refusal(RuntimeError(message), "threading.Thread")
-    start = partial(host_threads.start, machine, partial(_run, public, _mark_started(machine, public)), _deliver, public.name)
+    start = partial(host_threads.start, machine, partial(_run, machine, public, _mark_started(machine, public)), _deliver, public.name)
     caller = host_threads.current()
     if caller is None:
         start()
@@ -88,21 +88,20 @@ async def _call_in_loop(function: Callable[[], None]) -> None:
     function()
 
 
-def _run(public: Any, alive: HostLock) -> None:
+def _run(machine: Machine, public: Any, alive: HostLock) -> None:
     """Call `run`, during which `threading.current_thread` returns the program's object."""
     ident = public._ident = threading.get_ident()
     carrier, _INTERNALS._active[ident] = _INTERNALS._active[ident], public
     try:
         context = public._context if sys.version_info >= (3, 14) else Context()
-        with suppress(SystemExit):  # it ends only the thread
-            context.run(public.run)
+        run_thread(machine, public, partial(context.run, public.run))
     finally:
         _INTERNALS._active[ident] = carrier
     alive.release()
 
 
 def _deliver(result: outcome.Outcome[None]) -> None:
-    """Crash the host after an uncaught exception, as in a threaded host.  A task raises it, so that the starter cannot catch it."""
+    """Crash the host after an exception that is not tolerated.  A task raises it, so that the starter cannot catch it."""
     if isinstance(result, outcome.Error):
         trio.lowlevel.spawn_system_task(_call_in_loop, result.unwrap)
 

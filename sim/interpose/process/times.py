@@ -24,6 +24,7 @@ from typing import TYPE_CHECKING, Any
 from ...base.frames import is_simulator
 from ...base.subclasses import list_subclasses
 from ...cpython.objects import TypeMethods
+from ...engines.busy_loops import CLOCK_READING
 from ...engines.patches import Patch, Real, Toggle, for_hosts
 from ...threaded import blocking as threads
 from ...threaded.timeouts import check_timeout
@@ -86,11 +87,13 @@ def _wall_ns(machine: Machine, _real: Real) -> int:
 
 
 def _monotonic(machine: Machine, _real: Real) -> float:
+    if not _IMPORTER._module_locks:  # an import depends on earlier runs, and holds a real lock
+        threads.repeat(machine, CLOCK_READING)
     return machine.clock.monotonic()
 
 
-def _monotonic_ns(machine: Machine, _real: Real) -> int:
-    return machine.clock.nanoseconds("monotonic", machine.clock.monotonic())
+def _monotonic_ns(machine: Machine, real: Real) -> int:
+    return machine.clock.nanoseconds("monotonic", _monotonic(machine, real))
 
 
 def _processor(machine: Machine, _real: Real) -> float:

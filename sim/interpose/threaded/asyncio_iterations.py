@@ -19,6 +19,8 @@ from select import POLLIN, POLLOUT
 from time import monotonic
 from typing import Any
 
+from ...engines.busy_loops import CLOCK_READING
+from ...threaded.blocking import repeat
 from ...threaded.context import here
 from ...threaded.thread import SimThread
 from .epoll import ThreadEpoll
@@ -49,13 +51,19 @@ _FAST_LOOP: Any = asyncio.SelectorEventLoop if _IS_KNOWN else None
 """The only class of loops that gets fast iterations, or None if asyncio is not as expected."""
 _LONGEST_POLL: int = vars(base_events)["MAXIMUM_SELECT_TIMEOUT"]
 _FEW_TIMERS: int = vars(base_events)["_MIN_SCHEDULED_TIMER_HANDLES"]
+_MANY_TIMERS = CLOCK_READING.free // 4
+"""Each new timer reads the clock.  A program that starts this many is not in a busy loop."""
 _CANCELLED_SHARE: float = vars(base_events)["_MIN_CANCELLED_TIMER_HANDLES_FRACTION"]
 
 
-def loop_time(_loop: asyncio.AbstractEventLoop) -> float:
+def loop_time(loop: Any) -> float:
     """Replace `loop.time`."""
     thread = here.thread
-    return monotonic() if thread is None else thread.engine.clock.monotonic()
+    if thread is None:
+        return monotonic()
+    if len(loop._scheduled) < _MANY_TIMERS:
+        repeat(thread.engine.machine, CLOCK_READING)
+    return thread.engine.clock.monotonic()
 
 
 def run_iteration(thread: SimThread, loop: Any) -> None:

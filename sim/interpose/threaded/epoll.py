@@ -24,12 +24,17 @@ class ThreadEpoll(Epoll):
         super().__init__(machine_of(thread.engine), sizehint, flags)
         self._changed: dict[int, object] = {}
         self._watches: dict[int, tuple[Watch, Any]] = {}
+        self._inodes: dict[int, int] = {}
         self._pollers: list[SimThread] = []
 
     def _note_change(self, number: int) -> None:
         if number not in self._watches:
+            description = self._interests[number].description
+            if self._inodes.get(number) != description.inode:
+                self._changed.pop(number, None)  # a reused number does not inherit a place in the order of events
+                self._inodes[number] = description.inode
             watch = Watch()
-            self._interests[number].description.waiting.watches.append(watch)
+            description.waiting.watches.append(watch)
             self._watches[number] = watch, partial(self._mark, number)
         self._mark(number)
 

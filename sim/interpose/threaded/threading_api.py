@@ -19,7 +19,9 @@ from ...engines.refused_calls import note_refusal
 from ...threaded.context import for_threads, here
 from ...threaded.thread import SimThread
 from ...threaded.timeouts import check_timeout
+from ..current import machine_of
 from ..packages.anyio_backend import find_anyio_idle_waits, slow_anyio_worker
+from ..process.thread_errors import run_thread
 from .jobs import slow_job
 
 __all__ = ["IDENTITY", "PATCHES", "hash_by_age"]
@@ -70,7 +72,8 @@ def _start(thread: SimThread, public: Any) -> None:
     if public._started.is_set():
         raise RuntimeError("threads can only be started once")
     context = getattr(public, "_context", None)  # from Python 3.14 on
-    started = thread.engine.spawn(public.run if context is None else partial(context.run, public.run))
+    run = public.run if context is None else partial(context.run, public.run)
+    started = thread.engine.spawn(partial(run_thread, machine_of(thread.engine), public, run))
     started.idle_waits = _find_idle_waits(public)
     _attach(started, public)
     thread.engine.may_be_trio = False

@@ -9,6 +9,7 @@ from contextlib import suppress
 from socket import MSG_PEEK
 from typing import Any, NoReturn, Self
 
+from ...engines.busy_loops import EMPTY_READ
 from ..network.host_socket import REAL_SOCKET, HostSocket, make_file
 
 __all__ = ["TlsSocket"]
@@ -145,7 +146,9 @@ class TlsSocket:
         except (ssl.SSLEOFError, ssl.SSLZeroReturnError) as error:
             if isinstance(error, ssl.SSLEOFError) and not self.suppress_ragged_eofs:
                 raise
-            return b""
+            data = b""
+        if size and not data:
+            self._socket._simulated.core.note_futile(EMPTY_READ)  # OpenSSL does not read an ended stream again
         return data
 
     def recv_into(self, buffer: Any, nbytes: int | None = None, flags: int = 0) -> int:

@@ -1,0 +1,47 @@
+"""Let a tolerated exception end only its thread, as CPython does with every exception."""
+
+from __future__ import annotations
+
+import sys
+import threading
+from collections.abc import Callable
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from ...engines.error_log import read_message
+from ...engines.host_errors import REFUSAL_MARK, is_among
+from ...engines.watchdog import watchdog
+from ...recording.outcomes import Handling
+from .logged_errors import mark_seen
+
+if TYPE_CHECKING:
+    from ...machine import Machine
+
+__all__ = ["run_thread"]
+
+
+def run_thread(machine: Machine, public: threading.Thread, run: Callable[[], object]) -> None:
+    """Call the function of a thread that the program has started.  Raise only the exceptions that crash the host."""
+    world, handle = machine.world, machine.handle
+    try:
+        with suppress(SystemExit):
+            run()
+    except BaseException as error:
+        if machine.handle is not handle or watchdog.has_interrupted(world):
+            raise
+        if REFUSAL_MARK in vars(error) or not is_among(error, world.errors.tolerated):
+            raise
+        mark_seen(error)  # the hook may log it
+        world.errors.count(Handling.TOLERATED, error)
+        _call_hook(public, error)
+
+
+def _call_hook(public: threading.Thread, error: BaseException) -> None:
+    """Call the program's `threading.excepthook`, or else print the exception.  pytest's hook would blame the test."""
+    hook = threading.excepthook
+    module = str(getattr(getattr(hook, "func", hook), "__module__", ""))
+    if module in ("_thread", "_pytest.threadexception"):
+        print(f"Exception in thread {public.name}: {type(error).__name__}: {read_message(error)}", file=sys.stderr)  # noqa: T201
+        return
+    with suppress(SystemExit):
+        hook(threading.ExceptHookArgs((type(error), error, error.__traceback__, public)))
