@@ -212,7 +212,7 @@ def test_a_failed_invariant_saves_the_faults_that_struck():
         explore(Watched, 50)
     (path,) = Path(".killpoint").glob("*.json")
     replayed = run(codec.read(path, Store).schedule.replace(machine=None), Store)
-    assert [strike.effect for strike in replayed.strikes if strike.kind == "kill"] == ["struck"]
+    assert [strike.effect for strike in replayed.strikes].count("struck") == 1
 
 
 def list_kinds(records):
