@@ -90,7 +90,7 @@ FORMAT_WITH_CHOICES = "killpoint.schedule/3"
 """The format of a file in which a fault has a `choice_key`."""
 FORMAT_WITH_MACHINE = "killpoint.schedule/4"
 """The format of a file that names a state machine."""
-BEHAVIOUR = 14
+BEHAVIOUR = 15
 """The version of the simulator's behaviour.  Increase it with every change that gives an existing schedule another run digest."""
 
 _NOTES = ("failure", "made_by", "code")
