@@ -460,7 +460,7 @@ class _RealRun:
         desk = next(iter(desks.values()))
         await self._wait_idle(desk)
         unused = count_unused(self.operations, self.started)
-        for name, template, client in list_final_calls(self.operations, desk.client.name):
+        for name, template, client, _ in list_final_calls(self.operations, desk.client.name):
             for attempt in range(ATTEMPTS):
                 if attempt:
                     await self._sleep_until(self.world.now + PAUSE)

@@ -153,7 +153,7 @@ class Spacer:
         if machine.stopping is not None or self._admits(machine):
             return kill()
         fault = self._world.striking
-        if fault is not None and not only_crashes(fault):
+        if isinstance(fault, Fault) and not only_crashes(fault):
             self._is_over_limit = True
             return kill()
         self._postponed.append(_Postponed(machine, machine.program, machine.version, kill))
