@@ -79,9 +79,20 @@ class Experiment:
         groups = [*map(_list_hosts, self._batches), *islice(combinations(hosts, self._plan.limit), _MOST_GROUPS)]
         for group in dict.fromkeys(groups):
             yield self._spare([host for host in hosts if host not in group]), f"it also stalls after only the crashes of {', '.join(group)}"
-        # Most correct systems need little time, and the deadline is expensive to simulate.
-        if rerun(self._space([self._calm]), False) is not None:
-            yield self._space([self._deadline, self._calm]), f"it also stalls with {self._deadline:,.0f} s to recover between the crashes"
+        line = f"it also stalls with {self._deadline:,.0f} s to recover between the crashes"
+        for breaks in dict.fromkeys(self._list_breaks()):
+            # Most correct systems need little time, and the deadline is expensive to simulate.
+            if rerun(self._space(breaks, [self._calm]), False) is not None:
+                yield self._space(breaks, [self._deadline, self._calm]), line
+
+    def _list_breaks(self) -> Iterator[tuple[float, ...]]:
+        """Yield the earliest times for the recoveries between the batches, and then the latest.
+
+        After an early recovery, the next crash still interrupts the same calls.  Before a late one, the same faults disturb the restart.
+        """
+        pairs = list(pairwise(self._batches))
+        yield tuple(min(max(crash.restarted for crash in batch), following[0].time) for batch, following in pairs)
+        yield tuple(following[0].time for _, following in pairs)
 
     def _spare(self, hosts: Sequence[str]) -> Plan:
         """Return the plan in which these hosts never crash."""
@@ -97,9 +108,8 @@ class Experiment:
         schedule = self._plan.schedule
         return self._plan._replace(schedule=schedule.replace(actions=tuple(filter(is_kept, schedule.actions))), spared=hosts)
 
-    def _space(self, waits: Sequence[float]) -> Plan:
-        """Return the plan with a recovery after each batch.  It comes early, so that the next crash still interrupts the same calls."""
-        breaks = [min(max(crash.restarted for crash in batch), following[0].time) for batch, following in pairwise(self._batches)]
+    def _space(self, breaks: Sequence[float], waits: Sequence[float]) -> Plan:
+        """Return the plan with a recovery at each of the times `breaks`."""
         probes = Probes(self._caller.operations, self._record.history.operations)
         traffic = [probes.repeat(name, client) for name in probes.names for client in self._caller.world.clients]
         downtimes = {crash.host: min(crash.restarted, self._record.ended) - crash.time for crash in self._crashes}

@@ -41,6 +41,8 @@ def build(bug="", *, size=2, copying=0.2, **members):
                 value = await fetch(host)
             except OSError:
                 value = None
+            if value is None and bug == "gives up":
+                await trio.sleep_forever()
             await trio.sleep(0.05)
         while True:
             message = await host.receive()
@@ -140,6 +142,12 @@ def test_a_generated_system_fails_exactly_if_it_is_broken(seed):
 @pytest.mark.medium
 def test_a_lost_disk_is_a_crash(bug, expected):
     assert summarize(play(build(bug), kill(1, "a"), Inject(1.1, faults.DiskLoss(target="b", duration=0.1)))) == expected
+
+
+@pytest.mark.medium
+def test_a_host_that_gives_up_after_a_disturbed_restart_is_not_excused():
+    cut = Inject(0.9, faults.Partition(target="b", duration=1))
+    assert summarize(play(build("gives up"), cut, kill(1, "a"), kill(4, "b"))) == FAILED
 
 
 @pytest.mark.medium
