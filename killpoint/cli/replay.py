@@ -11,6 +11,7 @@ from ..explore.campaign.abandon import abandon_runs
 from ..explore.campaign.doubtful_runs import repeat_doubts
 from ..explore.explain.failure import FailureReport, ask_lines, explain_failure
 from ..explore.storage.unchanged import list_replay_doubts
+from ..properties.verdict import Status
 from ..report.doubts import format_doubt
 from ..report.failures.fitting import wrap_lines
 from ..report.formatting import instant
@@ -164,6 +165,8 @@ def _list_doubts(replayed: Run) -> list[Doubt]:
 def _describe_comparison(replayed: Run, *, variant: bool) -> str:
     """Return a line that compares the replay with the saved run, and lists what has changed since it was saved."""
     words = replayed.comparison.capitalize()
+    if replayed.record.status is Status.UNKNOWN:
+        words = "Unknown"
     if variant:
         words += f" with the mutant {replayed.schedule.mutant}" if replayed.schedule.mutant else " without a mutant"
     if replayed.identical is not None:

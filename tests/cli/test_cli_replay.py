@@ -228,3 +228,11 @@ def test_a_schedule_is_run_from_another_folder_than_its_scenario_is_in(killpoint
         ended = killpoint(command, "../schedules/lost.json", "--json")
         assert ended.code == 1, ended.err
         assert ended.document["verdict"] == "invalid"
+
+
+@pytest.mark.medium
+def test_an_undecided_replay_is_not_called_a_pass(killpoint: Killpoint) -> None:
+    lines = ["import os, killpoint", "def main(host): os.fork()", "class Forks(killpoint.Scenario): hosts = {'n1': main}"]
+    Path("forking_host.py").write_text("\n".join(lines))
+    codec.write(Path("forks.json"), Schedule("forking_host.py:Forks", seed=1))
+    assert "Unknown; digest " in killpoint("replay", "forks.json").out
