@@ -79,6 +79,7 @@ class _MarkedHooks(ScenarioHooks[MarkedTest]):
     serves_clients = False
     brief_preemptions = True
     exact_timers = True
+    threads_must_return = True  # a dead thread skips its assertions, and no other check would notice
 
     def definition(self) -> tuple[str, str]:
         return str(self.scenario.file), self.scenario.reference.partition("::")[2]

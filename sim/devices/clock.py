@@ -72,12 +72,14 @@ class MachineClock:
         ahead: Seconds by which trio's clock is ahead of the world's time.
         offset: Seconds by which faults have shifted the wall clock.
         blocked: Seconds that the program has spent in blocking calls during the current slice.  All clocks include them.
+        send_delay: Seconds of world time by which a busy loop has delayed the later messages of the current slice.
         highest_lead: The most seconds by which repeated readings have put the wall clock ahead.  See `choose_lead`.
     """
 
     __slots__ = (
         *("_boots", "_drifted", "_frozen", "_machine", "_monotonic", "_readings", "_since", "_start", "_stray", "_switched_on", "_wrong"),
         *("_last_reading", "_lead", "_lead_at", "ahead", "blocked", "drifts", "highest_lead", "offset", "rate", "true", "wall_readings"),
+        "send_delay",
     )
 
     def __init__(self, machine: _Host) -> None:
@@ -96,7 +98,7 @@ class MachineClock:
         self._lead = self.highest_lead = 0.0
         self._lead_at = 0.0  # the latest `_elapsed()` at which the program may have seen the lead
         self.ahead = 0.0
-        self.blocked = 0.0
+        self.blocked = self.send_delay = 0.0
         self.drifts = False
         self.offset = 0.0
         self.rate = 1.0
@@ -264,9 +266,14 @@ class MachineClock:
         self._lead_at = self._elapsed()
         self.ahead = self._stray + self._start
 
+    def delay_sends(self) -> None:
+        """Let the next messages leave at the time that the host's clocks have reached, so that none arrives before it was sent."""
+        self.send_delay = self.blocked / self.rate
+
     def unblock(self) -> float:
         """Reset `blocked` at the end of a slice.  Return how long the machine must pause, in seconds of world time."""
         seconds, self.blocked = self.blocked, 0.0
+        self.send_delay = 0.0
         self._stray -= seconds
         if self._start:
             self._stray = self._ahead()  # recompute, because a rounding error would make the host wake late

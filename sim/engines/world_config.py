@@ -40,6 +40,7 @@ class WorldConfig(msgspec.Struct, frozen=True, kw_only=True):
     shared_localhost: bool | None = None
     tolerated_errors: Collection[type[BaseException] | str] = NETWORK_ERRORS
     tolerated_refusals: Collection[str] = ()
+    threads_must_return: bool = False
     exact_timers: bool = False
     tolerates: int | None = None
     trace: bool = False

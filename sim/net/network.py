@@ -199,7 +199,7 @@ class Network:
             machine.asked_at = now
         if log.trace is not None:
             log.traced(index, "send", machine.name, None, {"to": to, "body": body, "boundary": machine.sends})
-        if self._cuts or self._troubles or not world.noise.quiet:
+        if self._cuts or self._troubles or not world.noise.quiet or machine.clock.send_delay:
             self._route(machine, target, message, len(payload))
         else:  # the common case: no fault or noise can affect it
             heappush(world.heap, (now + self.latency, ARRIVAL, machine.index, machine.sends, self._arrive, (message, target)))
@@ -233,8 +233,9 @@ class Network:
             return
         noise = world.noise
         troubled = self._troubles.get((machine.name, to)) if self._troubles else None
+        leaves = now + machine.clock.send_delay
         if troubled is None and noise.quiet:
-            heappush(world.heap, (now + self.latency, ARRIVAL, machine.index, machine.sends, self.arrive, (message, target)))
+            heappush(world.heap, (leaves + self.latency, ARRIVAL, machine.index, machine.sends, self.arrive, (message, target)))
             return
         if troubled is not None:
             self._note_affected("sent", message)
@@ -253,7 +254,7 @@ class Network:
         if drop:
             self._drop(message, "lost")
             return
-        arrives = now + self.latency + delay
+        arrives = leaves + self.latency + delay
         if troubled is not None:
             arrives += troubled.lag(now, size)
             if troubled.stragglers and self._is_late(message, ordinal, troubled.stragglers):

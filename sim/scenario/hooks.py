@@ -33,12 +33,14 @@ class ScenarioHooks(Generic[_Scenario]):
         serves_clients: Whether hosts are meant to keep running and answer calls.
         brief_preemptions: Whether all preemptions of a run take only milliseconds.  A marked test sleeps to wait for threads.
         exact_timers: Whether asyncio's timers are free of rounding errors.  The saved schedules of other scenarios depend on those errors.
+        threads_must_return: Whether any exception of a thread is a crash, unless the scenario sets its own `tolerated_errors`.
         sweep_states: A crash sweep's default limit of disk states at one injection point.
     """
 
     serves_clients = True
     brief_preemptions = False
     exact_timers = False
+    threads_must_return = False
     sweep_states = 8
 
     def __init__(self, scenario: type[_Scenario]) -> None:

@@ -74,6 +74,7 @@ def build_config(scenario: Scenario, header: Schedule, shared: SharedState | Non
         shared_localhost=kind.shared_localhost if isinstance(kind.shared_localhost, bool) else None,
         tolerated_errors=scenario.tolerated_errors,
         tolerated_refusals=kind.tolerated_refusals,
+        threads_must_return=hooks.threads_must_return and scenario.tolerated_errors is Scenario.tolerated_errors,
         exact_timers=hooks.exact_timers,
         tolerates=kind._kp_count_tolerated(header.jobs) if header.budget == QUORUM_SAFE else None,
         trace=trace,

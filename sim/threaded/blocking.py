@@ -60,8 +60,10 @@ def repeat(machine: EngineHost, kind: Repeat) -> bool:
     shared = _SHARED_SECONDS_WITH_DEADLINE if may_expire else _SHARED_SECONDS
     if kind is WOULD_BLOCK or loop.seconds <= shared:
         block(machine, step)
+        clock.delay_sends()
     elif loop.seconds <= _LONGEST_LOOP:
         clock.run_ahead(step)
+        clock.delay_sends()
         _yield_if_due()
     loop.resume(clock.monotonic(), clock.wall_readings)
     return True

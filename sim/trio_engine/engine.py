@@ -130,6 +130,8 @@ class TrioEngine:
                 self._run_turn(runnable.popleft())
                 if self.halted:
                     return None
+                if clock.clock.send_delay:  # a busy loop has advanced the clock
+                    now = clock.current_time()
                 heap = deadlines._heap
                 deadline = heap[0][0] if heap else inf  # possibly stale, but a lower bound
                 if deadline <= now:

@@ -232,3 +232,33 @@ def test_a_distant_deadline_is_reached():
 def test_an_endless_loop_is_reported_in_a_short_run(program, monkeypatch):
     monkeypatch.setattr(watchdog, "limit", 0.3)
     assert simulate(partial(program, float("inf")), seconds=1.5) == ([], ["NeverYields"])
+
+
+@pytest.mark.parametrize("on_trio", [False, True])
+def test_a_message_after_a_busy_loop_does_not_arrive_early(on_trio):
+    waits = []
+
+    def receive(_host):
+        began = time.monotonic()
+        with socket.socket(type=socket.SOCK_DGRAM) as link:
+            link.bind(("", 7000))
+            link.recv(1)
+        waits.append(time.monotonic() - began)
+
+    def send(_host):
+        repeat_until_deadline(lambda link: link.recv(1), 3)
+        with socket.socket(type=socket.SOCK_DGRAM) as link:
+            link.sendto(b"x", ("n1", 7000))
+
+    async def send_on_trio(_host):
+        await trio_reads_until_a_deadline(3)
+        with trio.socket.socket(type=socket.SOCK_DGRAM) as link:
+            await link.sendto(b"x", ("n1", 7000))
+
+    world = World({"n1": receive, "n2": send_on_trio if on_trio else send})
+    try:
+        world.boot()
+        world.advance(5)
+    finally:
+        world.tear_down()
+    assert waits == [pytest.approx(3.1, abs=0.1)]

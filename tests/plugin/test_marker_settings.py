@@ -8,7 +8,13 @@ from killpoint.sim.scenario.settings import MARKER_SETTINGS
 pytest_plugins = ["pytester"]
 
 SOURCE = """
-import logging, pytest
+import logging, pytest, threading
+
+def lose_thread():
+    def work(): raise TimeoutError
+    thread = threading.Thread(target=work)
+    thread.start()
+    thread.join()
 
 def log_assertion():
     try:
@@ -40,6 +46,11 @@ def test_option(): pass
 
 @pytest.mark.killpoint(tolerates=1)
 def test_scenario_only(): pass
+
+def test_dead_thread(): lose_thread()
+
+@pytest.mark.killpoint(tolerated_errors=(TimeoutError,))
+def test_tolerated_thread(): lose_thread()
 """
 
 
@@ -49,7 +60,7 @@ def test_a_setting_is_honoured_or_refused_with_its_place(pytester, monkeypatch):
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
     pytester.makepyfile(test_it=SOURCE)
     result = pytester.runpytest_subprocess("-p", "killpoint.pytest_entry", "--killpoint-seed=1", "-rp")
-    result.assert_outcomes(passed=2, failed=6)
+    result.assert_outcomes(passed=3, failed=7)
     result.stdout.fnmatch_lines(
         [
             "*did you mean 'no-faults'*",
@@ -58,6 +69,7 @@ def test_a_setting_is_honoured_or_refused_with_its_place(pytester, monkeypatch):
             "*To use `tolerates`, set it in the body of a Scenario*",
             "PASSED *test_tolerated",
             "PASSED *test_other_settings",
+            "PASSED *test_tolerated_thread",
         ]
     )
 
