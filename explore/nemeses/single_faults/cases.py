@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from itertools import zip_longest
+from itertools import accumulate, zip_longest
 from math import inf
 from random import Random
 from typing import NamedTuple, TypeVar
@@ -15,7 +15,16 @@ from ....sim.schedule import Boundary
 from ..context import fault_mix, find_contract
 from ..rehearsed.rehearsal import sample_entry
 
-__all__ = ["OUTAGE_SECONDS", "Case", "choose_plainest", "interleave", "list_deployments", "list_timed_cases", "widen_partition"]
+__all__ = [
+    "OUTAGE_SECONDS",
+    "Case",
+    "choose_plainest",
+    "interleave",
+    "list_deployments",
+    "list_timed_cases",
+    "spread_costly",
+    "widen_partition",
+]
 
 _T = TypeVar("_T")
 
@@ -37,6 +46,7 @@ class Case(NamedTuple):
         is_early: Whether the fault comes with the first call, because the run has no time for calls before it.
         at_start: Its injection point, counted from time 0, if that is a disk operation of an app's first start.
         deployment: The deployment that runs under steady calls.  It is the fault itself, or it starts the job that the fault hits.
+        work: The estimated `EventLog.work` of its run.  It is 0 in a list that was made without the survey.
     """
 
     name: str
@@ -47,6 +57,7 @@ class Case(NamedTuple):
     is_early: bool = False
     at_start: Boundary | None = None
     deployment: RollingRestart | None = None
+    work: int = 0
 
 
 def list_timed_cases(scenario: type[Scenario], mutant: str | None, seed: int, jobs: Collection[str] = ()) -> list[Case]:
@@ -126,6 +137,15 @@ def widen_partition(fault: Partition, samples: Iterable[Fault]) -> Partition:
     alike = [each for each in cuts if (each.target, each.shape) == (fault.target, fault.shape)]
     widest = max([fault, *alike], key=lambda each: (each.clients, len(each.groups())))
     return vary_fault(widest, duration=fault.duration)
+
+
+def spread_costly(cases: Sequence[Case]) -> list[Case]:
+    """Return the cases in an order in which the long ones never have had more work than the others, while those last."""
+    ends: list[tuple[int, Case]] = []
+    for is_long in (False, True):
+        row = [case for case in cases if case.is_long == is_long]
+        ends += zip(accumulate(case.work for case in row), row, strict=True)
+    return [case for _, case in sorted(ends, key=lambda end: end[0])]
 
 
 def interleave(rows: Iterable[Sequence[_T]]) -> list[_T]:

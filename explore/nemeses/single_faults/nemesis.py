@@ -20,7 +20,7 @@ from ..context import Context
 from ..long_runs.nemesis import confirm_long_run
 from ..rehearsed.rehearsal import sample_faults
 from ..window import await_return
-from .cases import Case, list_timed_cases, widen_partition
+from .cases import Case, list_timed_cases, spread_costly, widen_partition
 from .player import Player, measure_unit
 from .survey import Survey
 
@@ -79,8 +79,8 @@ def list_cases(ctx: Context, place: int | None = None) -> list[Case]:
         return timed
     options = seed, ctx.header.mutant, ctx.budget_is_free or ctx.header.budget
     if ctx.calibration not in _surveys or _surveys[ctx.calibration][0] != options:
-        _surveys[ctx.calibration] = options, _survey(_make_context(ctx, seed, impaired=1))
-    return timed + _surveys[ctx.calibration][1]
+        _surveys[ctx.calibration] = options, _survey(_make_context(ctx, seed, impaired=1), timed)
+    return _surveys[ctx.calibration][1]
 
 
 def _revise_case(ctx: Context, case: Case, record: Record) -> Case:
@@ -142,7 +142,8 @@ def _make_context(outer: Context, seed: int, *, impaired: int) -> Context:
     return ctx
 
 
-def _survey(ctx: Context) -> list[Case]:
+def _survey(ctx: Context, timed: list[Case]) -> list[Case]:
+    """Return the timed cases and then those at injection points, each with its work."""
     unit = measure_unit(ctx)
     with closing(Session.under(ctx.header, ctx.scenario, judge=False)) as session:
         player = Player(ctx, session, unit)
@@ -150,9 +151,11 @@ def _survey(ctx: Context) -> list[Case]:
         player.rehearsal.aim(survey.visit)
         with player.rehearsal.observe():
             player.play_surveyed(bool)
+        found = survey.list_cases()
         if session.stopped:  # a program has crashed, and only a checked run can report that
-            return [Case("no fault", None, -1, player.is_loading), *survey.list_cases()]
-        return survey.list_cases()
+            found.insert(0, Case("no fault", None, -1, player.is_loading))
+        timed, found = ([case._replace(work=player.estimate_work(case)) for case in cases] for cases in (timed, found))
+    return timed + spread_costly(found)
 
 
 def _run_case(ctx: Context, case: Case) -> tuple[Record, str]:

@@ -16,7 +16,7 @@ from ..context import MAX_ACTIONS, Context
 from ..director.calls import Attempt, divide_operations
 from ..director.live_run import LiveRun
 from ..rehearsed.rehearsal import Rehearsal
-from .cases import OUTAGE_SECONDS, list_deployments
+from .cases import OUTAGE_SECONDS, Case, list_deployments
 
 __all__ = ["Player", "measure_unit"]
 
@@ -63,6 +63,10 @@ class Player:
         self._writers, self._readers = divide_operations(session.operations)
         self._latest: Attempt | None = None
         self._load: Load | None = None
+        self._most_work = _PROCESS_WORK if find_process_hosts(ctx.scenario) else _WORK
+        self._load_work = 0
+        self._idle_rate = 0.0
+        """The work of a virtual second without calls."""
         self._repeats_load = not is_replicated(ctx.scenario)
         """An interrupted compaction may break only the next one.  For replicas, a second load would cost too much."""
 
@@ -176,7 +180,10 @@ class Player:
         if not is_done():
             rehearsal.finish(self._write())
         gap = round(1.2 * max(run.world.now - began, LATENCY), 5)
+        log = run.world.event_log
+        work = log.work
         run.wait(self._unit, is_done)
+        self._idle_rate = (log.work - work) / self._unit
         self._run_jobs(is_done)
         if not self._ctx.scenario._kp_has_long_cases:
             return
@@ -184,8 +191,20 @@ class Player:
             return
         pattern = [self._ctx.calls.call(0.0, spec, self._ctx.random) for spec in self._writers]
         self._load = Load.repeat(0.0, pattern, _LOAD_WRITES, gap)
+        work = log.work
         self._apply_load(self._load, is_done)
+        self._load_work = log.work - work
         self._latest = Attempt(pattern[0])
+
+    def estimate_work(self, case: Case) -> int:
+        """Return the work of a case's run, after `play_surveyed`.  `case.work` must be the work before its point, if it has one."""
+        calls = self.run.world.event_log.work - self._load_work
+        work = (case.work or calls) + calls + self._idle_rate * _FAULT_UNITS * self._unit
+        if case.work <= calls and case.is_long:
+            work += min(self._idle_rate * OUTAGE_SECONDS, self._most_work)
+        elif case.is_long and self._repeats_load:
+            work += self._load_work
+        return max(round(work), 1)
 
     def _run_jobs(self, is_done: Callable[[], bool]) -> None:
         """Deploy each version that has a job, because only a release reaches the points of its jobs."""
@@ -259,7 +278,7 @@ class Player:
 
     def _wait_within_limit(self, seconds: float, is_done: Callable[[], bool]) -> None:
         log = self.run.world.event_log
-        last_work = log.work + (_PROCESS_WORK if find_process_hosts(self._ctx.scenario) else _WORK)
+        last_work = log.work + self._most_work
         self.run.wait(seconds, lambda: is_done() or log.work >= last_work)
 
     def _count_disk_operations(self) -> int:

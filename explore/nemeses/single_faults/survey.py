@@ -48,6 +48,7 @@ class Survey:
     def __init__(self, player: Player) -> None:
         self._player = player
         self._ctx = player.rehearsal.ctx
+        self._log = player.run.world.event_log
         self._machines = player.run.world.machines
         self._choosers: dict[tuple[str, ...], CrashChooser] = {}
         self._points: dict[Hashable, _Distinct] = {}
@@ -163,7 +164,7 @@ class Survey:
         is_declared = any(type(fault) is Pause for fault in rehearsal.list_faults(point.host))
         if not is_declared or not self._ctx.contract.allows(pause):
             return []
-        return [Case(f"{_name(pause)} for {OUTAGE_SECONDS:g} s {_locate(point)}", pause, self._hit, is_long=True)]
+        return [Case(f"{_name(pause)} for {OUTAGE_SECONDS:g} s {_locate(point)}", pause, self._hit, is_long=True, work=self._log.work)]
 
     def _visit_together(self, point: Point, previous: str) -> None:
         """List a power loss of all hosts if their disks are in a new state.  One intact replica would repair the others."""
@@ -184,7 +185,8 @@ class Survey:
         allowed = filter(self._ctx.contract.allows, faults)
         at_start = Boundary(point.host, point.event, point.ordinal) if self._is_at_start(point) else None
         cases = [
-            Case(f"{_name(fault)} {_locate(point)}", fault, self._hit, self._player.is_loading, at_start=at_start) for fault in allowed
+            Case(f"{_name(fault)} {_locate(point)}", fault, self._hit, self._player.is_loading, at_start=at_start, work=self._log.work)
+            for fault in allowed
         ]
         self._points[key] = _Distinct(cases, group)
 
