@@ -48,7 +48,7 @@ from .nemeses.default import DEFAULT, DIRECTED, SHARES, is_directed, is_single
 from .nemeses.long_runs.nemesis import can_run_long, long_runs
 from .nemeses.selection import is_built_in, requested, select
 from .nemeses.shares import Share
-from .nemeses.single_faults.nemesis import list_cases
+from .nemeses.single_faults.nemesis import extend_list
 from .nemeses.starts import limit_starts
 from .nemeses.window import await_return, fit_to_duration, fit_to_programs
 from .support.errors import NemesisRefusedError
@@ -67,6 +67,7 @@ __all__ = [
     "generate",
     "generate_named",
     "list_single_faults",
+    "survey_single_faults",
 ]
 
 _CALIBRATION_SEED = 0
@@ -214,10 +215,18 @@ def draw_schedule(
 
 
 def list_single_faults(scenario: type[Scenario], seed: int, *, mutant: str | None = None, budget: str | None = None) -> list[str]:
-    """Return the names of a search's single faults, in order.  Cost: one run, unless this process has drawn one at an injection point."""
+    """Return the names of all of a search's single faults, in order."""
+    return survey_single_faults(scenario, seed, float("inf"), mutant=mutant, budget=budget)[0]
+
+
+def survey_single_faults(
+    scenario: type[Scenario], seed: int, reached: float, *, mutant: str | None, budget: str | None
+) -> tuple[list[str], dict[str, int]]:
+    """Return the names of more than `reached` single faults, if there are more, and the counts of omissions.  See `extend_list`."""
     ctx = _make_context(calibrate(scenario), seed, 0, mutant, budget, None)
     ctx.turn, ctx.earlier = seed, 0
-    return [case.name for case in list_cases(ctx)]
+    cases, omissions = extend_list(ctx, reached)
+    return [case.name for case in cases], dict(+omissions)
 
 
 def _count_earlier_turns(scenario: type[Scenario], mutant: str | None, number: int) -> int:

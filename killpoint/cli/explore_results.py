@@ -17,7 +17,7 @@ from ..explore.campaign.executors import Pool, cluster, processes
 from ..explore.campaign.failed_call import save_failed_call
 from ..explore.campaign.profiler import why_slow
 from ..explore.campaign.results import Results, ResultsError
-from ..explore.generate import generate, list_single_faults
+from ..explore.generate import generate, survey_single_faults
 from ..explore.storage.doubt_files import save_first_runs
 from ..properties.verdict import Status
 from ..report.campaigns.stats import Tally
@@ -41,9 +41,12 @@ def campaign_of(options: Namespace) -> Campaign:
 
 
 def complete_single_faults(options: Namespace, scenario: type[Scenario], tally: Tally) -> None:
-    """Give the tally of a search without a failure the whole list of its single faults.  Cost: up to one run."""
+    """Give the tally of a search without a failure the list of its single faults.  Cost: usually up to one run."""
     if tally.single_faults and not tally.has_failed:
-        tally.single_faults.names = list_single_faults(scenario, options.seed, mutant=options.mutant, budget=options.budget)
+        counts = tally.single_faults
+        counts.names, counts.omissions = survey_single_faults(
+            scenario, options.seed, counts.reached, mutant=options.mutant, budget=options.budget
+        )
 
 
 def describe_failed_call(options: Namespace, scenario: type[Scenario], tally: Tally) -> list[str]:

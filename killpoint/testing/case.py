@@ -16,7 +16,7 @@ from ..explore.campaign.check_timeout import CheckTimer, check_time_limit, monit
 from ..explore.campaign.failed_call import save_failed_call
 from ..explore.determinism.compare import check_determinism
 from ..explore.determinism.report import divergence_lines
-from ..explore.generate import generate, list_single_faults
+from ..explore.generate import generate, survey_single_faults
 from ..explore.storage.schedule_files import prepare_folder
 from ..explore.support.options import current
 from ..explore.support.throttle import Throttle
@@ -123,7 +123,10 @@ def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) 
         progress.write_notes(failed=False)
         raise
     if found is None and tally.single_faults:
-        tally.single_faults.names = list_single_faults(kind._kp_find_drawn_scenario(), config.seed, mutant=kind.mutant, budget=kind.budget)
+        counts = tally.single_faults
+        counts.names, counts.omissions = survey_single_faults(
+            kind._kp_find_drawn_scenario(), config.seed, counts.reached, mutant=kind.mutant, budget=kind.budget
+        )
     progress.write_notes(failed=found is not None)
     kind.tally, kind.failing = tally, found if isinstance(found, Record) else None
     reporter = Reporter(kind.scenario, config.options, config.name, tried=format_count(tally.schedules, "schedule"), again=progress.again)

@@ -20,11 +20,18 @@ class SingleFaultCounts(msgspec.Struct, omit_defaults=True):
         tried: The names of those that were injected in full, sorted.
         shortfalls: The reason for each one that ran, but was not injected in full.
         names: The whole list.  Making it costs a run, so only a search that has passed fills it in.
+        omissions: The numbers of things that the list does not cover, by their text.
     """
 
     tried: list[str] = []
     shortfalls: dict[str, str] = {}
     names: list[str] = []
+    omissions: dict[str, int] = {}
+
+    @property
+    def reached(self) -> int:
+        """The number of single faults that ran."""
+        return len({*self.tried, *self.shortfalls})
 
     def add(self, run: SingleFault) -> None:
         """Count one run."""
@@ -48,7 +55,10 @@ class SingleFaultCounts(msgspec.Struct, omit_defaults=True):
         count = f"{len(self.tried):,}"
         if self.names:
             count = f"{len(self.names) - len(self._list_rest()):,} of {len(self.names):,}"
-        return "; ".join([f"single faults: {count} tried", *self._describe_shortfalls()])
+        parts = [f"single faults: {count} tried", *self._describe_shortfalls()]
+        if self.omissions and self.reached >= len(self.names):  # until then, the count itself shows that some are missing
+            parts.append("left out: " + ", ".join(f"{clean(text, 80)} ({number:,})" for text, number in self.omissions.items()))
+        return "; ".join(parts)
 
     def describe_rest(self) -> str:
         """Return the single faults that were not tried, or an empty string if none is known."""

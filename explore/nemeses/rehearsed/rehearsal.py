@@ -189,9 +189,9 @@ class Rehearsal:
             return None
         return self._callers.read(client, self.ctx.hosts, about)
 
-    def call(self, spec: OperationSpec, about: Attempt | None = None) -> Attempt | None:
-        """Start a call of one operation, with the same key as `about`.  Return None if no client is idle."""
-        client = self._choose_client(None)
+    def call(self, spec: OperationSpec, about: Attempt | None = None, client: str | None = None) -> Attempt | None:
+        """Start a call of one operation, with arguments as for `write`.  Return None if no client is idle."""
+        client = self._choose_client(client)
         return None if client is None else self._callers._start(client, [spec], self.ctx.hosts, about)
 
     def finish(self, attempt: Attempt | None) -> bool:

@@ -8,5 +8,6 @@ list, and a failure among them needs little shrinking.
 | `cases` | each kind of fault on each host, and the long outages |
 | `player` | the calls before, during and after a fault |
 | `survey` | the distinct injection points, with the crashes that a crash sweep would try there |
+| `requests` | the calls to stall, and the faults to repeat |
 | `nemesis` | the entry point |
 """

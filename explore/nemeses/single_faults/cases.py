@@ -13,11 +13,12 @@ from ....sim.faults import Cancellation, ConnectionDrop, ConnectionReset, Kill, 
 from ....sim.scenario import Scenario
 from ....sim.schedule import Boundary
 from ..context import fault_mix, find_contract
-from ..rehearsed.rehearsal import sample_entry
+from ..rehearsed.rehearsal import Site, sample_entry
 
 __all__ = [
     "OUTAGE_SECONDS",
     "Case",
+    "Request",
     "choose_plainest",
     "interleave",
     "list_deployments",
@@ -34,6 +35,15 @@ _OUTAGES = (Pause, Partition, Kill, PowerLoss)
 """The kinds for a long outage, the best first.  A host that keeps its memory returns with an expired lease."""
 
 
+class Request(NamedTuple):
+    """A send within the survey's call `number`.  `boundary` counts from the start of that call."""
+
+    number: int
+    operation: str
+    site: Site
+    boundary: Boundary
+
+
 class Case(NamedTuple):
     """One entry of the list.
 
@@ -47,6 +57,8 @@ class Case(NamedTuple):
         at_start: Its injection point, counted from time 0, if that is a disk operation of an app's first start.
         deployment: The deployment that runs under steady calls.  It is the fault itself, or it starts the job that the fault hits.
         work: The estimated `EventLog.work` of its run.  It is 0 in a list that was made without the survey.
+        request: The call that the fault stalls, or in a long case hits repeatedly.
+        variant: The number of places by which each setting is moved on from its drawn value.
     """
 
     name: str
@@ -58,6 +70,8 @@ class Case(NamedTuple):
     at_start: Boundary | None = None
     deployment: RollingRestart | None = None
     work: int = 0
+    request: Request | None = None
+    variant: int = 0
 
 
 def list_timed_cases(scenario: type[Scenario], mutant: str | None, seed: int, jobs: Collection[str] = ()) -> list[Case]:

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from contextlib import closing
+from math import prod
 from random import Random
+from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
 from ....sim.faults import Kill, Partition, PowerLoss
@@ -20,14 +23,25 @@ from ..context import Context
 from ..long_runs.nemesis import confirm_long_run
 from ..rehearsed.rehearsal import sample_faults
 from ..window import await_return
-from .cases import Case, list_timed_cases, spread_costly, widen_partition
+from .cases import Case, list_timed_cases, widen_partition
 from .player import Player, measure_unit
 from .survey import Survey
 
-__all__ = ["first_start", "has_case", "list_cases", "single_faults"]
+__all__ = ["Listing", "extend_list", "first_start", "has_case", "list_cases", "single_faults"]
 
-_surveys: WeakKeyDictionary[Calibration, tuple[object, list[Case]]] = WeakKeyDictionary()
-"""The latest survey of each scenario, with the options of its search."""
+_MOST_VARIANTS = 16
+"""The most values of one setting that are surveyed."""
+
+
+class Listing(NamedTuple):
+    """Cases, with the result of `Survey.count_omissions`."""
+
+    cases: list[Case]
+    omissions: Counter[str]
+
+
+_surveys: WeakKeyDictionary[Calibration, tuple[object, list[Listing]]] = WeakKeyDictionary()
+"""The latest surveys of each scenario, with the options of its search."""
 
 
 @built_in("faults")
@@ -37,7 +51,7 @@ def single_faults(ctx: Context) -> Sequence[Action] | None:
         return None
     cases = list_cases(ctx, ctx.earlier)
     case = cases[ctx.earlier % len(cases)]
-    seed = _find_survey_seed(ctx) if case.hit is not None else ctx.header.seed
+    seed = _find_survey_seed(ctx) if case.hit is not None or case.request is not None else ctx.header.seed
     record, shortfall = _run_with_least_budget(ctx, seed, case)
     if record.failure is None and (revised := _revise_case(ctx, case, record)) != case:
         record, shortfall = _run_with_least_budget(ctx, seed, revised)
@@ -72,15 +86,34 @@ def has_case(ctx: Context) -> bool:
 
 
 def list_cases(ctx: Context, place: int | None = None) -> list[Case]:
-    """Return the list, or enough of it to include `place`.  Cost: one run for each search, if the injection points are needed."""
-    seed = _find_survey_seed(ctx)
-    timed = list_timed_cases(ctx.scenario, ctx.header.mutant, seed, ctx.header.jobs or ())
-    if place is not None and place < len(timed):
+    """Return enough of the list to include `place`, or else its part for the drawn settings.  The cost is that of `extend_list`."""
+    if place is not None and place < len(timed := _list_timed(ctx)):
         return timed
+    return extend_list(ctx, place or 0).cases
+
+
+def extend_list(ctx: Context, place: float) -> Listing:
+    """Survey one variant of the settings after another, until the list includes `place`.  Cost: one run for each, once in a search."""
+    seed = _find_survey_seed(ctx)
     options = seed, ctx.header.mutant, ctx.budget_is_free or ctx.header.budget
     if ctx.calibration not in _surveys or _surveys[ctx.calibration][0] != options:
-        _surveys[ctx.calibration] = options, _survey(_make_context(ctx, seed, impaired=1), timed)
-    return _surveys[ctx.calibration][1]
+        _surveys[ctx.calibration] = options, []
+    parts = _surveys[ctx.calibration][1]
+    sizes = [len(values) for values in ctx.scenario.settings.values()]
+    whole = Listing([], Counter())
+    for variant in range(min(max(sizes, default=1), _MOST_VARIANTS)):
+        if variant == len(parts):
+            parts.append(_survey(ctx, variant))
+        whole.cases.extend(parts[variant].cases)
+        whole.omissions.update(parts[variant].omissions)
+        whole.omissions["combinations of settings"] = prod(sizes) - variant - 1
+        if place < len(whole.cases):
+            break
+    return whole
+
+
+def _list_timed(ctx: Context) -> list[Case]:
+    return list_timed_cases(ctx.scenario, ctx.header.mutant, _find_survey_seed(ctx), ctx.header.jobs or ())
 
 
 def _revise_case(ctx: Context, case: Case, record: Record) -> Case:
@@ -89,7 +122,7 @@ def _revise_case(ctx: Context, case: Case, record: Record) -> Case:
         return case
     if not any(strike.struck for strike in record.strikes):
         has_deadline = ctx.scenario.mutant(ctx.header.mutant)._kp_duration() is not None
-        return case._replace(is_early=has_deadline and case.hit is None)
+        return case._replace(is_early=has_deadline and case.hit is None and case.request is None)
     is_effective = any(strike.effective for strike in record.strikes)
     if isinstance(case.fault, Partition) and not is_effective:  # the hosts may talk only to their clients
         return case._replace(fault=widen_partition(case.fault, sample_faults(ctx)))
@@ -98,10 +131,10 @@ def _revise_case(ctx: Context, case: Case, record: Record) -> Case:
 
 def _run_with_least_budget(ctx: Context, seed: int, case: Case) -> tuple[Record, str]:
     """Return the result of `_run_case`, which is quorum-safe if the fault allows that."""
-    record, shortfall = _run_case(_make_context(ctx, seed, impaired=_guess_impaired(ctx, case)), case)
+    record, shortfall = _run_case(_make_context(ctx, seed, case.variant, impaired=_guess_impaired(ctx, case)), case)
     may_exceed = ctx.budget_is_free and not case.is_quorum_safe
     if may_exceed and record.failure is None and any(strike.effect == "over-budget" for strike in record.strikes):
-        return _run_case(_make_context(ctx, seed, impaired=len(ctx.hosts)), case)
+        return _run_case(_make_context(ctx, seed, case.variant, impaired=len(ctx.hosts)), case)
     return record, shortfall
 
 
@@ -123,7 +156,7 @@ def _find_survey_seed(ctx: Context) -> int:
     return keyed_integer(ctx.turn - ctx.earlier, "single faults") >> 1
 
 
-def _make_context(outer: Context, seed: int, *, impaired: int) -> Context:
+def _make_context(outer: Context, seed: int, variant: int, *, impaired: int) -> Context:
     """Return a context without noise, for a fault that impairs this many hosts."""
     scenario = outer.scenario.mutant(outer.header.mutant)
     budget = outer.header.budget
@@ -135,27 +168,34 @@ def _make_context(outer: Context, seed: int, *, impaired: int) -> Context:
         outer.calibration, Random(seed), seed=seed, mutant=mutant, budget=budget, where=None, selects=selects, arguments=arguments
     )
     ctx.budget_is_free = outer.budget_is_free
-    ctx.header = ctx.header.replace(noise=Noise(), overrides=())
+    settings = dict(ctx.header.settings)
+    for name, values in ctx.scenario.settings.items():
+        settings[name] = values[(values.index(settings[name]) + variant) % len(values)]
+    ctx.header = ctx.header.replace(noise=Noise(), overrides=(), settings=settings)
     if not ctx.has_calls and scenario._kp_duration() is None:
         ctx.header = await_return(ctx.header, ctx.calibration.programs)
     ctx.calls.collect_examples()
     return ctx
 
 
-def _survey(ctx: Context, timed: list[Case]) -> list[Case]:
-    """Return the timed cases and then those at injection points, each with its work."""
+def _survey(outer: Context, variant: int) -> Listing:
+    """Return the part of the list for one variant of the settings.  The first begins with the timed cases."""
+    ctx = _make_context(outer, _find_survey_seed(outer), variant, impaired=1)
     unit = measure_unit(ctx)
+    cases = [] if variant else _list_timed(outer)
     with closing(Session.under(ctx.header, ctx.scenario, judge=False)) as session:
         player = Player(ctx, session, unit)
         survey = Survey(player)
         player.rehearsal.aim(survey.visit)
         with player.rehearsal.observe():
             player.play_surveyed(bool)
-        found = survey.list_cases()
         if session.stopped:  # a program has crashed, and only a checked run can report that
-            found.insert(0, Case("no fault", None, -1, player.is_loading))
-        timed, found = ([case._replace(work=player.estimate_work(case)) for case in cases] for cases in (timed, found))
-    return timed + spread_costly(found)
+            cases.append(Case("no fault", None, -1, player.is_loading))
+        cases = [case._replace(work=player.estimate_work(case)) for case in cases] + survey.list_cases()
+    if variant:
+        settings = ", ".join(f"{name}={value!r}" for name, value in ctx.header.settings.items())
+        cases = [case._replace(name=f"{case.name} with {settings}", variant=variant) for case in cases]
+    return Listing(cases, Counter(survey.count_omissions()))
 
 
 def _run_case(ctx: Context, case: Case) -> tuple[Record, str]:
@@ -170,6 +210,10 @@ def _run_case(ctx: Context, case: Case) -> tuple[Record, str]:
                 player.play_surveyed(bool)
             elif case.deployment is not None:
                 player.play_deployment(case.deployment, case.fault)
+            elif case.request is not None and case.is_long:
+                player.play_repeated(case.fault, case.request)
+            elif case.request is not None:
+                player.play_stall(case.fault, case.request)
             elif case.hit is None:
                 player.play_timed(case.fault, is_long=case.is_long, is_early=case.is_early)
             else:

@@ -7,21 +7,25 @@ from math import inf
 
 from ....sim.budget import impaired
 from ....sim.fault import AT_ONCE, Fault, vary_fault
+from ....sim.faults import Cancellation
 from ....sim.noise import LATENCY
 from ....sim.processes import find_process_hosts
-from ....sim.schedule import Load
+from ....sim.scenario import OperationSpec
+from ....sim.schedule import Inject, Load
 from ....sim.session import Session
 from ...inspection.cost import is_replicated
 from ..context import MAX_ACTIONS, Context
 from ..director.calls import Attempt, divide_operations
 from ..director.live_run import LiveRun
 from ..rehearsed.rehearsal import Rehearsal
-from .cases import OUTAGE_SECONDS, Case, list_deployments
+from .cases import OUTAGE_SECONDS, Case, Request, list_deployments
 
 __all__ = ["Player", "measure_unit"]
 
 _MOST_OPERATIONS = 6
-"""The most operations that are called in turn."""
+"""The most operations that are called in turn around a timed fault."""
+_REPEATS = 20
+"""The injections of a repeated fault.  SQLAlchemy's default pool has up to 15 connections."""
 _AGES = (0.7, 0.25, 0.05)
 """The units between the last writes before a fault.  Work that they began in the background is then at different stages."""
 _MOST_SENDS, _SEND_UNITS = 4, 0.25
@@ -50,14 +54,20 @@ class Player:
 
     Attributes:
         has_served: Whether the first call is over, and with it the first start.
-        shortfall: The reason why a long outage ended early, or an empty string.
+        shortfall: The reason why a long outage or a repetition ended early, or an empty string.
+        calls: The finished calls of each operation in turn, with None where no client was idle.
+        operation: The operation of such a call that is under way.
     """
 
     def __init__(self, ctx: Context, session: Session, unit: float) -> None:
-        self.run = LiveRun(session, ctx.contract, MAX_ACTIONS, session.scenario._kp_duration() or inf)
+        most_actions = max(MAX_ACTIONS, 4 * (len(session.operations) + _REPEATS))
+        self.run = LiveRun(session, ctx.contract, most_actions, session.scenario._kp_duration() or inf)
         self.rehearsal = Rehearsal(ctx, self.run, session.operations)
         self.has_served = False
         self.shortfall = ""
+        self.calls: list[Attempt | None] = []
+        self.operation: OperationSpec | None = None
+        self._most_operations = _MOST_OPERATIONS
         self._ctx = ctx
         self._unit = unit
         self._writers, self._readers = divide_operations(session.operations)
@@ -173,6 +183,7 @@ class Player:
             return
         rehearsal.await_service()
         self.has_served = True
+        self._most_operations = len(rehearsal.operations)
         before = self._count_disk_operations()
         for _ in range(2):  # the second turn has data to overwrite
             self._call_each(is_done)
@@ -200,7 +211,10 @@ class Player:
         """Return the work of a case's run, after `play_surveyed`.  `case.work` must be the work before its point, if it has one."""
         calls = self.run.world.event_log.work - self._load_work
         work = (case.work or calls) + calls + self._idle_rate * _FAULT_UNITS * self._unit
-        if case.work <= calls and case.is_long:
+        if case.request is not None:
+            each = calls / max(len(self.calls), 1) + self._idle_rate * self._unit * _FAULT_UNITS
+            work += min(2 * each * (_REPEATS if case.is_long else 2), self._most_work)
+        elif case.work <= calls and case.is_long:
             work += min(self._idle_rate * OUTAGE_SECONDS, self._most_work)
         elif case.is_long and self._repeats_load:
             work += self._load_work
@@ -221,6 +235,53 @@ class Player:
         self._call_afterwards()
         if self._load is not None and self._repeats_load:
             self._apply_load(self._load, bool)
+
+    def measure_stall(self, spec: OperationSpec) -> float:
+        """Return the seconds of a stall, which leave time for other calls after the operation's timeout."""
+        return round(min(spec.timeout, OUTAGE_SECONDS) + _FAULT_UNITS * self._unit, 4)
+
+    def play_stall(self, fault: Fault, request: Request) -> None:
+        """Stall one call at a send.  The other clients use its key before and after its timeout."""
+        run, rehearsal, spec = self.run, self.rehearsal, self._play_up_to(request)
+        run.apply(Inject(0.0, fault, request.boundary))
+        stalled = self._call(spec)
+        run.wait(spec.timeout, lambda: bool(run.session.strikes))
+        end = run.world.now + self.measure_stall(spec)
+        run.wait(_AGES[-1] * self._unit)
+        rehearsal.finish(rehearsal.call(spec, stalled))
+        rehearsal.finish(stalled)
+        run.wait(max(end - self._unit - run.world.now, 0.0))
+        rehearsal.finish(rehearsal.write(stalled))
+        rehearsal.finish(rehearsal.read(stalled))
+        run.wait(2 * self._unit)
+        self._call_afterwards()
+
+    def play_repeated(self, fault: Fault, request: Request) -> None:
+        """Inject a fault into every second call of one operation.  One client makes them all, because it may own the pool."""
+        run, rehearsal, spec = self.run, self.rehearsal, self._play_up_to(request)
+        client, last_work = self._ctx.clients[0], run.world.event_log.work + self._most_work
+        if fault.duration:
+            fault = vary_fault(fault, duration=round(_FAULT_UNITS * self._unit, 4))
+        for number in range(_REPEATS):
+            if run.is_over or run.world.event_log.work >= last_work:
+                self.shortfall = f"{'`run_for`' if run.is_over else 'the work limit'} ended it after {number} of {_REPEATS} rounds"
+                break
+            if isinstance(fault, Cancellation):
+                run.inject(fault)
+            else:
+                rehearsal.arm(fault, 1, lambda site: site == request.site)
+            rehearsal.finish(self._call(spec, client))
+            rehearsal.aim(None)
+            run.wait(fault.duration + _SEND_UNITS * self._unit)
+            rehearsal.finish(self._call(spec, client))
+        if sum(strike.struck for strike in run.session.strikes) < 2:
+            self.shortfall = "it could not be repeated"
+        self._call_afterwards()
+
+    def _play_up_to(self, request: Request) -> OperationSpec:
+        self.play_surveyed(lambda: len(self.calls) >= request.number)
+        self._await_client()
+        return self.run.session.operations[request.operation]
 
     def _apply_load(self, load: Load, is_done: Callable[[], bool]) -> None:
         number = self.run.apply(load)
@@ -250,15 +311,21 @@ class Player:
 
     def _call_each(self, is_done: Callable[[], bool] = bool) -> None:
         specs = [*self._writers, *self._readers]
-        for place in sorted(self._ctx.random.sample(range(len(specs)), min(len(specs), _MOST_OPERATIONS))):
+        for place in sorted(self._ctx.random.sample(range(len(specs)), min(len(specs), self._most_operations))):
             if is_done():
                 return
             self._await_client()
-            if specs[place] in self._writers:
-                attempt = self._latest = self.rehearsal.call(specs[place])
-            else:
-                attempt = self.rehearsal.call(specs[place], self._latest)
+            self.operation = specs[place]
+            attempt = self._call(self.operation)
             self.rehearsal.finish(attempt)
+            self.operation = None
+            self.calls.append(attempt)
+
+    def _call(self, spec: OperationSpec, client: str | None = None) -> Attempt | None:
+        if spec not in self._writers:
+            return self.rehearsal.call(spec, self._latest, client)
+        self._latest = self.rehearsal.call(spec, None, client)
+        return self._latest
 
     def _write_together(self) -> None:
         """Overlap two writes of one key, and read it.  A simple race must not have to wait for the end of the list."""

@@ -1,8 +1,9 @@
 """Find the distinct injection points of a run without faults, and the faults to try at each.
 
-Two hits are the same point if they agree in the host's role and phase, the event, the kind of message, and the shape of the unsynced
-changes.  So the record that spans two sectors and the hundredth write that compacts a log are points of their own, although no rule names
-them.  At each point, the crash sweep's `CrashChooser` lists the kill and the disk states.
+Two hits look alike if they agree in the host's role and phase, the event, the kind of message, and the shape of the unsynced changes.
+So the record that spans two sectors and the hundredth write that compacts a log are points of their own, although no rule names them.
+Hits that look alike are the same point only if they also agree in the call stack and the operation.  The points that look new come first.
+At each point, the crash sweep's `CrashChooser` lists the kill and the disk states.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from collections.abc import Hashable
 from dataclasses import dataclass
 from random import Random
 
+from ....sim.engines.stacks import list_program_entries, list_running_frames
 from ....sim.fault import AT_ONCE, Fault, vary_fault
 from ....sim.faults import Kill, Pause, PowerLoss
 from ....sim.machine import Machine
@@ -20,8 +22,9 @@ from ...crash_points.chooser import CrashChooser, DiskShape, measure_shape
 from ...crash_points.points import Point
 from ...inspection.cost import is_replicated, list_apps
 from ..rehearsed.rehearsal import CLIENT, Site
-from .cases import OUTAGE_SECONDS, Case, choose_plainest, interleave
+from .cases import OUTAGE_SECONDS, Case, choose_plainest, interleave, spread_costly
 from .player import Player
+from .requests import Requests
 
 __all__ = ["Survey"]
 
@@ -31,6 +34,10 @@ _MOST_MESSAGES = 40
 """The kinds of message that are distinguished for one host.  Encrypted messages would otherwise all be points."""
 _MOST_AT_START = 1000
 """The disk operations that can belong to a first start.  Some apps never send the message that ends it."""
+_PASSES, _PROCESS_PASSES = 2, 8
+"""The hits of one call site within a call that are distinct points.  A process shows no stack, so its statements look like a loop."""
+_HEAD_START = 24
+"""The cases at points that look new which come before any other."""
 _SHARED_STATES = ("none", "zeros")
 """The values of `keep` that mean the same on every disk, for a power loss of all hosts."""
 
@@ -50,7 +57,11 @@ class Survey:
         self._ctx = player.rehearsal.ctx
         self._log = player.run.world.event_log
         self._machines = player.run.world.machines
-        self._choosers: dict[tuple[str, ...], CrashChooser] = {}
+        self._choosers: dict[tuple[tuple[str, ...], bool], CrashChooser] = {}
+        self._requests = Requests(player)
+        self._passes: Counter[Hashable] = Counter()
+        self._call_sites: set[Hashable] = set()
+        self._merged = 0
         self._points: dict[Hashable, _Distinct] = {}
         self._is_replicated = is_replicated(self._ctx.scenario)
         self._starting = set(list_apps(self._ctx.scenario))
@@ -61,9 +72,10 @@ class Survey:
         self._messages: dict[str, set[Hashable]] = {}
         self._shapes: dict[str, tuple[object, DiskShape]] = {}
 
-    def visit(self, site: Site, _boundary: Boundary) -> bool:
+    def visit(self, site: Site, boundary: Boundary) -> bool:
         """Count a hit, and list its cases if it is a new point."""
         self._hit += 1
+        self._requests.visit(site, boundary.host)
         if site.host == CLIENT:
             return False
         machine = self._machines[site.host]
@@ -74,12 +86,19 @@ class Survey:
         point = Point(site.host, site.event, self._ordinals[site.host, site.event], self._player.run.world.now, phase)
         shape, previous = self._find_shape(machine), self._previous.get(site.host, "")
         key = self._identify(site, machine), shape, self._player.has_served, previous if shape.units else ""
+        call_site = self._find_call_site(key, machine)
         if key not in self._points:
             self._add(key, point, self._list_faults(point, machine), self._choose_group(point, shape))
             self._points[key].cases += self._list_outages(point)
         elif self._is_at_start(point):  # this code runs once, so a hit that looks like an earlier one is another statement
             self._add(point, point, self._list_faults(point, machine), "start")
             self._points[point].hits = _MOST_AT_START  # the points that look new come first
+        elif call_site not in self._call_sites:
+            self._add(point, point, self._list_faults(point, machine, is_alike=True), "alike")
+            self._points[point].cases += self._list_outages(point)
+        else:
+            self._merged += 1
+        self._call_sites.add(call_site)
         self._points[key].hits += 1
         if self._player.has_served and previous in (CLIENT, "disk:rename"):
             self._visit_together(point, previous)
@@ -93,7 +112,36 @@ class Survey:
         """Return the cases.  The groups take turns, and each has one case of each point, the rarest first, before a second one."""
         points = sorted(self._points.values(), key=lambda point: point.hits)
         groups = ("declared", "unsynced", "other", "together", "start")
-        return interleave([interleave([point.cases for point in points if point.group == group]) for group in groups])
+        *rows, alike = (interleave([point.cases for point in points if point.group == group]) for group in (*groups, "alike"))
+        first = self._arrange(rows)
+        later = self._arrange([alike, self._requests.stalls, self._requests.repeats])
+        return first[:_HEAD_START] + interleave([first[_HEAD_START:], later])
+
+    def count_omissions(self) -> dict[str, int]:
+        """Return the numbers of things that the cases do not cover, by their text in a summary."""
+        served = {attempt.call.operation for attempt in self._player.calls if attempt is not None and attempt.succeeded}
+        return {
+            "later hits of listed points": self._merged,
+            "points with more disk states": sum(chooser.coverage.sampled for chooser in self._choosers.values()),
+            "operations that did not succeed": len(self._player.rehearsal.operations) - len(served),
+        }
+
+    def _arrange(self, rows: list[list[Case]]) -> list[Case]:
+        return spread_costly([case._replace(work=self._player.estimate_work(case)) for case in interleave(rows)])
+
+    def _find_call_site(self, key: Hashable, machine: Machine) -> Hashable:
+        """Count a pass, and return the identity of its point among those that look alike."""
+        player = self._player
+        frames = [entry.frame for entry in list_program_entries(list_running_frames())]
+        stack = frozenset((frame.f_code.co_filename, frame.f_lineno) for frame in frames)  # the depth of a recursion does not count
+        if self._is_replicated or machine.name in player.rehearsal.servers:  # most of their hits do not belong to the present call
+            return key, stack
+        if player.operation is None:
+            within, operation = -1, ""
+        else:
+            within, operation = len(player.calls), player.operation.name
+        self._passes[key, stack, within] += 1
+        return key, stack, operation, min(self._passes[key, stack, within], _PASSES if machine.instance is None else _PROCESS_PASSES)
 
     def _choose_group(self, point: Point, shape: DiskShape) -> str:
         if point.event in self._ctx.scenario.killpoints:  # the author suspects it, however often it is hit
@@ -123,9 +171,9 @@ class Survey:
             self._shapes[machine.name] = machine.disk.version, measure_shape(machine.disk)
         return self._shapes[machine.name][1]
 
-    def _list_faults(self, point: Point, machine: Machine) -> list[Fault]:
+    def _list_faults(self, point: Point, machine: Machine, *, is_alike: bool = False) -> list[Fault]:
         """Return the crashes at a point, and at a send the other kinds too.  Replicas leave those to the director."""
-        crashes = self._list_crashes(point, machine)
+        crashes = self._list_crashes(point, machine, is_alike=is_alike)
         if crashes is not None and (point.event != "send" or self._is_replicated):
             return crashes
         others: dict[str, list[Fault]] = {}
@@ -135,16 +183,17 @@ class Survey:
         random = Random(self._hit)  # the context's generator draws the calls, which each case must repeat
         return [*(crashes or ()), *(choose_plainest(faults, self._ctx.cast, random) for faults in others.values())]
 
-    def _list_crashes(self, point: Point, machine: Machine) -> list[Fault] | None:
+    def _list_crashes(self, point: Point, machine: Machine, *, is_alike: bool) -> list[Fault] | None:
         """Return the crashes that leave a new state, or None if the mix never crashes the host."""
         drawn = self._player.rehearsal.list_faults(point.host)
         samples = {fault.kind(): fault for fault in drawn if type(fault) in (Kill, PowerLoss)}
         if not samples:
             return None
         kinds = tuple(sorted(samples))
-        if kinds not in self._choosers:
-            self._choosers[kinds] = CrashChooser(_STATES, 0, together=False, exhaustive=True, script=False, kinds=kinds)
-        crashes = [crash.fault for crash in self._choosers[kinds].at(point, machine)[0]]
+        key = kinds, is_alike  # a late case must not take a disk state away from an early one
+        if key not in self._choosers:
+            self._choosers[key] = CrashChooser(_STATES, 0, together=False, exhaustive=True, script=False, kinds=kinds)
+        crashes = [crash.fault for crash in self._choosers[key].at(point, machine)[0]]
         if not machine.disk_operations and machine.role != "system":  # a sweep spares it, but it has memory to lose
             return [vary_fault(samples[kinds[0]], duration=AT_ONCE)]
         crashes.sort(key=lambda fault: getattr(fault, "keep", "all") in ("all", "none"))  # random faults seldom leave the other states
