@@ -6,7 +6,7 @@ first measured (`calibration.py`).  The nemeses then aim at its injection points
 `draw_schedule` draws one schedule in three parts:
 
 1. The context draws a swarm configuration (`nemeses/swarm.py`).  It leaves some kinds of fault out, because one kind can mask another.
-2. A nemesis draws the actions.  `nemeses/default.py` gives each nemesis its share of the numbers.
+2. A nemesis draws the actions.  `nemeses/default.py` gives each nemesis its share of the work.
 3. `apply_nemesis` fits the actions to the scenario's duration and to the limits of its fault mix, also for a user's nemesis.
 
 Each schedule has its own random streams, keyed by the seed and its number, so after the opening it can be drawn without its
@@ -287,7 +287,7 @@ def _make_context(
             needs_run = share.live and share.nemesis.part == MAIN
             if needs_run and not may_run:
                 return False
-            if share.first is not None:  # a hash could not promise the row these particular numbers
+            if share.start is not None:  # a hash could not promise the row these particular numbers
                 return share.count_earlier(calibration.scenario, number) is not None
         # Unlike a draw, a hash uses up no randomness.  So changing one share leaves the other schedules alone.
         return keyed_integer(seed, key, number) % count == 0

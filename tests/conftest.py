@@ -123,7 +123,7 @@ def without_director(monkeypatch: pytest.MonkeyPatch) -> None:
     from killpoint.explore.nemeses.default import DIRECTED, LONG, find_share
 
     for name in (DIRECTED, LONG, "recovery-faults", "late-writes", "unsynced-writes", "single-faults"):
-        monkeypatch.setattr(find_share(name), "one_in", 0)
+        monkeypatch.setattr(find_share(name), "share", 0)
 
 
 @pytest.fixture(autouse=True)
@@ -134,7 +134,7 @@ def only_slow_tests_run_long(request: pytest.FixtureRequest) -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:
         is_quick = request.node.get_closest_marker("medium") or not request.node.get_closest_marker("slow")
         if is_quick and not request.node.get_closest_marker("long_runs"):
-            patch.setattr(find_share(LONG), "one_in", 0)
+            patch.setattr(find_share(LONG), "share", 0)
         yield
 
 

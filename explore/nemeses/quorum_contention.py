@@ -92,5 +92,5 @@ def plan_contention(start: float, clients: Sequence[str], late: float, calm: flo
     return plan
 
 
-CONTENTION = Share(quorum_contention, only_if=lambda ctx: ctx.adds_faults and can_contend(ctx), probability=0.7)
+CONTENTION = Share(quorum_contention, 0.7, drawn=True, only_if=lambda ctx: ctx.adds_faults and can_contend(ctx))
 """A row to put before the default mix when contention is wanted.  It leaves some schedules to the other main nemeses, for variety."""

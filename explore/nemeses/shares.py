@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from math import ceil
 
 from ...sim.scenario import Scenario
+from ..inspection.cost import is_protocol
 from .base import BACKGROUND, MAIN, REWRITE, Nemesis, NemesisLike, first_of, when, with_background, with_rewrites
 from .context import Context
 
-__all__ = ["Share", "combine", "combine_mains", "combine_timed", "surround"]
+__all__ = ["ROUND", "Share", "combine", "combine_mains", "combine_timed", "surround"]
 
 _FROZEN_KEYS = {
     "bridge-restart": "bridge",
@@ -21,36 +23,42 @@ _FROZEN_KEYS = {
 }
 """The strings that are hashed in place of these names.  Changing one would change the schedules of every seed.  New nemeses need none."""
 
+ROUND = 4
+"""Rows that take turns avoid each other by keeping their place in each round of this many numbers."""
+_PLAN_FACTOR = 5
+"""The factor by which a share grows until each plan has had a turn.  Repeating a plan gains less."""
+
 
 @dataclass
 class Share:
-    """A nemesis and the schedules that it gets.  Without any condition, it gets every schedule that reaches its row.
+    """A nemesis and its share of the work.  The unit of cost is an ordinary run (`Calibration.usual_work`).
 
     Attributes:
-        one_in: Selects one schedule in N by a hash of its number, or none with 0.  Changing it leaves the other schedules alone.
-        first: If given, the schedules are counted instead of hashed, so that a short search has its share.  The row gets these numbers,
-            and then every Nth.
-        count: If given, it takes the place of `count_earlier`, for a row whose numbers depend on the scenario.
-        alone: Whether a live main nemesis gets no backgrounds.
-        rarity: Returns a scenario's factor for N in such a row.
+        share: A fraction of the whole search for a row with a `start`, and otherwise of the schedules that reach the row.  0 disables it.
+        app_share: The share in a scenario that is not a protocol, if it differs.
+        cost: The cost of one schedule.
+        start: If given, the row takes turns from this number on, so that a short search has its share.  Other rows hash the number.
+        plans: The number of plans that the nemesis takes in turn.
+        drawn: Whether the schedule's own randomness selects the row, as in the opening.  Adding such a row changes all schedules.
         always: Whether the row applies beside a scenario's own nemesis too, because no other nemesis does its work.
         only_if: A further condition.
-        probability: Selects with the schedule's own randomness.  Adding such a row changes all schedules, so prefer `one_in`.
         also_if: Selects a schedule whatever the other conditions are.
         live: For a main nemesis, whether it draws a schedule by running it.  It then comes first, and gets no rewrites, which would undo
             its aim.  For a background, whether it joins those schedules too.
+        alone: Whether a live main nemesis gets no backgrounds.
     """
 
     nemesis: Nemesis
-    one_in: int | None = None
-    first: tuple[int, ...] | None = None
-    rarity: Callable[[type[Scenario]], int] = lambda _scenario: 1
+    share: float = 1.0
+    app_share: float | None = None
+    cost: float = 1.0
+    start: int | None = None
+    plans: int = 1
+    drawn: bool = False
     always: bool = False
     only_if: Callable[[Context], object] | None = None
-    probability: float | None = None
     also_if: Callable[[Context], object] | None = None
     live: bool = False
-    count: Callable[[type[Scenario], int], int | None] | None = None
     alone: bool = False
 
     @property
@@ -58,17 +66,24 @@ class Share:
         """The string that `Context.selects` hashes for this row."""
         return _FROZEN_KEYS.get(self.nemesis.name, self.nemesis.name)
 
+    def find_period(self, scenario: type[Scenario]) -> int:
+        """Return the N for which one schedule in N spends the share, or 0 if the row is disabled."""
+        if not self.share:
+            return 0
+        share = self.share if self.app_share is None or is_protocol(scenario) else self.app_share
+        return round(self.cost / share)
+
     def count_earlier(self, scenario: type[Scenario], number: int) -> int | None:
-        """Return how many schedules a counted row gets before `number`, or None if it does not get that one."""
-        period = (self.one_in or 0) * self.rarity(scenario)
-        if self.first is None or not period:
+        """Return how many turns the row has before schedule `number`, or None if that schedule is not its turn."""
+        period = self.find_period(scenario)
+        if self.start is None or not period:
             return None
-        if self.count is not None:
-            return self.count(scenario, number)
-        if number in self.first:
-            return self.first.index(number)
-        later, rest = divmod(number - max(self.first, default=-1), period)
-        return len(self.first) + later - 1 if later > 0 and not rest else None
+        gap = ROUND * ceil(period / _PLAN_FACTOR / ROUND)
+        planned = range(self.start, self.start + gap * self.plans, gap)
+        if number in planned:
+            return planned.index(number)
+        later, rest = divmod(number - planned[-1], period)
+        return self.plans + later - 1 if later > 0 and not rest else None
 
     def selects(self, ctx: Context) -> bool:
         """Return True if the nemesis should be tried for this schedule."""
@@ -78,11 +93,12 @@ class Share:
 
     def _meets_conditions(self, ctx: Context) -> bool:
         # The hash comes first, because `only_if` may cost a calibration.
-        if self.one_in is not None and not ctx.selects(self.key, self.one_in):
+        is_by_number = self.share < 1 and not self.drawn
+        if is_by_number and not ctx.selects(self.key, self.find_period(ctx.scenario)):
             return False
         if self.only_if is not None and not self.only_if(ctx):
             return False
-        return self.probability is None or ctx.random.random() < self.probability
+        return not self.drawn or ctx.random.random() < self.share
 
 
 def combine(shares: Sequence[Share]) -> Nemesis:

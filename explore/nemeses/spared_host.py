@@ -10,13 +10,19 @@ from ...sim.fault import vary_fault
 from ...sim.schedule import Action, Inject
 from .base import REWRITE, built_in
 from .context import Context
+from .poisson import poisson, targeted
 
-__all__ = ["spared_host"]
+__all__ = ["has_independent_faults", "spared_host"]
+
+
+def has_independent_faults(ctx: Context) -> bool:
+    """Return True unless the main nemesis plays a sequence, which needs each of its faults on the chosen host."""
+    return poisson.name in ctx.used or targeted.name in ctx.used
 
 
 @built_in("several hosts, and a fault tagged crash or restart", REWRITE)
 def spared_host(ctx: Context, actions: Sequence[Action]) -> list[Action] | None:
-    """Move the faults that could restart one host to the other hosts, or else drop them."""
+    """Drop the aimed faults that could restart one host, and move the random ones to the other hosts."""
     if len(ctx.hosts) + len(ctx.cast.outsiders) < 2 or not ctx.with_tag("crash", "restart"):
         return None
     random = ctx.stream("spared host")
@@ -25,11 +31,12 @@ def spared_host(ctx: Context, actions: Sequence[Action]) -> list[Action] | None:
     def is_harmless(action: Inject) -> bool:
         return getattr(action.fault, "target", None) in (*others, *ctx.cast.outsiders) and ctx.contract.allows_target(action)
 
+    may_move = bool(others) and has_independent_faults(ctx)
     kept = []
     for action in actions:
         if not isinstance(action, Inject) or action.fault.tagged().isdisjoint(("crash", "restart")) or is_harmless(action):
             kept.append(action)
-        elif others and ctx.place.can_retarget(action.fault):
+        elif may_move and action.boundary is None and ctx.place.can_retarget(action.fault):
             moved = replace(action, fault=vary_fault(action.fault, target=random.choice(others)))
             if is_harmless(moved):
                 kept.append(moved)

@@ -49,8 +49,8 @@ class Traits(NamedTuple):
         """Return the traits of a numbered schedule."""
         flags = {}
         for trait, share in _SHARES_OF_TRAITS.items():
-            if share.one_in:
-                flags[trait] = keyed_integer(seed, share.key, number) % share.one_in == 0
+            if share.share:
+                flags[trait] = keyed_integer(seed, share.key, number) % round(1 / share.share) == 0
         return cls(**flags)
 
 

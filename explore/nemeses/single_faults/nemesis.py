@@ -27,7 +27,7 @@ from .cases import Case, list_timed_cases, widen_partition
 from .player import Player, measure_unit
 from .survey import Survey
 
-__all__ = ["Listing", "extend_list", "first_start", "has_case", "list_cases", "single_faults"]
+__all__ = ["Listing", "extend_list", "first_start", "list_cases", "single_faults"]
 
 _MOST_VARIANTS = 16
 """The most values of one setting that are surveyed."""
@@ -76,13 +76,6 @@ def first_start(ctx: Context) -> list[Action] | None:
     if len(ctx.hosts) < 3:  # no minority can be impaired
         ctx.unlimited()
     return [ctx.stream("first start").choice(crashes)]
-
-
-def has_case(ctx: Context) -> bool:
-    """Return True unless the earlier schedules have used up the list, or the scenario has its own nemesis."""
-    if ctx.scenario.mutant(ctx.header.mutant).nemesis is not None:  # its schedules are not counted, so most cases would be skipped
-        return False
-    return bool(ctx.kinds) and ctx.earlier < len(list_cases(ctx, ctx.earlier))
 
 
 def list_cases(ctx: Context, place: int | None = None) -> list[Case]:

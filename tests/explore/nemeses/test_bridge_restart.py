@@ -147,7 +147,7 @@ def test_messages_are_not_delayed_where_the_faults_were_chosen():
 @pytest.mark.usefixtures("without_director")
 def test_without_three_hosts_partitions_and_crashes_no_schedule_changes(scenario, monkeypatch):
     before = [generate(scenario, 1, number) for number in range(20)]
-    monkeypatch.setattr(find_share("bridge-restart"), "one_in", 1)
+    monkeypatch.setattr(find_share("bridge-restart"), "share", 1)
     assert [generate(scenario, 1, number) for number in range(20)] == before
 
 

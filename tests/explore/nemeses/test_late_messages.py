@@ -28,7 +28,7 @@ def late_faults(scenario):
 @pytest.mark.medium
 def test_a_share_of_the_schedules_has_late_messages_or_late_copies():
     found = late_faults(OneServer)
-    assert 120 / find_share("late-messages").one_in / 2 < len(found) < 120 / find_share("late-messages").one_in * 2
+    assert 120 * find_share("late-messages").share / 2 < len(found) < 120 * find_share("late-messages").share * 2
     assert {type(fault) for fault in found} == {Duplicate, Reorder}
     assert all(LEAST <= fault.seconds <= MOST for fault in found)
 

@@ -111,7 +111,7 @@ def partial_faults(scenario):
 @pytest.mark.usefixtures("without_director")
 def test_a_share_of_the_schedules_has_partial_broadcasts():
     found = partial_faults(Paxos)
-    assert 120 / find_share("partial-broadcasts").one_in / 2 < len(found) < 120 / find_share("partial-broadcasts").one_in * 2
+    assert 120 * find_share("partial-broadcasts").share / 2 < len(found) < 120 * find_share("partial-broadcasts").share * 2
     assert all(LEAST <= fault.seconds <= MOST for fault in found)
 
 

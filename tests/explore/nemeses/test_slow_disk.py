@@ -67,7 +67,7 @@ def slow_disks(scenario: type[Scenario]) -> list[Inject]:
 @pytest.mark.usefixtures("without_director")
 def test_in_a_share_of_the_schedules_one_disk_is_slow_to_the_end() -> None:
     found = slow_disks(Stores)
-    assert 60 / find_share("slow-disk").one_in / 2 < len(found) < 60 / find_share("slow-disk").one_in * 2
+    assert 60 * find_share("slow-disk").share / 2 < len(found) < 60 * find_share("slow-disk").share * 2
     assert {action.fault.target for action in found} == {"a", "b"}
     assert all(LEAST <= action.fault.seconds <= MOST for action in found)
 
