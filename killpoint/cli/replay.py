@@ -18,6 +18,7 @@ from ..report.formatting import instant
 from ..report.text import conditions_text, run_lines, state_lines, states_at, timeline_lines, verdict_summary_lines
 from ..run import Run, end_of, parse_time, read, reference_from
 from ..run.run import replay_file
+from ..run.views import Timeline
 from ..sim.base.doubts import Doubt
 from ..sim.engines.debugging import DebuggerQuit, ignoring_breakpoints
 from .arguments import UsageError
@@ -61,8 +62,10 @@ def run(options: Namespace) -> int:
 
                 reference = reference_from(replayed.schedule.scenario, options.file)
                 report = replayed._report = add_first_difference(report, reference, options.file, interrupt)
+    saved = options.save if asks_for_variant(options) else options.file  # the file has another mutant
     if options.html is not None:
-        _write("--html", options.html, replayed.timeline(until).save)
+        page = Timeline(replayed.record, None if until is None else end_of(until), lambda: replayed._report, saved)
+        _write("--html", options.html, page.save)
     if options.save is not None:
         _write("--save", options.save, replayed.save)
     if options.json:
@@ -71,7 +74,6 @@ def run(options: Namespace) -> int:
         show(_format_report(replayed, report, until, options))
         for what, path in (("diagram", options.html), ("schedule", options.save)):
             show(["", f"The {what} is in {path}"] if path is not None else [])
-        saved = options.save if asks_for_variant(options) else options.file  # the file has another mutant
         if replayed.failure is not None and saved is not None:
             show(ask_lines(saved, report))
     if debugs:

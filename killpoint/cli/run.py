@@ -64,11 +64,11 @@ def run(options: Namespace) -> int:
     else:
         show(_format_report(report, options.real, scenario, verbose=options.verbose))
         show(["Interrupted: the verdicts cover only the run up to that point."] if interrupted else [])
+    path = Path(options.scenario) if options.scenario.endswith(".json") else None
     if options.html is not None:
-        Timeline(record, explain=lambda: report).save(options.html)
+        Timeline(record, explain=lambda: report, file=path).save(options.html)
         show([f"The diagram is in {options.html}"] if not options.json else [])
-    path = Path(options.scenario)
-    if report.questions and path.suffix == ".json" and not options.json:
+    if report.questions and path is not None and not options.json:
         show(ask_lines(path, report))
     return INTERRUPTED if interrupted and record.failure is None else exit_code_for(record.status)
 

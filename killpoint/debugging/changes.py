@@ -23,7 +23,8 @@ _CALLERS = 3
 def change_table(record: Record, scenario: type[Scenario], name: str, host: str | None) -> Table:
     """Rerun a record, and return the table that `Run.changes_of` describes."""
     try:
-        answer = answer_writes(Question("writes", (name,), host, limit=0), record.schedule, scenario, probes=False)
+        # Each note becomes a warning, which would fail the tests that make warnings errors.
+        answer = answer_writes(Question("writes", (name,), host, limit=0), record.schedule, scenario, probes=False, notes_gaps=False)
     except QuestionError as error:
         again = observe_run(record.schedule, scenario, Observer())
         if again is not None and again.digest == record.digest:

@@ -7,7 +7,7 @@ from html import escape
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
-from ..explore.explain.failure import FailureReport
+from ..explore.explain.failure import FailureReport, ask_lines
 from ..properties._support.atomic_write import write_atomically
 from ..properties.graph import causal_words
 from ..properties.verdict import Verdict
@@ -34,8 +34,11 @@ __all__ = ["Explanation", "Timeline"]
 class Timeline:
     """The space-time diagram of a run.  A notebook displays it as a picture, and `print` lists its events."""
 
-    def __init__(self, record: Record, until: float | None = None, explain: Callable[[], FailureReport] | None = None) -> None:
+    def __init__(
+        self, record: Record, until: float | None = None, explain: Callable[[], FailureReport] | None = None, file: Path | None = None
+    ) -> None:
         self._record = record
+        self._file = file or Path("FILE")
         self._explain = explain or (lambda: FailureReport(record))  # called only for a page, because it reruns the schedule
         self._until = until
 
@@ -45,7 +48,10 @@ class Timeline:
 
     def _render(self, render: Callable[..., str]) -> str:
         report = self._explain()
-        return render(report.record, until=self._until, story=report.story, races=report.race_report, remarks=report.list_remarks())
+        remarks = report.list_remarks()
+        if report.questions:
+            remarks += ask_lines(self._file, report)
+        return render(report.record, until=self._until, story=report.story, races=report.race_report, remarks=remarks)
 
     def save(self, path: str | Path) -> None:
         """Write the HTML page to `path` atomically.

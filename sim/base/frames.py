@@ -19,6 +19,7 @@ from typing import Any, TypeVar
 __all__ = ["ADVICE", "FOREIGN", "await_chain", "awaited_object", "defined_at", "innermost_location", "innermost_user_frame"]
 __all__ += ["is_checker", "is_installed", "is_program", "is_simulator", "list_frames", "locate_own_code", "locate_own_line"]
 __all__ += [
+    "is_standard",
     "locate_program",
     "name_package",
     "part_of_importlib",
@@ -50,9 +51,14 @@ _PYTHON = Path(os.__file__).parent.as_posix() + "/"
 def is_program(filename: str) -> bool:
     """Return True unless the file belongs to the simulator, the code for real runs and scripts, trio, `outcome` or Python itself."""
     name = filename.replace("\\", "/")
-    if name.startswith(_PYTHON) and "/site-packages/" not in name:
+    if is_standard(name):
         return False
     return not (name.startswith((*_OURS, "<")) or "/trio/" in name or name.endswith(("/outcome/_impl.py", "/outcome/_util.py")))
+
+
+def is_standard(filename: str) -> bool:
+    """Return True if the file belongs to the standard library."""
+    return filename.startswith(_PYTHON) and "/site-packages/" not in filename
 
 
 def part_of_importlib(function: _Function) -> _Function:
@@ -84,13 +90,13 @@ def name_package(filename: str) -> str:
 def select_frames(files: Sequence[str], most: int = 0) -> list[int]:
     """Return the positions of the frames to show, given the files of a stack from the innermost frame.
 
-    The innermost frame of each package and of the user's code is always kept.  Further frames of the user's code follow, up to `most`
-    in all.  In a stack without the user's code, any frames follow.
+    The innermost frame of each package and of the user's code is always kept.  Up to `most` in all, the user's other frames
+    follow, then the innermost frame of each file, and then the rest.  So a library's pool or retry loop shows beside its read.
     """
     packages = [name_package(file) for file in files]
     kept = {packages.index(package) for package in packages}
     own = [place for place, package in enumerate(packages) if not package]
-    for place in own or range(len(files)):
+    for place in (*own, *map(files.index, files), *range(len(files))):
         if len(kept) < most:
             kept.add(place)
     return sorted(kept)

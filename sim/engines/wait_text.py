@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import linecache
 from collections.abc import Iterator, Sequence
+from pathlib import PurePath
 from types import FrameType
 from typing import Any
 
-from ..base.frames import is_installed, is_program, select_frames
+from ..base.frames import is_installed, is_program, is_standard, select_frames
 from .stacks import StackEntry, list_program_entries
 from .variable_names import list_variables
-from .waits import FUTURES, IDLE, Wait
+from .waits import FUTURES, IDLE, UNKNOWN, Wait, list_library_frames
 
 __all__ = ["WaitText"]
 
@@ -71,7 +72,9 @@ class WaitText:
             groups.setdefault((places, wait.goal, held, *wait.blockers), []).append(wait)
         lines = []
         for group in list(groups.values())[:_STACKS]:
-            lines.append(f"{prefix}{_name_group([wait.name for wait in group])} {self._describe_goal(group[0])}")
+            lines.append(
+                f"{prefix}{_name_group([wait.name for wait in group])} {self._describe_goal(group[0])}{_locate_in_python(group[0])}"
+            )
             lines += _describe_stack(group[0])
         if len(groups) > _STACKS:
             lines.append(f"{prefix}{len(groups) - _STACKS} more stacks are not shown")
@@ -170,6 +173,18 @@ def _list_program_frames(wait: Wait) -> list[FrameType]:
     return [frame for frame in reversed(wait.frames) if is_program(frame.f_code.co_filename)]
 
 
+def _locate_in_python(wait: Wait) -> str:
+    """Name the standard library's innermost frames of a wait without a known goal.  They distinguish a stuck server from an idle one."""
+    if wait.goal is not UNKNOWN:
+        return ""
+    places: dict[str, str] = {}
+    for frame in reversed(list_library_frames(wait.frames)):
+        file = frame.f_code.co_filename
+        if is_standard(file):
+            places.setdefault(file, f"{frame.f_code.co_qualname} ({PurePath(file).name}:{frame.f_lineno})")
+    return f" in {' < '.join(list(places.values())[:2])}" if places else ""
+
+
 def _is_in_packages(wait: Wait) -> bool:
     return all(is_installed(frame.f_code.co_filename) for frame in _list_program_frames(wait))
 
@@ -180,7 +195,7 @@ def _select_entries(wait: Wait, most: int = 0) -> list[StackEntry]:
 
 
 def _describe_stack(wait: Wait) -> list[str]:
-    """Return a frame of each package and the user's own frames, each with its source line."""
+    """Return the frames that `select_frames` keeps, each with its source line."""
     lines = []
     for entry in _select_entries(wait, _FRAMES):
         source = linecache.getline(entry.frame.f_code.co_filename, entry.line).strip()

@@ -22,6 +22,7 @@ __all__ = [
     "SIMPLE_QUEUE",
     "SLEEP",
     "SLEEP_FOREVER",
+    "UNKNOWN",
     "Call",
     "Goal",
     "Wait",

@@ -15,6 +15,7 @@ from ..engines.debugging import ignoring_breakpoints
 from ..scenario.unique_values import count_unused, renew_unique
 from ..schedule import Action, Call
 from ..workload.clients import Clients
+from ..workload.stuck import describe_call
 from ..world import MAX_EVENTS, World
 
 __all__ = ["MOST_WORK", "Caller", "Probe", "Result"]
@@ -30,6 +31,9 @@ _SLICE = 5.0
 
 _STARTUP = 1.0
 """The virtual seconds in which restarted clients get ready."""
+
+_LOOKS = (0.02, 0.2, 0.7)
+"""The waits between the looks at a call's stack, as shares of its timeout.  A library's own timeout may end the call early."""
 
 
 class Probe(NamedTuple):
@@ -143,6 +147,20 @@ class Caller:
         self.await_idle(*started)
         ended = {result.probe.client: result for result in self.collect()}
         return [ended.get(probe.client) or Result(probe, INFO, self.clients.explain_skip(probe.client)) for probe in probes]
+
+    def describe_wait(self, probe: Probe) -> list[str]:
+        """Make a call, and return the last stack at which its client waited.  A call that succeeds or ends soon has none."""
+        self._open.clear()
+        if not self.start(probe):
+            return []
+        state = self.clients.states[probe.client]
+        lines: list[str] = []
+        for share in _LOOKS:
+            self.world.run_until(lambda: state.open is None, within=share * self.operations[probe.operation].timeout)
+            if state.open is not None:
+                lines = describe_call(state.machine, probe.operation)
+        self.await_idle(probe.client)
+        return [] if any(result.outcome is OK for result in self.collect()) else lines
 
     def await_idle(self, *clients: str) -> None:
         """Let the open calls of these clients end."""

@@ -76,6 +76,7 @@ class _Stall:
     Attributes:
         is_provisional: Whether the rounds have stopped early, for the control run.
         symptoms: The hosts' own errors, and their stacks.
+        client_stack: The wait of an unanswered call in its client.
         overtime: The rounds after the deadline.
         restarted: A last round with restarted clients.
     """
@@ -83,6 +84,7 @@ class _Stall:
     rounds: list[Round] = field(default_factory=list)
     is_provisional: bool = False
     symptoms: list[str] = field(default_factory=list)
+    client_stack: list[str] = field(default_factory=list)
     overtime: list[Round] = field(default_factory=list)
     restarted: Round | None = None
 
@@ -104,6 +106,7 @@ class HangCheck:
         self._full_deadline = terms.deadline
         self._replay = replay
         self._hosts = tuple(caller.world.system)
+        self._client_hosts = {name: state.machine.name for name, state in caller.clients.states.items()}
         self._work = None if terms.is_owed else _OPTIONAL_WORK
         self._probes = Probes(caller.operations, record.history.operations)
         self._rounds = Rounds(self._probes, caller.world.clients, terms.began, caller.clients.refused)
@@ -217,6 +220,7 @@ class HangCheck:
         for start in (factor * deadline for factor in _OVERTIME if not is_glance()):
             if caller.wait(began + start - world.now, _OPTIONAL_WORK):
                 stall.overtime.append(self._rounds.call_long(caller, Round(start)))
+        stall.client_stack = self._describe_client(caller, self._excuses.list_unexcused(stall.rounds[-1]) or self._list_stuck(stall))
         caller.restart_clients()
         stall.restarted = self._rounds.call_long(caller, Round(world.now - began))
         return stall
@@ -261,7 +265,7 @@ class HangCheck:
             cured = stall.restarted.succeeded.intersection(self._rounds.expected)
             cured.difference_update(self._excuses.refused, *(each.succeeded for each in (*stall.rounds, *stall.overtime)))
             if results := stall.rounds[-1].select(cured):
-                return self._judge_clients(results, stall.symptoms)
+                return self._judge_clients(results, stall.client_stack + stall.symptoms)
         return _doubt_refusal(self._describe_errors(self._list_stuck(stall))[0], stall.rounds[-1].start)
 
     def _judge_clients(self, results: Sequence[Result], symptoms: Sequence[str], *, is_certain: bool = True) -> Verdict | Doubt:
@@ -279,7 +283,9 @@ class HangCheck:
             return doubt
         advice = "if a client may need a restart, set `clients_under_test = False`"
         calls = [each for each in self._probes.calls if (probe.operation, probe.client) in self._probes.copy_exactly(each).subjects]
-        return self._fail("no-recovery", problem, [*errors, *results[0].describe_reply(), first, advice, *symptoms], calls)
+        lines = [*errors, *results[0].describe_reply(), first, advice, *symptoms]
+        host = self._client_hosts[results[0].probe.client]
+        return self._fail("no-recovery", problem, lines, calls, host)
 
     def _seek_excuses(self, stall: _Stall, slow: SlowRound, control: Caller, steps: Iterable[None]) -> list[Probe] | None:
         """Take the steps of a control run until it excuses the stall, or else return None.  Return the calls whose excuse does not last."""
@@ -309,6 +315,7 @@ class HangCheck:
                     break
                 probe, attempts = stalled
                 lines = symptoms.describe()
+                stack = self._describe_client(again, attempts.results[-1:])
                 again.restart_clients()
                 blames_clients = again.call(probe)[0].outcome is OK
             position, failed = revived.index(probe), attempts.results[-1]
@@ -323,7 +330,7 @@ class HangCheck:
             if evidence is Status.UNKNOWN:
                 doubt = _doubt_mixed(error)
             elif blames_clients:
-                result = self._judge_clients([failed], lines, is_certain=attempts.is_complete)
+                result = self._judge_clients([failed], stack + lines, is_certain=attempts.is_complete)
                 if isinstance(result, Verdict):
                     return result
                 doubt = result
@@ -411,7 +418,7 @@ class HangCheck:
         if enough := next(filter(excuses.is_whole, stall.overtime), None):
             advice = _advise_deadline(enough.start)
         elif stall.restarted is not None and excuses.is_whole(stall.restarted):
-            return self._judge_clients(results, stall.symptoms)
+            return self._judge_clients(results, stall.client_stack + stall.symptoms)
         else:
             advice = _advise_declaration(results[0], stall.overtime[-1].start if stall.overtime else None)
         calls = [call for call in self._probes.calls if last.is_dead or self._probes.copy(call).identity == results[0].probe.identity]
@@ -464,6 +471,12 @@ class HangCheck:
     def _has_reached_deadline(self, last: Round) -> bool:
         return last.is_complete and last.start >= self._terms.deadline
 
+    def _describe_client(self, caller: Caller, results: Sequence[Result]) -> list[str]:
+        """Repeat the first of some unanswered calls for its stack, if a report may blame its client."""
+        if not results or not self._tests_clients or is_glance():
+            return []
+        return caller.describe_wait(results[0].probe)
+
     def _describe_errors(self, results: Iterable[Result]) -> list[str]:
         errors: dict[str, str] = {}
         for result in results:
@@ -477,7 +490,7 @@ class HangCheck:
             return doubt_outage(problem)
         return None if is_certain else _doubt_confirmation(problem)
 
-    def _fail(self, kind: str, reason: str, lines: Sequence[str], calls: Iterable[Operation]) -> Verdict:
+    def _fail(self, kind: str, reason: str, lines: Sequence[str], calls: Iterable[Operation], *clients: str) -> Verdict:
         """Return a verdict that points at the last of the calls that succeeded, at the next one, and at the start of the recovery phase."""
         shown: list[Operation] = []
         for call in calls:
@@ -488,7 +501,9 @@ class HangCheck:
         events = [event.index for event in self._record.history if isinstance(event, Incident) and event.kind in ("calm", "restart")]
         if kind == "hang":
             events = [shown[-1].invoked]
-        evidence = Evidence(kind, tuple(lines), tuple(call.id for call in shown), tuple(events[-1:]), self._hosts, category="stall")
+        evidence = Evidence(
+            kind, tuple(lines), tuple(call.id for call in shown), tuple(events[-1:]), clients + self._hosts, category="stall"
+        )
         return Verdict("NoHang", Status.INVALID, reason, evidence)
 
 

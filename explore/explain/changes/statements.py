@@ -71,6 +71,18 @@ class Statement:
     @cached_property
     def targets(self) -> dict[Path, bool]:
         """The variables that it may change.  The value is True for an assignment, and False for a change in place."""
+        return {path: rebinds for path, rebinds in self._targets.items() if path}
+
+    @cached_property
+    def has_unnamed_target(self) -> bool:
+        """Whether it may change an object that has no name before it runs, as in `find().term = 1` or a loop on one line."""
+        if () in self._targets:
+            return True
+        has_own_names = len(self.parts) > 1 or any(isinstance(node, ast.comprehension | ast.NamedExpr) for node in self._walk())
+        return has_own_names and any(map(_changes_object, self._walk()))
+
+    @cached_property
+    def _targets(self) -> dict[Path, bool]:
         found = {}
         for node in self._walk():
             if isinstance(node, ast.Name | ast.Attribute | ast.Subscript) and not isinstance(node.ctx, ast.Load):
@@ -78,7 +90,6 @@ class Statement:
                 found[path] = is_whole
             elif isinstance(node, ast.Call) and (changed := _find_mutated(node)):
                 found.setdefault(_find_path(changed)[0], False)
-        found.pop((), None)
         return found
 
     def find_holders(self, attribute: str) -> list[Path]:
@@ -106,6 +117,12 @@ class Statement:
     def _walk(self) -> Iterator[ast.AST]:
         for part in self.parts:
             yield from ast.walk(part)
+
+
+def _changes_object(node: ast.AST) -> bool:
+    if isinstance(node, ast.Call):
+        return _find_mutated(node) is not None
+    return isinstance(node, ast.Attribute | ast.Subscript) and not isinstance(node.ctx, ast.Load)
 
 
 def _find_mutated(call: ast.Call) -> ast.expr | None:

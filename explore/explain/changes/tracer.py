@@ -133,6 +133,9 @@ class Listener:
     def event(self, event: TraceEvent) -> None:
         """Look at an event of the trace."""
 
+    def look_at_end(self) -> None:
+        """Look at the hosts when the schedule has ended, before any recovery probes."""
+
     def trace_processes(self, machine: Any) -> Any:
         """Return the `TracedHost` of a process host that starts, or None to leave it untraced."""
 
@@ -188,6 +191,7 @@ class Tracer(Observer):
     def end(self, world: World) -> None:
         """Stop tracing, unless the recovery probes follow and are wanted."""
         self._has_ended = True
+        self._listener.look_at_end()
         if world.stopped or not self._probes:
             self.is_over = True
 

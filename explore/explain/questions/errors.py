@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import linecache
+import re
 import sys
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections.abc import Callable
@@ -13,6 +15,7 @@ from types import FrameType, TracebackType
 
 from ....report.failures.story import RaisedError, SourceLine
 from ....report.formatting import format_count, short
+from ....sim.base.frames import is_installed
 from ....sim.cpython.bytecode import is_unwinding
 from ....sim.engines.error_log import read_message
 from ....sim.record import Record
@@ -25,8 +28,9 @@ from .traced import Inquiry
 
 __all__ = ["answer_errors", "list_first_errors"]
 
-_SIGNALS = ("GeneratorExit", "BlockingIOError", "SSLWantReadError", "SSLWantWriteError", "WouldBlock", "Empty")
-"""The exceptions that are ordinary results of generators, non-blocking calls and queues."""
+_SIGNALS = ("BlockingIOError", "SSLWantReadError", "SSLWantWriteError", "WouldBlock", "Empty")
+"""The exceptions that are ordinary results of non-blocking calls."""
+_NO_WAIT = re.compile(r"_nowait\b|\bblock=False|\.get\(False")
 _RUNTIME = "-packages/anyio/"
 """The path of code whose inner exceptions are control flow, as in trio and asyncio."""
 _REMEMBERED = 500
@@ -58,11 +62,25 @@ class _Flight:
 
     def is_ordinary(self) -> bool:
         is_look_up = issubclass(self.kind, LookupError | AttributeError | ImportError) and len(self.stack) <= 2
-        if self.row.kind in _SIGNALS:
+        if self.row.kind == "GeneratorExit":
             return True
+        if self.row.kind in _SIGNALS:
+            return self._is_poll()
         if self.end.action in (_CAUGHT, "suppressed at"):
             return is_look_up or all(_RUNTIME in source.file for source in self.stack)
         return is_look_up and self.stack[-1].function in ("__getitem__", "__getattr__")  # `for` or `hasattr` ended it
+
+    def _is_poll(self) -> bool:
+        if self.end.action == "escaped from" and not is_installed(self.stack[-1].file):
+            return False
+        if self.row.kind != "Empty":
+            return True
+        # A queue raises the same exception after a timeout, so only the source can show that the call did not wait.
+        origin = self.stack[0]
+        text = linecache.getline(origin.file, origin.line).strip()
+        if text.startswith("raise "):
+            return is_installed(origin.file)
+        return _NO_WAIT.search(text) is not None
 
 
 @dataclass
@@ -214,8 +232,8 @@ class _Errors(Inquiry):
         if self.question.since is None:
             fault = min((strike.index for strike in record.strikes if strike.struck), default=0)
             kinds = [each for key, each in self._kinds.items() if self._first_seen[key] >= fault and not each.is_ordinary()]
-        if hidden := len(self._kinds) - len(kinds):
-            routine = format_count(hidden, "routine kind")
+        if hidden := [each.row.kind for each in self._kinds.values() if each not in kinds]:
+            routine = f"{format_count(len(hidden), 'routine kind')} ({', '.join(sorted(set(hidden)))})"
             self.notes.append(f"`--since 0` adds {routine}: failed look-ups, non-blocking calls, or seen before the first fault.")
         return sorted(kinds, key=lambda each: each.order)
 

@@ -6,6 +6,7 @@ import linecache
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from itertools import groupby, zip_longest
+from math import inf
 from types import FrameType, FunctionType, ModuleType, TracebackType
 
 from ....report.formatting import format_count
@@ -38,11 +39,16 @@ class _Line:
 @dataclass(eq=False)
 class _Listing(SeenCall):
     lines: dict[int, _Line] = field(default_factory=dict)
+    ran: set[int] = field(default_factory=set)
+    """The statements that have run, also outside the period."""
     current: int = 0
     """The first line of the running statement."""
     reached: float = 0.0
     entries: dict[int, int] = field(default_factory=dict)
     """The offset at which each statement was first entered."""
+
+    def has_waited_in_vain(self) -> bool:
+        return self.raised and self.ended != self.call.time
 
 
 class _Lines(CallInquiry):
@@ -71,6 +77,7 @@ class _Lines(CallInquiry):
             return
         self._finish(frame, listing)
         listing.current, listing.reached = number, self.tracer.world.now
+        listing.ran.add(number)
         if statement is not None and statement.is_with and listing.entries.setdefault(number, frame.f_lasti) != frame.f_lasti:
             listing.current = -number  # the block ends, which is not another turn
         elif (line := self._find_line(listing, count=0)) is not None:
@@ -95,7 +102,14 @@ class _Lines(CallInquiry):
             return None
         return listing.lines.setdefault(abs(listing.current), _Line(now, count))
 
+    def add_waiting(self, listing: _Listing, until: float) -> None:
+        """Add the running statement, which lasts until a given time, if the period begins during it."""
+        since = self.question.since
+        if listing.current and since is not None and listing.reached < since <= until:
+            listing.lines.setdefault(abs(listing.current), _Line(listing.reached, 1))
+
     def _finish(self, frame: FrameType, listing: _Listing) -> None:
+        self.add_waiting(listing, self.tracer.world.now)
         function = listing.call.function
         line, statement = self._find_line(listing), function.statements.get(listing.current)
         if line is None or statement is None:
@@ -120,7 +134,7 @@ class _Lines(CallInquiry):
         """Keep the first call with each path and result."""
         if not listing.lines:
             return
-        path = listing.call.function, frozenset(listing.lines), listing.raised, listing.ended is None
+        path = listing.call.function, frozenset(listing.lines), frozenset(listing.ran), listing.raised, listing.ended is None
         if path not in self.paths and len(self.paths) >= self.limit:
             self.dropped += 1
             return
@@ -150,7 +164,12 @@ class _Lines(CallInquiry):
             rest = (source.get(each, "").strip() for each in range(number + 1, last + 1))
             yield LineRow(number, " ".join([source.get(number, "(no source)")[margin:].rstrip(), *rest]), count)
 
-        for has_run, group in groupby(sorted(numbers), listing.lines.__contains__):
+        for (has_run, is_shown), group in groupby(sorted(numbers), lambda number: (number in listing.ran, number in listing.lines)):
+            if has_run and not is_shown:
+                first, *others = group
+                which = f"lines {first} to {others[-1]}" if others else f"line {first}"
+                yield LineRow(None, f"{which} ran only outside the period")
+                continue
             if not has_run:
                 rows = [row for number in group for row in describe(number, 0)]
                 if len(rows) > 4 and self.question.limit:
@@ -175,11 +194,12 @@ def answer_lines(question: Question, schedule: Schedule, scenario: type[Scenario
     lines.check_subject()
     waiting = set(lines.tracer.calls.values())
     for listing in lines.running.values():
-        if listing.call in waiting and listing.current and question.since is not None and listing.reached < question.since:
-            listing.lines.setdefault(abs(listing.current), _Line(listing.reached, 1))
+        if listing.call in waiting:
+            lines.add_waiting(listing, inf)
         lines.keep(listing)
     # Each path comes once before any comes with another result.
     listings = [each for turn in zip_longest(*(results.values() for results in lines.paths.values())) for each in turn if each]
+    listings.sort(key=lambda each: each.call not in waiting and not each.has_waited_in_vain())  # only the first is sure to get room
     rows: list[CallRow | LineRow] = []
     omitted = 0
     for place, listing in enumerate(listings):

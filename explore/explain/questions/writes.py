@@ -1,14 +1,21 @@
-"""Answer `writes`: each change of a variable or a file, and the statement that made it."""
+"""Answer `writes`: each change of a variable or a file, and the statement that made it.
+
+A variable is followed from its first mention.  It is compared around each statement that names it as a target, or that changes an object
+inside it.  A difference at any other moment gets a row without a statement.
+"""
 
 from __future__ import annotations
 
+import linecache
 import sys
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
-from dataclasses import dataclass
+from collections.abc import Iterable
+from dataclasses import dataclass, field
 from types import FrameType
 from weakref import WeakValueDictionary
 
 from ....report.formatting import event_text
+from ....sim.base.frames import is_installed
 from ....sim.cpython.operands import EMPTY
 from ....sim.record import DEATHS
 from ....sim.recording.trace import TRACED_BYTES, TraceEvent
@@ -20,25 +27,45 @@ from ..changes.statements import REFLECTION, Path, Statement
 from ..changes.tracer import Call, Function
 from .question import Answer, Question, QuestionError, WriteRow, describe_nearest
 from .traced import Inquiry
-from .values import Values
+from .watched import PartValues, Variable, create_reader
 
 __all__ = ["answer_writes"]
 
 _LONGEST = 200
 """The most characters in the text of a container or an object."""
+_MOST_FOLLOWED = 200
+
+_Key = tuple[int, str]
+"""The address of a variable's owner, and its name."""
 
 
-@dataclass
-class _Latest:
-    """A copy that the running statements share, so that none is blamed for the changes of its callees or of other tasks."""
+@dataclass(slots=True)
+class _Plan:
+    """The paths to look at before a statement."""
 
-    snapshot: object
+    targets: list[Path]
+    mentioned: list[Path]
+    aliases: list[Path]
+    """The objects that it may change, which may be inside a variable."""
+    may_change_any: bool
+
+
+@dataclass(slots=True)
+class _Running:
+    """The current statement of a call, the variables to compare after it, and the variables that end with the call."""
+
+    statement: Statement | None = None
+    named: list[tuple[Path, int, Variable]] = field(default_factory=list)
+    others: list[Variable] = field(default_factory=list)
+    own: list[_Key] = field(default_factory=list)
 
 
 class _Writes(Inquiry):
+    values: PartValues
+
     def __init__(self, question: Question) -> None:
         super().__init__(question)
-        self.values = Values(self.tracer, full=question.full, compares=True)
+        self.values = PartValues(self.tracer, full=question.full, compares=True)
         self.rows: list[WriteRow] = []
         self.omitted = 0
         self.known: set[str] = set()
@@ -46,70 +73,166 @@ class _Writes(Inquiry):
         # Other statements may reach the same attribute by another path, so `self.term` means every `term`.
         self._wanted = str(self.subject).removeprefix("self.")
         self._name = self._wanted.partition(" in ")[0].rpartition(".")[2]
-        self._plans: dict[Function, dict[Statement, list[Path]]] = {}
-        self._latest: WeakValueDictionary[tuple[int, str], _Latest] = WeakValueDictionary()
+        self.gaps: dict[str, None] = {}
+        """The notes on changes that may have no row."""
+        self._plans: dict[Function, dict[Statement, _Plan]] = {}
+        self._variables: WeakValueDictionary[_Key, Variable] = WeakValueDictionary()
+        self._followed: dict[_Key, Variable] = {}
 
     def enter(self, _frame: FrameType, call: Call) -> None:
         if call.function not in self._plans:
             self._plans[call.function] = self._plan(call.function)
         call.wants_lines = bool(self._plans[call.function])
-        call.state = None, ()
+        call.state = _Running()
 
-    def _plan(self, function: Function) -> dict[Statement, list[Path]]:
-        """Return the variables to compare around each statement."""
+    def _plan(self, function: Function) -> dict[Statement, _Plan]:
         code = function.code
         names = *code.co_names, *code.co_varnames, *code.co_cellvars, *code.co_freevars
         self.known.update(names)
-        if REFLECTION.isdisjoint(names) and not any(name.endswith(self._name) for name in names):  # a private name is mangled
+        is_named = any(name.endswith(self._name) for name in names)  # a private name is mangled
+        is_foreign = is_installed(code.co_filename) and not is_named
+        if is_foreign and REFLECTION.isdisjoint(names) and not self._shares_file(function):
             return {}
         statements = dict.fromkeys(function.statements[line] for _, _, line in code.co_lines() if line in function.statements)
-        mentioned = [path[: path.index(self._name) + 1] for each in statements for path in each.operands if self._name in path]
-        plan = {}
+        mentioned = {each: self._select_paths(each.operands) for each in statements}
+        plans = {}
         for statement in statements:
-            paths = [path[: path.index(self._name) + 1] for path in statement.targets if self._name in path]
-            paths += statement.find_holders(self._name)
-            paths += [(*owner, self._name) for owner in statement.reflected]
+            holders = statement.find_holders(self._name)
+            paths = self._select_paths(statement.targets) + holders + [(*owner, self._name) for owner in statement.reflected]
             if any(not rebinds and not path[1:] for path, rebinds in statement.targets.items()):  # the local may be an alias
-                paths += [path for path in mentioned if path[1:]]
-            if paths:
-                plan[statement] = list(dict.fromkeys(paths))
-        return plan
+                paths += [path for each in mentioned.values() for path in each if path[1:]]
+            aliases = [*statement.reflected, *statement.targets, *(path[:-1] for path in statement.targets if path[1:])]
+            may_change_any = bool(holders) or (statement.has_unnamed_target and not is_foreign)
+            if aliases or may_change_any or mentioned[statement]:
+                plans[statement] = _Plan(list(dict.fromkeys(paths)), mentioned[statement], aliases, may_change_any)
+        return plans
+
+    def _shares_file(self, function: Function) -> bool:
+        """Return True if the function's file has the name.  Tracing the lines of all installed code would be too slow."""
+        return any(self._name in line for line in linecache.getlines(function.code.co_filename))
+
+    def _select_paths(self, paths: Iterable[Path]) -> list[Path]:
+        return [path[: path.index(self._name) + 1] for path in paths if self._name in path]
 
     def step(self, frame: FrameType, call: Call) -> None:
+        running, scope = call.state, call.function.scope
         statement = call.function.statements.get(frame.f_lineno)
-        if statement is call.state[0]:
+        if statement is running.statement:
             return
-        self.leave(frame, call, None, raised=False)
-        watched = []
-        for path in self._plans[call.function].get(statement, ()) if statement else ():
-            place = call.function.scope.find(frame, path)
-            variable = place.describe(call.function.code)
-            exists = place.value is not EMPTY or statement is None or path[:-1] not in statement.reflected
+        self._finish(frame, call)
+        running.statement = statement
+        if statement is None or (plan := self._plans[call.function].get(statement)) is None:
+            return
+        for path in plan.targets:
+            place = scope.find(frame, path)
+            exists = place.value is not EMPTY or path[:-1] not in statement.reflected
             if exists:
-                self.known.add(variable)
-            spellings = [self._name, variable, ".".join(path).removeprefix("self.")]
-            spellings += [f"{name}.{self._name}" for _, name in self.tracer.layouts.find(type(place.owner)).ancestry]
-            if self._wanted not in spellings:
-                continue
-            self.is_found |= exists
-            if self.question.host in (None, call.host):
-                latest = self._latest.setdefault((id(place.owner), place.name), _Latest(None))
-                latest.snapshot = self.values.take(place.value)
-                watched.append((path, id(place.owner), latest))
-        call.state = statement, watched
+                self.known.add(place.describe(call.function.code))
+            if self._is_wanted(place, path, call):
+                self.is_found |= exists
+                running.named.append((path, id(place.owner), self._watch(place, path, frame, call, follows=exists)))
+        for path in plan.mentioned:
+            place = scope.find(frame, path)
+            if place.value is not EMPTY and self._find_followed(place) is None and self._is_wanted(place, path, call):
+                self._watch(place, path, frame, call, follows=True)
+        addresses = [id(scope.find(frame, path).value) for path in plan.aliases]
+        named = [variable for _, _, variable in running.named]
+        for variable in self._followed.values():
+            is_reached = (plan.may_change_any and variable.host == call.host) or not variable.parts.isdisjoint(addresses)
+            if is_reached and variable not in named:
+                self._compare(variable)
+                running.others.append(variable)
+
+    def _is_wanted(self, place: Place, path: Path, call: Call) -> bool:
+        if self._wanted in (self._name, place.describe(call.function.code), ".".join(path).removeprefix("self.")):
+            return True
+        return any(self._wanted == f"{name}.{self._name}" for _, name in self.tracer.layouts.find(type(place.owner)).ancestry)
+
+    def _find_followed(self, place: Place) -> Variable | None:
+        variable = self._followed.get((id(place.owner), place.name))
+        return variable if variable is not None and variable.locate() is not None else None
+
+    def _watch(self, place: Place, path: Path, frame: FrameType, call: Call, *, follows: bool) -> Variable:
+        """Return the variable of a place, with a current copy."""
+        if variable := self._find_followed(place):
+            self._compare(variable)
+            return variable
+        key = id(place.owner), place.name
+        variable = self._variables.get(key)
+        if variable is None or variable.read is not None:  # that address has a new owner
+            variable = self._variables[key] = Variable(place.describe(call.function.code), ".".join(path), call.host)
+        self.values.update(variable, place.value)
+        if not follows or path[-1] != self._name:
+            return variable
+        variable.read = create_reader(place, path, frame, call, self.tracer.layouts)
+        if variable.read is not None:
+            self._follow(key, variable)
+            if place.kind in ("local", "cell"):
+                call.state.own.append(key)
+            elif place.kind == "attribute" and place.value is not EMPTY:
+                self.gaps[f"{variable.name} got a first value without a row, as from a generated constructor."] = None
+        elif variable.parts:
+            self.gaps[f"Changes of {variable.name} under another name may be missing."] = None
+        return variable
+
+    def _follow(self, key: _Key, variable: Variable) -> None:
+        if len(self._followed) >= _MOST_FOLLOWED:
+            self._followed = {known: each for known, each in self._followed.items() if each.locate() is not None}
+        if len(self._followed) >= _MOST_FOLLOWED:
+            self._followed = dict(list(self._followed.items())[: _MOST_FOLLOWED // 2])  # the oldest tend to be the hosts' own state
+            self.gaps[f"Over {_MOST_FOLLOWED} variables have this name, so changes under another name may be missing."] = None
+        self._followed[key] = variable
 
     def leave(self, frame: FrameType, call: Call, _result: object, *, raised: bool) -> None:  # noqa: ARG002
-        statement, watched = call.state
-        for path, owner, latest in watched:
+        self._finish(frame, call)
+        for key in call.state.own:
+            self._drop(key)
+
+    def _drop(self, key: _Key) -> None:
+        self._followed.pop(key, None)
+        if variable := self._variables.get(key):
+            self._compare(variable)
+            variable.read = None
+
+    def look_at_end(self) -> None:
+        for variable in self._followed.values():
+            self._compare(variable)
+
+    def _finish(self, frame: FrameType, call: Call) -> None:
+        """Add the rows of the statement that has ended."""
+        running, is_in_holder = call.state, False
+        for path, owner, variable in running.named:
             place = call.function.scope.find(frame, path)
             if id(place.owner) != owner:
+                self._compare(variable, frame, call)
                 continue
-            old, latest.snapshot = latest.snapshot, self.values.take(place.value)
-            if old is latest.snapshot or old == latest.snapshot:
-                continue
-            self.is_found = True
-            if self.includes(call.function) and (row := self._add(call.host, place.describe(call.function.code), frame, statement.line)):
-                self._describe(row, ".".join(path), place, old, latest.snapshot)
+            variable.spelling = ".".join(path)
+            if self._compare(variable, frame, call, place) and path[-1] != self._name:
+                is_in_holder = True
+        for variable in running.others:
+            if not is_in_holder:
+                self._compare(variable, frame, call)
+            elif found := variable.locate():  # the container's row has this change
+                self.values.update(variable, found.value)
+        running.named, running.others = [], []
+
+    def _compare(self, variable: Variable, frame: FrameType | None = None, call: Call | None = None, place: Place | None = None) -> bool:
+        """Add a row and return True if a variable has changed.  Without `call`, the statement that changed it is unknown."""
+        place = place or variable.locate()
+        if place is None or self.tracer.is_over:
+            return False
+        old = variable.snapshot
+        self.values.update(variable, place.value)
+        if old is variable.snapshot or old == variable.snapshot:
+            return False
+        self.is_found = True
+        if call is None:
+            if row := self._add(variable.host, variable.name, None):
+                self._describe(row, variable.spelling, place, old, variable.snapshot)
+                row.change = f"(by now, at an unknown line) {row.change}"
+        elif self.includes(call.function) and (row := self._add(call.host, variable.name, frame, call.state.statement.line)):
+            self._describe(row, variable.spelling, place, old, variable.snapshot)
+        return True
 
     def _describe(self, row: WriteRow, name: str, place: Place, old: object, new: object) -> None:
         row.change = describe_change(name, old, new)
@@ -136,6 +259,9 @@ class _Writes(Inquiry):
         return self.rows[-1]
 
     def event(self, event: TraceEvent) -> None:
+        if event.kind in DEATHS:
+            for key in [key for key, variable in self._followed.items() if variable.host == event.host]:
+                self._drop(key)
         if event.kind in DEATHS and any(row.host == event.host for row in self.rows) and (row := self._add(event.host, None, None)):
             row.change = f"({event.kind}) {event_text(event)}".rstrip()
         if event.kind != "disk" or not event.detail["path"] or event.detail["operation"] == "read":
@@ -155,13 +281,19 @@ class _Writes(Inquiry):
                 row.value = bytes(self.tracer.world.event_log.written[: None if self.question.full else TRACED_BYTES])
 
 
-def answer_writes(question: Question, schedule: Schedule, scenario: type[Scenario], *, probes: bool = True) -> Answer:
+def answer_writes(
+    question: Question, schedule: Schedule, scenario: type[Scenario], *, probes: bool = True, notes_gaps: bool = True
+) -> Answer:
     """Return the changes of the variables or files with a name, and the deaths of their hosts."""
     writes = _Writes(question)
     record = writes.replay(schedule, scenario, probes=probes)
     for host in writes.processes:
         if question.host in (None, host):
             writes.notes.append(f"{host} is a process host, whose variables are not recorded. `lines` shows their values.")
+    if writes.values.omitted:
+        writes.gaps["Objects that are nested more than two deep were not compared. Ask for one of their attributes."] = None
+    if notes_gaps:
+        writes.notes += writes.gaps
     if not writes.is_found and writes.tracer.cut is None:
         name = str(writes.subject)
         problem = f"no change of a variable or file {name!r} was recorded{describe_nearest(name, writes.known - {name})}"

@@ -55,7 +55,9 @@ else:
     )
     from killpoint_values import Values, address_of, list_fields
 
-_UNTRACED = (os.path.dirname(os.__file__) + "/", "<frozen ")  # noqa: PTH120
+_UNTRACED = (os.path.dirname(os.__file__) + "/", "<frozen ", "<attrs ")  # noqa: PTH120
+_SCHEDULER = re.compile(r"-packages/(?:trio|outcome|sniffio|attr|sortedcontainers)/")
+"""trio and the packages that its scheduler calls, which in-process hosts leave out too."""
 _HERE = os.path.dirname(__file__)  # noqa: PTH120
 _YIELDS = (dis.opmap["YIELD_VALUE"], dis.opmap["RESUME"])
 _RETURNS = (dis.opmap["RETURN_VALUE"], dis.opmap.get("RETURN_CONST"))
@@ -163,6 +165,7 @@ class _Function:
         is_function = name[:1] != "<" and code.co_flags & _IS_FUNCTION
         self.is_traced = (is_installed or not file.startswith(_UNTRACED)) and not file.startswith(_HERE)
         self.is_traced &= bool(is_function) or name == "<module>"
+        self.is_traced &= name == "<module>" or not _SCHEDULER.search(file)  # an import must be seen to be skipped
         self.is_finalizer = name == "__del__"
         self.is_import = is_installed and name == "<module>"
         self.is_constructor = name == "__init__" and code.co_argcount > 0
