@@ -225,6 +225,17 @@ def test_a_cancellation_is_followed_and_ends_its_call(program, library, end):
     assert ask("calls", "wait")[0].result.startswith("Cancelled")
 
 
+def test_a_change_by_untraced_code_gets_a_row_without_a_line():
+    def fill():
+        waiter = Waiter()
+        list(map(waiter.turns.append, [1]))
+        waiter.wake(2)
+
+    _, unseen, seen = prepare_function(fill)("writes", "turns")
+    assert (unseen.change, unseen.stack) == ("(by now, at an unknown line) self.turns gains [1]", ())
+    assert seen.change == "self.turns gains [2]"
+
+
 def test_asking_keeps_no_object_alive():
     def drop():
         freed = []

@@ -179,3 +179,8 @@ def test_an_answer_admits_that_a_call_without_an_end_has_uncounted_callees(scrip
     ask = prepare({"a": script(source)})
     assert "too low" in str(ask("calls", limit=5).notes)
     assert not ask("calls", limit=0).notes
+
+
+def test_the_scheduler_of_trio_gets_no_rows(script):
+    ask = prepare({"a": script(f"{BANK}    import trio\n    trio.run(trio.sleep, 0.1)\n    pay(1)")})
+    assert [row.function for row in ask("calls", since=0.5).rows] == ["pay", "Account.__init__", "Account.take"]

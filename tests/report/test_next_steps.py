@@ -2,6 +2,7 @@
 
 import asyncio
 import shlex
+import socket
 import subprocess
 import sys
 from pathlib import Path
@@ -15,6 +16,7 @@ from killpoint import Failed, Scenario, faults, operation
 from killpoint.explore.explain.failure import explain_failure
 from killpoint.report.failures.fitting import fit_stacks
 from killpoint.report.failures.sections import fit_schedule
+from killpoint.run.views import Timeline
 from killpoint.sim.base.error_replies import ErrorReply
 from killpoint.sim.engines.watchdog import watchdog
 from killpoint.sim.processes.stacks import Frame, describe_wait
@@ -100,6 +102,61 @@ def test_a_fault_is_shown_whole_in_any_room():
     record = replace(record, strikes=(replace(record.strikes[0], detail=detail),))
     for room in range(1, 12):
         assert detail in " ".join(" ".join(fit_schedule(record, room)).split())
+
+
+def test_a_stack_keeps_the_callers_inside_a_library():
+    files = ["/site-packages/db/wire.py"] * 8 + ["/site-packages/db/retry.py", "/app/main.py"]
+    assert "retry.py:8" in "".join(describe_wait([Frame(file, line, "f") for line, file in enumerate(files)], ""))
+
+
+def explain(scenario, actions=ACTIONS):
+    return explain_failure(run(Schedule(scenario="test", seed=1, actions=actions), scenario, trace=True), scenario)
+
+
+@pytest.mark.medium
+def test_a_server_that_is_stuck_in_serve_forever_shows_its_read():
+    class Silent(Shop):
+        @operation()
+        def order(self, client):
+            if client.http.post("http://web/", accept=503).is_error:
+                client.memory["silent"] = socket.create_connection(("web", 80))
+
+    assert "waits in SocketIO.readinto" in report(Silent, *ACTIONS)
+
+
+@pytest.mark.medium
+def test_a_stuck_client_is_shown_and_asked_about_also_on_the_page():
+    async def count(host):
+        while True:
+            (await host.receive()).reply(host.incarnation)
+
+    async def borrow(slots):
+        await slots.acquire()
+
+    class Leaking(Shop):
+        hosts = {"web": count}  # noqa: RUF012
+        clients_under_test = True
+
+        @operation()
+        async def order(self, client):
+            slots = client.memory.setdefault("slots", trio.Semaphore(1))
+            await borrow(slots)
+            session = await client.request("web", "order", timeout=1)
+            if client.memory.setdefault("session", session) == session:
+                slots.release()
+
+    found = explain(Leaking)
+    assert "await slots.acquire()" in "".join(found.record.failure.evidence.lines)
+    assert " ".join(found.questions[0]).endswith(".borrow --host c1 --since 0.3")
+    page = Timeline(found.record, explain=lambda: found, file=Path("<i>.json")).html()
+    assert "borrow --host c1" in page
+    assert "&lt;i&gt;.json" in page
+
+
+@pytest.mark.medium
+def test_without_a_stack_the_question_begins_at_the_first_fault():
+    found = explain(Shop, (*ACTIONS, Inject(0.9, faults.Kill("web", duration=0.1))))
+    assert found.questions[-1] == ("calls", "--host", "web", "--since", "0.3")
 
 
 PROGRAM = """

@@ -78,6 +78,7 @@ class _Writes(Inquiry):
         self._plans: dict[Function, dict[Statement, _Plan]] = {}
         self._variables: WeakValueDictionary[_Key, Variable] = WeakValueDictionary()
         self._followed: dict[_Key, Variable] = {}
+        self._has_ended = False
 
     def enter(self, _frame: FrameType, call: Call) -> None:
         if call.function not in self._plans:
@@ -164,7 +165,8 @@ class _Writes(Inquiry):
         self.values.update(variable, place.value)
         if not follows or path[-1] != self._name:
             return variable
-        variable.read = create_reader(place, path, frame, call, self.tracer.layouts)
+        if place.kind == "attribute" or not self._has_ended:
+            variable.read = create_reader(place, path, frame, call, self.tracer.layouts)
         if variable.read is not None:
             self._follow(key, variable)
             if place.kind in ("local", "cell"):
@@ -195,8 +197,13 @@ class _Writes(Inquiry):
             variable.read = None
 
     def look_at_end(self) -> None:
-        for variable in self._followed.values():
+        # No event announces the teardown, and a frame that outlived it would run its finalizers outside the host.
+        self._has_ended = True
+        for key, variable in list(self._followed.items()):
             self._compare(variable)
+            place = variable.locate()
+            if place is not None and place.kind != "attribute":
+                self._drop(key)
 
     def _finish(self, frame: FrameType, call: Call) -> None:
         """Add the rows of the statement that has ended."""
