@@ -107,13 +107,15 @@ class ScheduleError(ValueError):
     """A schedule file cannot be used.  The message names the file, the line and the problem."""
 
 
-class Failure(msgspec.Struct, frozen=True):
+class Failure(msgspec.Struct, frozen=True, omit_defaults=True):
     """How a schedule failed when it was saved: the property, the kind of evidence, the reason and the run digest."""
 
     property: str
     kind: str
     reason: str
     digest: str
+    stalled_at: float | None = None
+    """The virtual time at which a stall began."""
 
 
 class Filed(msgspec.Struct, frozen=True):

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from ..properties.history import History, Value
+from ..properties.history import History, Incident, Value
 from ..properties.judged import Judged
 from ..properties.verdict import FailedVerdict, Status, Verdict
 from .base.decisions import CodeUse
@@ -38,6 +38,7 @@ __all__ = [
     "Statistics",
     "Strike",
     "Unreached",
+    "find_stall_start",
 ]
 
 DEATHS = frozenset({"kill", "power-loss", "crash", "exit", "remove"})
@@ -182,3 +183,15 @@ class Record(msgspec.Struct, frozen=True):
         """`invalid` if any verdict is invalid, otherwise `unknown` if any is unknown, otherwise `valid`."""
         statuses = {verdict.status for verdict in self.verdicts}
         return next((s for s in (Status.INVALID, Status.UNKNOWN) if s in statuses), Status.VALID)
+
+
+def find_stall_start(record: Record) -> float | None:
+    """Return the end of the first stalled call that no fault has interrupted.  Return None without a stall, or if only probes show it."""
+    evidence = None if record.failure is None else record.failure.evidence
+    if evidence is None or evidence.category != "stall" or not evidence.operations:
+        return None
+    blamed = record.history.operation(evidence.operations[-1])
+    changes = [event.time for event in record.history if isinstance(event, Incident) and event.kind != "calm"]
+    since = max([blamed.invoked_at, record.calmed or 0.0, *changes])
+    calls = (call for call in record.history.operations if call.function == blamed.function and call.invoked_at >= since)
+    return next((call.completed_at for call in calls if not call.ok), None)

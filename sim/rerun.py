@@ -7,9 +7,13 @@ from contextlib import closing
 from heapq import heappush
 from math import inf, nextafter
 
+from msgspec.structs import replace
+
 from .engines.debugging import call_as_debugger
 from .record import Record
 from .recording.trace import TraceEvent
+from .recovery.glances import skip_probes
+from .recovery.horizon import UNJUDGED, current_horizon
 from .scenario import Scenario
 from .schedule import Schedule
 from .session import Session
@@ -71,17 +75,30 @@ def rerun(schedule: Schedule, scenario: type[Scenario], observer: Observer, *, c
     """Run a schedule with the full trace and call `observer` on the way.  An exception of the observer ends the run and is raised.
 
     Without `check_hangs`, the recovery probes and their control run are skipped.  The trace and the digest are the same, but the record
-    lacks their verdict.
+    lacks their verdict.  A run that a `Horizon` has ended before its probes has no digest.
     """
+    horizon = current_horizon.get()
     kind = _ObservedSession if check_hangs else _UnprobedSession
     with closing(kind.under(schedule, scenario, trace=True)) as session:
         world = session.world
         world.event_log.trace_to(_ObservedTrace(world, observer))
+        if horizon is not None:
+            horizon.ended = None
         with world.drive:
             _notify(world, observer.begin)
             run_set_ups(world, session.scenario)
+            if horizon is not None and world.clients and not schedule.until_return:  # other runs may last until no event is left
+                horizon.limit_run(world)
             for action in schedule.actions:
                 session.apply(action)
             session.calm()
             _notify(world, observer.end)
+        if horizon is None:
+            return session.finish()
+        if horizon.ended is not None:
+            return replace(session.finish(), digest="")
+        if horizon.until is not None and horizon.until < world.now and session._may_hang():
+            with skip_probes():
+                record = session.finish()
+            return replace(record, doubts=(*record.doubts, UNJUDGED))
         return session.finish()

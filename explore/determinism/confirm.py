@@ -92,12 +92,31 @@ def confirm_meanwhile(
 ) -> Iterator[Callable[[], Confirmation]]:
     """Replay a schedule file in a fresh process while the block runs.  Yield a function that waits for the result.
 
-    The wait ends when `time.monotonic` reaches `due`.
+    The wait ends when `time.monotonic` reaches `due`.  A hang has been proved already, so the process only glances at it.  If that does
+    not repeat the failure, another process replays it in full.
     """
+    is_hang = record.failure is not None and record.failure.name == "NoHang"
+    is_brief = is_hang and not record.schedule.catch_up and not record.schedule.keeps_fault  # a glance would change their digests
+    with _start_replay(path, record, stop, due, ["--glance"] if is_brief else []) as wait:
+
+        def conclude() -> Confirmation:
+            result = wait()
+            if not is_brief or not result.differs:
+                return result
+            with _start_replay(path, record, stop, due, []) as wait_in_full:
+                return wait_in_full()
+
+        yield conclude
+
+
+@contextmanager
+def _start_replay(
+    path: Path, record: Record, stop: Callable[[], bool], due: float, flags: list[str]
+) -> Iterator[Callable[[], Confirmation]]:
     if stop():
         yield lambda: INTERRUPTED
         return
-    command = [sys.executable, "-P", "-m", "killpoint", "replay", "--json", "--unexplained", "--", str(path)]
+    command = [sys.executable, "-P", "-m", "killpoint", "replay", "--json", "--unexplained", *flags, "--", str(path)]
     streams: dict[str, Any] = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
     seed = read_hash_seed(path)
     environment = fresh_environment(other_hash_seed() if seed is None else seed)

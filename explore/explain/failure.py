@@ -238,7 +238,8 @@ def explain_failure(
         return result
 
     with spare_runs():
-        shown = attempt("details of its run", lambda: annotate_run(record, scenario), always=True) or record
+        annotated = attempt("details of its run", lambda: annotate_run(record, scenario), always=True)
+        shown = annotated or record
         note_run_secrets(shown)
         story = attempt("story", lambda: build_story(shown, scenario, is_over), always=True)
         if "story" in unfinished and shown.trace:  # its events need no run
@@ -255,7 +256,11 @@ def explain_failure(
     )
     crashes = attempt("files after the crash", lambda: explain_crashes(record, scenario, limit_trials()))
     ext4 = attempt("check under ext4", lambda: check_on_ext4(record, scenario, limit_trials()))
-    statements = attempt("statements", lambda: build_statement_report(shown, story=story), always=True)
+    statements = None
+    if annotated is not None or shown.trace is not None:  # otherwise the trace is missing although no run has differed
+        statements = attempt("statements", lambda: build_statement_report(shown, story=story), always=True)
+    elif record.statistics.servers and "details of its run" in unfinished:
+        unfinished.append("statements")
     if unfinished:
         cause = "was interrupted" if stop() else "reached the time limit"
         warnings += wrap_line(f"Explaining {cause}, and left out (`killpoint replay` adds them): {', '.join(dict.fromkeys(unfinished))}.")

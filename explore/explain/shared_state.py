@@ -18,6 +18,7 @@ from ...sim.apps.shared_state import shared_state_of
 from ...sim.engines.debugging import ignoring_breakpoints
 from ...sim.machine import Machine
 from ...sim.record import Record
+from ...sim.recovery import glance, is_stall
 from ...sim.rerun import Observer, rerun
 from ...sim.scenario import Scenario
 from ...sim.state import Change, Holder
@@ -54,11 +55,17 @@ def explain_shared_state(record: Record, scenario: type[Scenario], stop: Callabl
 
 
 def _passes(record: Record, scenario: type[Scenario], changes: Sequence[Change], reload: tuple[str, ...] = ()) -> bool:
-    separation = _Separation(changes)
-    try:
-        again = rerun(record.schedule.replace(reload=(*record.schedule.reload, *reload)), scenario, separation)
-    finally:
-        separation.restore()
+    def run_separated() -> Record:
+        separation = _Separation(changes)
+        try:
+            return rerun(record.schedule.replace(reload=(*record.schedule.reload, *reload)), scenario, separation)
+        finally:
+            separation.restore()
+
+    with glance():
+        if is_stall(record) and run_separated().failure is not None:
+            return False
+    again = run_separated()
     undecided = {verdict.name for verdict in record.verdicts if verdict.status is Status.UNKNOWN}
     return again.failure is None and all(verdict.status is Status.VALID or verdict.name in undecided for verdict in again.verdicts)
 

@@ -202,6 +202,10 @@ class _ShrinkingClock:
             self._due = now
         return now >= self._due
 
+    def is_short_of_time(self) -> bool:
+        """Return True once a third of the time has passed."""
+        return self._due - time.monotonic() < self.seconds * 2 / 3
+
     def _estimate_full_run(self) -> float:
         """Return the seconds to keep for one more glance and a full run, with a margin."""
         if self._shrinker.best is self._first:  # only glances were measured, and a full run waits about 20 times as long
@@ -276,6 +280,7 @@ def shrink_and_save(
     limit = read_shrink_limit()  # after the save, so that a mistyped variable cannot lose the failure
     clock = _ShrinkingClock(shrinker, limit)
     shrinker.late = clock.is_late
+    shrinker.is_short_of_time = clock.is_short_of_time
     shrinker.better = draft.improve
     if limit:
         begin("shrinking")

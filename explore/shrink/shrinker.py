@@ -47,6 +47,9 @@ __all__ = ["BUDGET", "Shrinker", "Shrunk", "shrink"]
 BUDGET = 10_000
 """The default limit on the runs for shrinking one failure.  The commands and the pytest plugin also have a time limit."""
 
+_UNPROVED_RUNS = 100
+"""The candidates after which a stall may get a full run before the final one.  That run costs about as much as 20 of them."""
+
 _MANY_EVENTS = 10_000
 """The events above which a run is costly even without an app.  They take up to a second or two."""
 
@@ -117,6 +120,7 @@ class Shrinker(CandidateRunner):
         super().__init__(scenario, record, budget=BUDGET if budget is None else budget, each=each, stop=lambda: stop() or self.late())
         self.interrupted = stop
         self.late: Callable[[], bool] = lambda: False
+        self.is_short_of_time: Callable[[], bool] = lambda: False
         self._deleted_to = len(record.schedule.actions)
         self._round = choose_round(scenario)
         self._first = first
@@ -220,7 +224,7 @@ class Shrinker(CandidateRunner):
             self._load_before_group = load(before.schedule)
             for function in groups[self._position % len(groups)].passes:
                 self.run_pass(function)
-            if 2 * load(self.schedule) <= load(self.best.schedule):  # so that a misleading glance or a kill loses little work
+            if self._needs_early_proof():
                 self._confirm()
             self._position += 1
             stalled += 1
@@ -231,6 +235,12 @@ class Shrinker(CandidateRunner):
             # Until the schedule is readable, simpler details do not start a new round, whose searches would delay the later groups.
             if load(self.schedule) < self._load_before_group or shape_of(self.schedule) in Shape.READABLE:
                 self._position = 0
+
+    def _needs_early_proof(self) -> bool:
+        """Return True if a misleading glance or a kill would now lose much work, or leave no time to repeat it."""
+        if 2 * load(self.schedule) > load(self.best.schedule):
+            return False
+        return not is_stall(self.record) or self.runs >= min(_UNPROVED_RUNS, self._budget // 3) or self.is_short_of_time()
 
     def _result(self, *, finished: bool) -> Shrunk:
         actions, decisions = len(self._original.actions), len(self._original.overrides)

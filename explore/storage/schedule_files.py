@@ -17,7 +17,7 @@ from ...properties._support.atomic_write import write_atomically
 from ...report.run_secrets import note_run_secrets
 from ...sim import codec
 from ...sim.processes import find_process_hosts
-from ...sim.record import Record
+from ...sim.record import Record, find_stall_start
 from ...sim.scenario import Scenario
 from ...sim.scenario.hash_seed import OWN_SEED
 from ...sim.schedule import Drawn
@@ -124,7 +124,7 @@ def encode_run(record: Record, scenario: type[Scenario], notes: Mapping[str, str
     failure = None
     if record.failure is not None:
         note_run_secrets(record)
-        failure = codec.Failure(*record.failure.signature, shorten_reason(record.failure.reason), record.digest)
+        failure = codec.Failure(*record.failure.signature, shorten_reason(record.failure.reason), record.digest, find_stall_start(record))
     schedule = record.schedule.replace(scenario=shorten_reference(record.schedule.scenario, path))
     if (machine := schedule.machine) is not None:
         schedule = schedule.replace(machine=replace(machine, reference=shorten_reference(machine.reference, path)))

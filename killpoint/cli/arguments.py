@@ -329,6 +329,7 @@ def _add_replay_options(command: _Parser) -> None:
     output = command.get_group(_OUTPUT)
     output.add_argument("--save", type=Path, metavar="OUT", help="write the schedule as it was run, for example without its mutant")
     output.add_argument("--unexplained", action="store_true", help=argparse.SUPPRESS)  # a confirmation needs only the verdict
+    output.add_argument("--glance", action="store_true", help=argparse.SUPPRESS)  # and no second proof of a hang
 
 
 def _add_ask_options(command: _Parser) -> None:

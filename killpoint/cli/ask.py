@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 from argparse import Namespace
 from collections import Counter
@@ -21,6 +22,10 @@ from ..run import Run, read
 from ..run.asking import Request, ask, describe_replay
 from ..sim.codec import Failure
 from ..sim.engines.debugging import ignoring_breakpoints
+from ..sim.record import Record
+from ..sim.recovery import UNJUDGED, glance
+from ..sim.scenario import Scenario
+from ..sim.schedule import Schedule
 from ..sim.session import run as simulate
 from .arguments import INTERRUPTED, VALID
 from .console import print_json, show
@@ -31,6 +36,7 @@ __all__ = ["run"]
 
 _VERSION = 1
 """The version of the JSON document.  New fields do not change it."""
+_WAIT = re.compile(r"[\d,]+ virtual seconds")
 _ROOM = 32
 """The lines for the rows.  The notes and the further questions take the rest of a screen."""
 
@@ -39,16 +45,17 @@ def run(options: Namespace) -> int:
     """Print the answer.  The exit code does not depend on the run's verdict."""
     filed, scenario = read(options.file)
     schedule = filed.schedule.replace(mutant=options.mutant) if asks_for_variant(options) else filed.schedule
+    saved = None if asks_for_variant(options) else filed.failure
 
     def tell() -> Story | None:
         with ignoring_breakpoints():
-            replayed = Run(simulate(schedule, scenario, trace=True), scenario)
+            replayed = Run(_repeat_failure(schedule, scenario, saved), scenario)
             return None if replayed.failure is None else replayed._story
 
     options.heartbeat.begin("replaying the schedule")
     request = Request(**{each.name: getattr(options, each.name) for each in fields(Request)})
     with Interruptible() as interrupt, abandon_runs(interrupt):
-        request, answer = ask(request, schedule, scenario, tell, has_run=False)
+        request, answer = ask(request, schedule, scenario, tell, has_run=False, stalled_at=saved.stalled_at if saved else None)
     if interrupt:
         return INTERRUPTED
     if options.json:
@@ -56,6 +63,17 @@ def run(options: Namespace) -> int:
     else:
         show(_format_answer(request, answer, filed.failure, options))
     return VALID
+
+
+def _repeat_failure(schedule: Schedule, scenario: type[Scenario], saved: Failure | None) -> Record:
+    """Return a traced run for the story.  A saved hang needs no new proof if a glance blames the same call in the same run."""
+    if saved is not None and saved.property == "NoHang" and not schedule.catch_up:
+        with glance():
+            record = simulate(schedule, scenario, trace=True)
+        reason = "" if record.failure is None else record.failure.reason
+        if record.digest == saved.digest and _WAIT.sub("", reason) == _WAIT.sub("", saved.reason):
+            return record
+    return simulate(schedule, scenario, trace=True)
 
 
 def _compare(answer: Answer, saved: Failure | None) -> str:
@@ -145,9 +163,11 @@ def _format_command(request: Request, options: Namespace) -> str:
 def _document(request: Request, answer: Answer, saved: Failure | None) -> dict[str, object]:
     record = answer.record
     identical = same_failure = None
-    if saved is not None and record is not None:
+    if saved is not None and record is not None and record.digest:
         identical = record.digest == saved.digest if saved.digest else None
         same_failure = bool(identical) if record.failure is None else record.failure.signature == (saved.property, saved.kind)
+        if not identical and record.failure is None and UNJUDGED in record.doubts:
+            same_failure = None
     rows = []
     for row in answer.rows:
         kind = type(row).__name__.removesuffix("Row").lower()
@@ -159,7 +179,7 @@ def _document(request: Request, answer: Answer, saved: Failure | None) -> dict[s
         "rows": rows,
         "omitted": answer.omitted,
         "notes": answer.notes,
-        "digest": None if record is None else record.digest,
+        "digest": None if record is None else record.digest or None,
         "identical": identical,
         "same_failure": same_failure,
     }

@@ -21,6 +21,7 @@ from ..run.run import replay_file
 from ..run.views import Timeline
 from ..sim.base.doubts import Doubt
 from ..sim.engines.debugging import DebuggerQuit, ignoring_breakpoints
+from ..sim.recovery import glance
 from .arguments import UsageError
 from .console import exit_code_for, print_json, refuse_unwritable, show, verdict_to_dict
 from .interrupt import Interruptible
@@ -46,7 +47,7 @@ def run(options: Namespace) -> int:
         raise UsageError("--json cannot be combined with --break-at or --pdb, because the debugger writes to standard output")
     options.heartbeat.begin("replaying the schedule")
     # A prompt would break the JSON document.  With a debugger option, the second run is the one that stops.
-    with ignoring_breakpoints() if debugs or options.json else host_breakpoints():
+    with ignoring_breakpoints() if debugs or options.json else host_breakpoints(), glance(enabled=options.glance):
         replayed = load_variant(options.file, options)
     if options.host is not None and options.host not in replayed.record.hosts:
         raise UsageError(f"--host: there is no host {options.host!r}; there are {', '.join(replayed.record.hosts)}")

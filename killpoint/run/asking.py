@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from difflib import get_close_matches
+from math import inf
 
 from ..explore.explain.questions.calls import answer_calls
 from ..explore.explain.questions.errors import answer_errors
@@ -19,9 +20,10 @@ from ..report.run_secrets import note_run_secrets
 from ..sim.engines.debugging import ignoring_breakpoints
 from ..sim.processes import find_process_hosts
 from ..sim.record import Record
+from ..sim.recovery import UNJUDGED, Horizon
+from ..sim.rerun import Observer, rerun
 from ..sim.scenario import Scenario
 from ..sim.schedule import Schedule
-from ..sim.session import run
 from .times import parse_time
 
 __all__ = ["Request", "ask", "describe_replay"]
@@ -56,11 +58,17 @@ class Request:
 
 
 def ask(
-    request: Request, schedule: Schedule, scenario: type[Scenario], tell: Callable[[], Story | None], *, has_run: bool = True
+    request: Request,
+    schedule: Schedule,
+    scenario: type[Scenario],
+    tell: Callable[[], Story | None],
+    *,
+    has_run: bool = True,
+    stalled_at: float | None = None,
 ) -> tuple[Request, Answer]:
     """Return the request with a host and a period in place of its row, and the masked answer.  Only a row needs the story from `tell`.
 
-    `has_run` is False if this process has not run the schedule yet.
+    `has_run` is False if this process has not run the schedule yet.  `stalled_at` is the time at which its stall began.
 
     Raises:
         QuestionError: The request is malformed, or names something that the run lacks.
@@ -79,14 +87,32 @@ def ask(
         raise QuestionError(
             f"{question.host} is a real server, which has no Python code: ask for its `traffic`, or name a host that calls it"
         )
-    if not has_run and question.kind != "traffic":
-        # The first run of a process fills the caches of libraries.  Those calls would shift the numbers of all later ones.
-        with ignoring_breakpoints():
-            run(schedule, scenario)
-    answer = _ANSWERS[question.kind](question, schedule, scenario)
+    horizon = Horizon(question.since or 0.0, question.until, inf if stalled_at is None else stalled_at)
+    try:
+        answer = _replay(question, schedule, scenario, horizon, has_run=has_run)
+    except QuestionError:
+        if horizon.ended is None and horizon.until is None:
+            raise
+        answer = _replay(question, schedule, scenario, Horizon(until=inf), has_run=has_run)  # the subject may occur later
     if answer.record is not None:
         note_run_secrets(answer.record)
     return request, replace(answer, rows=mask_rows(answer.rows), notes=(*notes, *answer.notes))
+
+
+def _replay(question: Question, schedule: Schedule, scenario: type[Scenario], horizon: Horizon, *, has_run: bool) -> Answer:
+    """Answer a question from the part of the run before `horizon`."""
+    with horizon.apply():
+        if not has_run and question.kind != "traffic":
+            # The first run of a process fills the caches of libraries.  Those calls would shift the numbers of all later ones.
+            with ignoring_breakpoints():
+                rerun(schedule, scenario, Observer())
+        answer = _ANSWERS[question.kind](question, schedule, scenario)
+    if horizon.ended is None:
+        return answer
+    cause = "the first stalled calls" if horizon.until is None else "the period"
+    return replace(
+        answer, notes=(*answer.notes, f"The replay ended at {horizon.ended:.3f} s, after {cause}. A later `--until` shows more.")
+    )
 
 
 def _check(request: Request, hosts: Sequence[str]) -> Question:
@@ -168,9 +194,13 @@ def describe_replay(record: Record | None, digest: str | None, signature: tuple[
     """Compare the replay behind an answer with the original run's digest and failure.  Return a sentence."""
     if record is None:
         return "The replay did not finish."
+    if not record.digest:
+        return "Only a whole replay can be compared with the original run."
     if record.digest == digest:
         return "The replay was the identical run."
-    if record.failure is None:
+    if record.failure is None and UNJUDGED in record.doubts:
+        result = "hangs were not checked (`killpoint replay` gives the verdict)"
+    elif record.failure is None:
         result = "no property failed"
     elif record.failure.signature == signature:
         result = "the same failure occurred"

@@ -43,7 +43,7 @@ from ..report.wire import build_statement_report, label_server_traffic
 from ..sim import codec
 from ..sim.codec import Failure, Filed
 from ..sim.engines.debugging import ignoring_breakpoints
-from ..sim.record import Record
+from ..sim.record import Record, find_stall_start
 from ..sim.scenario import Scenario
 from ..sim.scenario.hash_seed import OWN_SEED
 from ..sim.schedule import Schedule
@@ -445,7 +445,13 @@ class Run:
         from .asking import Request, ask, describe_replay  # noqa: PLC0415
 
         request = Request(question, subjects, host, since, until, row, only, depth, limit, full)
-        _, answer = ask(request, self.schedule, self.scenario, lambda: None if self.failure is None else self._story)
+        _, answer = ask(
+            request,
+            self.schedule,
+            self.scenario,
+            lambda: None if self.failure is None else self._story,
+            stalled_at=find_stall_start(self.record),
+        )
         warnings = []
         if answer.record is None or answer.record.digest != self.digest:
             warnings.append(describe_replay(answer.record, self.digest, None if self.failure is None else self.failure.signature))

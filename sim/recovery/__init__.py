@@ -9,15 +9,18 @@
 - `retries` repeats interrupted calls with their own `unique` values.
 - `experiment` judges a stall after too many crashes, by the reruns that `spacing` plays.
 - `availability` is the check `Available`, under `lasting_faults`.
-- `glances` shortens both checks while a failure is shrunk or explained.
+- `glances` shortens both checks while a failure is shrunk or explained, and `horizon` ends the replay behind a question.
 """
 
 from .availability import find_patience, list_promises
 from .glances import glance, is_glance, is_stall, skip_probes
+from .horizon import UNJUDGED, Horizon
 from .lasting_faults import can_last
 from .promise import find_deadline, measure_longest_outage
 
 __all__ = [
+    "UNJUDGED",
+    "Horizon",
     "can_last",
     "find_deadline",
     "find_patience",

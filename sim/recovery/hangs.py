@@ -28,6 +28,7 @@ from ..workload.clients import Overdue
 from .caller import Caller, Probe, Result
 from .control import Excuses, call_control_rounds, call_suspects, list_due_keys, list_thefts, make_control
 from .glances import is_glance, limit_wait
+from .horizon import UNJUDGED, current_horizon
 from .probes import Probes
 from .promise import doubt_outage
 from .read_back import await_keys, list_unreadable, read_key
@@ -105,6 +106,7 @@ class HangCheck:
         self._terms = terms._replace(deadline=limit_wait(terms.deadline))
         self._full_deadline = terms.deadline
         self._replay = replay
+        self._horizon = current_horizon.get()
         self._hosts = tuple(caller.world.system)
         self._client_hosts = {name: state.machine.name for name, state in caller.clients.states.items()}
         self._work = None if terms.is_owed else _OPTIONAL_WORK
@@ -131,6 +133,10 @@ class HangCheck:
             for last in self._rounds.call_all(caller, list_starts(deadline), deadline):
                 if not last.is_dead or any(result.outcome is FAIL and result.has_reply for result in last.results):
                     return None
+                if self._horizon is not None:
+                    self._horizon.limit_probes(caller.world)
+            if self._horizon is not None:
+                return UNJUDGED
             errors = self._describe_errors(Excuses().list_unexcused(last))
             waits = awaited.describe_unanswered()
         if any(result.has_reply for result in last.results):
@@ -153,6 +159,8 @@ class HangCheck:
             stall = self._probe(self._caller, events, may_stop_early=not is_glance())
             retried = self._check_retries(stall)
             tear_down()  # entering the drive once more would cost as much as the probes
+        if self._horizon is not None:  # the other checks make runs of their own, which a question does not see
+            return UNJUDGED if missing or self._horizon.ended or not self._is_settled(stall) else retried
         checks: list[Callable[[], Verdict | Doubt | None]] = []
         if missing:
             checks.append(partial(self._check_keys, missing))
@@ -205,6 +213,8 @@ class HangCheck:
             if may_stop_early and each.has_success and len(stall.rounds) > 1:
                 stall.is_provisional = True
                 return stall
+            if self._horizon is not None:
+                self._horizon.limit_probes(world)
             if len(stall.rounds) == 2:  # not earlier, because most runs end before it
                 awaited = Awaited(world)
         if not stall.rounds:
@@ -379,7 +389,7 @@ class HangCheck:
     def _list_suspects(self, stall: _Stall) -> list[Result]:
         """Return the problems of single calls that no control run has examined."""
         last, excuses = stall.rounds[-1], self._excuses
-        if last.is_dead and not excuses.is_dead:
+        if is_glance() or (last.is_dead and not excuses.is_dead):
             return []
         return [each for each in (*excuses.list_unexcused(last), *self._list_stuck(stall)) if each.probe.identity not in excuses.examined]
 

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 from explore_scenarios import Forgetful
+from msgspec.structs import replace
 
 from killpoint.explore.campaign.abandon import RunAbandoned
 from killpoint.explore.explain import failure
@@ -77,3 +78,17 @@ def test_a_story_whose_recording_is_abandoned_keeps_its_events(monkeypatch):
     monkeypatch.setattr(build, "record_changes", abandon)
     assert failure.explain_failure(run(LOST, Forgetful), Forgetful, lambda: bool(signals)).story.rows
     assert signals
+
+
+@pytest.mark.medium
+def test_an_abandoned_run_is_not_called_a_difference(monkeypatch):
+    def abandon(*_):
+        raise RunAbandoned
+
+    monkeypatch.setattr(failure, "annotate_run", abandon)
+    take_seconds(monkeypatch, annotate_run=20.0)
+    record = run(LOST, Forgetful)
+    record = replace(record, statistics=replace(record.statistics, servers={"db": "redis"}))
+    text = " ".join(failure.explain_failure(record, Forgetful, seconds=10).lines("Schedule", verbose=True))
+    assert "time limit" in text
+    assert "differed" not in text

@@ -19,6 +19,7 @@ from ....report.formatting import seconds
 from ....report.segments import carries_data
 from ....sim.record import Record
 from ....sim.recording.trace import TraceEvent
+from ....sim.recovery import glance, is_stall
 from ....sim.scenario import Scenario
 from ..changes.places import Place
 from ..changes.recorder import Change, ChangeRecorder, Decision, Recording
@@ -87,7 +88,7 @@ def _identify(change: Change) -> tuple[object, ...]:
 
 
 def find_amnesia(context: Context, scenario: type[Scenario], trials: int, stop: Callable[[], bool]) -> Forgotten | None:
-    """Return the first variable that makes the run pass, or None.  Cost: at most `trials` runs."""
+    """Return the first variable that makes the run pass, or None.  Cost: at most `trials` runs, and as many glances."""
     recording = context.recording
     assert recording is not None
     carriers = [recording.effects[place] for place, moves in context.items.moves.items() if moves]
@@ -96,6 +97,11 @@ def find_amnesia(context: Context, scenario: type[Scenario], trials: int, stop: 
     for forgotten in suspects[:trials]:
         if stop():
             break
+        if is_stall(recording.record):
+            with glance():
+                brief = _Restorer(forgotten).run(recording.record.schedule, scenario, check_hangs=True)
+            if brief is None or brief.record.failure is not None:
+                continue
         restorer = _Restorer(forgotten)
         trial = restorer.run(recording.record.schedule, scenario, check_hangs=True)
         if trial is None or not restorer.restored or not _passes(trial.record, recording.record):

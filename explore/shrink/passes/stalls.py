@@ -7,7 +7,7 @@ from ..runner import CandidateRunner
 
 
 def delete_after_last_success(runner: CandidateRunner) -> None:
-    """Delete the actions after the last success of the stalled operation, or else only the calls.  Cost: up to four runs."""
+    """Delete the actions after the last success of the stalled operation, or else only the faults or calls.  Cost: up to five runs."""
     record, actions = runner.record, runner.schedule.actions
     evidence = record.failure.evidence if record.failure else None
     stalled = {record.history.operation(number).function for number in evidence.operations[-1:]} if evidence else set()
@@ -17,5 +17,6 @@ def delete_after_last_success(runner: CandidateRunner) -> None:
     # The stall may begin only with the next call, as when a fault interrupts it.
     failure = next((call.completed_at or end for call in calls if call.invoked_at > success), end)
     candidates = [[action for action in actions if action.at <= time] for time in (success, failure)]
+    candidates.append([action for action in actions if action.at <= failure or not isinstance(action, Inject)])
     candidates += [[action for action in actions if action.at <= time or isinstance(action, Inject)] for time in (success, failure)]
     runner.attempt_each(runner.schedule.replace(actions=tuple(kept)) for kept in candidates)

@@ -64,7 +64,7 @@ def test_few_candidates_wait_for_the_deadline(monkeypatch):
     monkeypatch.setattr(runner, "run", lambda *given, **named: glances.append(is_glance()) or run(*given, **named))
     shrunk = shrink(Fragile, stall(Fragile, 0.35))
     assert shrunk.actions == 1
-    assert 0 < glances.count(False) <= 3 < glances.count(True)
+    assert glances.count(False) == 1 < glances.count(True)
     assert shrunk.record.verdicts == run(shrunk.schedule, Fragile).verdicts
 
 
