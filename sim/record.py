@@ -7,6 +7,7 @@ record with methods for inspecting it.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from itertools import takewhile
 
 import msgspec
 
@@ -191,7 +192,8 @@ def find_stall_start(record: Record) -> float | None:
     if evidence is None or evidence.category != "stall" or not evidence.operations:
         return None
     blamed = record.history.operation(evidence.operations[-1])
-    changes = [event.time for event in record.history if isinstance(event, Incident) and event.kind != "calm"]
+    incidents = (event for event in record.history if isinstance(event, Incident))
+    changes = [event.time for event in takewhile(lambda event: event.kind != "calm", incidents)]
     since = max([blamed.invoked_at, record.calmed or 0.0, *changes])
     calls = (call for call in record.history.operations if call.function == blamed.function and call.invoked_at >= since)
     return next((call.completed_at for call in calls if not call.ok), None)

@@ -21,6 +21,7 @@ from typing import Any
 import msgspec
 
 from ...report.formatting import clean
+from ...sim.processes import PROCESS_YIELDS, SERVER_YIELDS
 from ...sim.record import Record
 from ..support.hash_seeds import read_hash_seed
 
@@ -44,17 +45,19 @@ class Confirmation(msgspec.Struct, frozen=True):
     differs: bool = False
 
 
-class _Failure(msgspec.Struct):
+class _Verdict(msgspec.Struct):
     property: str
     kind: str
+    reason: str = ""
 
 
 class _Replayed(msgspec.Struct):
     """The part of the output of `killpoint replay --json` that is compared."""
 
     digest: str
-    failure: _Failure | None
+    failure: _Verdict | None
     comparison: str = ""
+    verdicts: tuple[_Verdict, ...] = ()
 
 
 INTERRUPTED = Confirmation(False, "not replayed in a fresh process")
@@ -175,6 +178,9 @@ def _await_confirmation(process: subprocess.Popen[str], record: Record, stop: Ca
     if machine is not None and seen.comparison == "unknown":
         return Confirmation(False, f"NOT confirmed: a fresh process could not check {machine.check} (`killpoint replay` says why)")
     failure = seen.failure
+    for verdict in seen.verdicts:
+        if failure is None and verdict.property in (PROCESS_YIELDS, SERVER_YIELDS):  # these limits count real time
+            return Confirmation(False, f"NOT confirmed: a fresh process gave the run up ({clean(verdict.reason, 300)})")
     if failure is None:
         return Confirmation(
             False, "NOT confirmed: in a fresh process it passes, so runs differ (see `killpoint determinism`)", differs=True

@@ -18,7 +18,7 @@ from ..report.answers.masking import mask_rows
 from ..report.failures.story import Story
 from ..report.run_secrets import note_run_secrets
 from ..sim.engines.debugging import ignoring_breakpoints
-from ..sim.processes import find_process_hosts
+from ..sim.processes import PROCESS_YIELDS, SERVER_YIELDS, find_process_hosts
 from ..sim.record import Record
 from ..sim.recovery import UNJUDGED, Horizon
 from ..sim.rerun import Observer, rerun
@@ -198,6 +198,9 @@ def describe_replay(record: Record | None, digest: str | None, signature: tuple[
         return "Only a whole replay can be compared with the original run."
     if record.digest == digest:
         return "The replay was the identical run."
+    for verdict in record.verdicts:
+        if verdict.name in (PROCESS_YIELDS, SERVER_YIELDS):
+            return f"The replay did not finish: {verdict.reason}"
     if record.failure is None and UNJUDGED in record.doubts:
         result = "hangs were not checked (`killpoint replay` gives the verdict)"
     elif record.failure is None:

@@ -30,7 +30,7 @@ The rest of the simulator uses only the names below, `Machine.processes` and `Ma
 
 from .call_tracing import TracedHost, list_call_numbers
 from .edits import HELPERS, Mark, apply_edits, take_marks
-from .engine import PROCESS_YIELDS, find_work
+from .engine import PROCESS_YIELDS, SERVER_YIELDS, find_work
 from .faults import find_refusal, list_refused_kinds
 from .guards import list_missing_guards
 from .program import ProcessProgram, find_process_hosts, prepare_process_hosts
@@ -40,6 +40,7 @@ __all__ = [
     "HELPERS",
     "LONGEST_DELAY",
     "PROCESS_YIELDS",
+    "SERVER_YIELDS",
     "Mark",
     "ProcessProgram",
     "TracedHost",

@@ -55,7 +55,7 @@ def ask_calls(schedule, name="tick", stalled_at=None, **period):
 def test_a_short_answer_is_the_start_of_a_long_one():
     short, long = ask_calls(HANG), ask_calls(HANG, until=150)
     assert 5 < len(short.rows) < 20
-    assert len(long.rows) == 150
+    assert long.rows[-1].time == 150
     assert short.rows == long.rows[: len(short.rows)]
     assert "`--until` shows more" in short.notes[-1]
     assert short.record.digest == run(HANG, Stuck).digest
