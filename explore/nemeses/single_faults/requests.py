@@ -10,7 +10,7 @@ from ....sim.fault import Fault, vary_fault
 from ....sim.faults import Cancellation, ConnectionDrop, ConnectionReset, Delay, Kill, Pause, PowerLoss
 from ....sim.noise import LATENCY
 from ....sim.scenario import OperationSpec
-from ....sim.schedule import Boundary
+from ....sim.schedule import Boundary, Inject
 from ...inspection.cost import is_replicated
 from ..rehearsed.rehearsal import CLIENT, Site
 from .cases import Case, Request, choose_plainest
@@ -48,6 +48,9 @@ class Requests:
             self.stalls.append(Case(f"{stall.kind()} {stall.target} to stall {place}", stall, request=request))
         if hits == 1 and self._ctx.scenario._kp_has_long_cases:
             for fault in filter(self._ctx.contract.allows, self._list_repeated(site, spec, ordinal)):
+                action = Inject(0.0, fault, request.boundary)
+                if fault.duration and self._ctx.contract.fit(action, [action]) is None:  # two armed faults could add up beyond a limit
+                    continue
                 name = " ".join([fault.kind(), *fault._kp_list_targets()])
                 self.repeats.append(Case(f"{name} repeatedly at {place}", fault, is_long=True, request=request))
 
