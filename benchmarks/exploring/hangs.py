@@ -18,7 +18,6 @@ from benchmarks.support.processes import time_module
 VICTIMS = {
     "aiohttp_postgres_prepare": "db",
     "aiohttp_redis_lock": "web",
-    "fastapi_postgres_writer": "db",
     "flask_postgres_reconnect": "db",
     "flask_redis_script": "db",
 }
