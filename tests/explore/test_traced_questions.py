@@ -292,6 +292,7 @@ def test_tracing_leaves_a_spin_to_the_watchdog(monkeypatch):
     heading, *rows = prepare_function(lambda: add_up(1000))("lines", "add_up")
     assert heading.outcome == "unfinished"
     assert 10 < max(row.count for row in rows) < 100
+    assert rows[-1].text.endswith("had not run yet")
 
 
 @pytest.mark.slow

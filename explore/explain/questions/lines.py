@@ -146,7 +146,8 @@ class _Lines(CallInquiry):
         else:
             self.dropped += 1
 
-    def list_rows(self, listing: _Listing) -> Iterator[LineRow]:
+    def list_rows(self, listing: _Listing, *, is_cut: bool) -> Iterator[LineRow]:
+        """Yield the rows of a call.  If it `is_cut`, it outlasted the tracing, so any line may still have run."""
         function = listing.call.function
         source = dict(enumerate(linecache.getlines(function.code.co_filename), 1))
         executable = {line for _, _, line in function.code.co_lines() if line and line > function.code.co_firstlineno}
@@ -165,10 +166,10 @@ class _Lines(CallInquiry):
             yield LineRow(number, " ".join([source.get(number, "(no source)")[margin:].rstrip(), *rest]), count)
 
         for (has_run, is_shown), group in groupby(sorted(numbers), lambda number: (number in listing.ran, number in listing.lines)):
-            if has_run and not is_shown:
+            if not is_shown and (has_run or is_cut):
                 first, *others = group
                 which = f"lines {first} to {others[-1]}" if others else f"line {first}"
-                yield LineRow(None, f"{which} ran only outside the period")
+                yield LineRow(None, f"{which} ran only outside the period" if has_run else f"{which} had not run yet")
                 continue
             if not has_run:
                 rows = [row for number in group for row in describe(number, 0)]
@@ -184,7 +185,7 @@ class _Lines(CallInquiry):
                 if changed := tuple(each for each in line.last if each not in line.first):
                     yield LineRow(None, "the last time", values=self.values.format_all(changed), time=line.last_time)
                 if listing.ended is None and number == abs(listing.current):
-                    yield LineRow(None, "the call never got past this line")
+                    yield LineRow(None, "the call was here when tracing ended" if is_cut else "the call never got past this line")
 
 
 def answer_lines(question: Question, schedule: Schedule, scenario: type[Scenario]) -> Answer:
@@ -202,9 +203,10 @@ def answer_lines(question: Question, schedule: Schedule, scenario: type[Scenario
     listings.sort(key=lambda each: each.call not in waiting and not each.has_waited_in_vain())  # only the first is sure to get room
     rows: list[CallRow | LineRow] = []
     omitted = 0
+    ends_early = not record.digest or lines.tracer.cut is not None
     for place, listing in enumerate(listings):
         rows.append(listing.to_row(lines.values))
-        body = list(lines.list_rows(listing))
+        body = list(lines.list_rows(listing, is_cut=ends_early and listing.call in waiting))
         room = lines.limit - len(rows) - min(len(listings) - place - 1, lines.limit // 4)
         if place and len(body) > room:
             room = 0

@@ -6,6 +6,7 @@ import inspect
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from enum import Enum
 from functools import partial
 from types import FrameType
 from typing import Any
@@ -13,7 +14,7 @@ from weakref import ref
 
 from ....sim.cpython.operands import EMPTY
 from ..changes.places import Layouts, Place
-from ..changes.snapshots import Node
+from ..changes.snapshots import is_opaque
 from ..changes.statements import Path
 from ..changes.tracer import Call
 from .values import Values
@@ -53,8 +54,7 @@ class PartValues(Values):
     def copy(self, value: Any, depth: int = 0) -> object:
         """Copy a value, and keep its address if it may change."""
         snapshot = super().copy(value, depth)
-        is_leaf = isinstance(snapshot, Node) and snapshot.kind == "opaque"
-        if snapshot is not value and value is not EMPTY and not is_leaf:
+        if snapshot is not value and value is not EMPTY and not issubclass(type(value), Enum) and not is_opaque(snapshot):
             self._parts.add(id(value))
         return snapshot
 
