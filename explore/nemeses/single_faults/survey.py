@@ -13,7 +13,8 @@ from collections.abc import Hashable
 from dataclasses import dataclass
 from random import Random
 
-from ....sim.engines.stacks import list_program_entries, list_running_frames
+from ....sim.base.frames import is_program
+from ....sim.engines.stacks import list_running_frames
 from ....sim.fault import AT_ONCE, Fault, vary_fault
 from ....sim.faults import Kill, Pause, PowerLoss
 from ....sim.machine import Machine
@@ -132,7 +133,7 @@ class Survey:
     def _find_call_site(self, key: Hashable, machine: Machine) -> Hashable:
         """Count a pass, and return the identity of its point among those that look alike."""
         player = self._player
-        frames = [entry.frame for entry in list_program_entries(list_running_frames())]
+        frames = [frame for frame in list_running_frames() if is_program(frame.f_code.co_filename)]
         stack = frozenset((frame.f_code.co_filename, frame.f_lineno) for frame in frames)  # the depth of a recursion does not count
         if self._is_replicated or machine.name in player.rehearsal.servers:  # most of their hits do not belong to the present call
             return key, stack
