@@ -129,7 +129,7 @@ check_python() {
         recorded "$pytest" -q tests/fingerprints tests/processes/test_process_trees.py
     else
         recorded "$pytest" -q -m 'not slow' tests/sim/{engines,interpose,threaded,test_shared_state.py} "${newest_tests[@]}"
-        recorded "$pytest" -q -m "$usual" tests/fingerprints tests/processes/test_process_trees.py tests/sim/test_python_versions.py
+        recorded "$pytest" -q -m "$usual" tests/fingerprints tests/processes/test_process_trees.py tests/sim/test_python_versions.py tests/explore/test_generated_answers.py
     fi
 }
 
