@@ -23,6 +23,7 @@ class HasClock(Protocol):
     """A machine's clock, which is `ahead` seconds ahead of the world's time."""
 
     ahead: float
+    send_delay: float
 
 
 class HostClock(trio.abc.Clock):
