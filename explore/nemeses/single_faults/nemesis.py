@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from contextlib import closing
 from math import prod
 from random import Random
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 from weakref import WeakKeyDictionary
 
 from ....sim.faults import Kill, Partition, PowerLoss
@@ -28,6 +28,8 @@ from .player import Player, measure_unit
 from .survey import Survey
 
 __all__ = ["Listing", "extend_list", "first_start", "list_cases", "single_faults"]
+
+_T = TypeVar("_T")
 
 _MOST_VARIANTS = 16
 """The most values of one setting that are surveyed."""
@@ -92,7 +94,7 @@ def extend_list(ctx: Context, place: float) -> Listing:
     if ctx.calibration not in _surveys or _surveys[ctx.calibration][0] != options:
         _surveys[ctx.calibration] = options, []
     parts = _surveys[ctx.calibration][1]
-    sizes = [len(values) for values in ctx.scenario.settings.values()]
+    sizes = [len(_list_distinct(values)) for values in ctx.scenario.settings.values()]
     whole = Listing([], Counter())
     for variant in range(min(max(sizes, default=1), _MOST_VARIANTS)):
         if variant == len(parts):
@@ -103,6 +105,11 @@ def extend_list(ctx: Context, place: float) -> Listing:
         if place < len(whole.cases):
             break
     return whole
+
+
+def _list_distinct(values: Sequence[_T]) -> list[_T]:
+    """Return each value of a setting once.  Cases are counted by their names, which contain the value's `repr`."""
+    return list({repr(value): value for value in values}.values())
 
 
 def _list_timed(ctx: Context) -> list[Case]:
@@ -163,7 +170,8 @@ def _make_context(outer: Context, seed: int, variant: int, *, impaired: int) -> 
     ctx.budget_is_free = outer.budget_is_free
     settings = dict(ctx.header.settings)
     for name, values in ctx.scenario.settings.items():
-        settings[name] = values[(values.index(settings[name]) + variant) % len(values)]
+        distinct = _list_distinct(values)
+        settings[name] = distinct[(distinct.index(settings[name]) + variant) % len(distinct)]
     ctx.header = ctx.header.replace(noise=Noise(), overrides=(), settings=settings)
     if not ctx.has_calls and scenario._kp_duration() is None:
         ctx.header = await_return(ctx.header, ctx.calibration.programs)

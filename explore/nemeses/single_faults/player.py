@@ -274,8 +274,11 @@ class Player:
             rehearsal.aim(None)
             run.wait(fault.duration + _SEND_UNITS * self._unit)
             rehearsal.finish(self._call(spec, client))
-        if sum(strike.struck for strike in run.session.strikes) < 2:
+        injected = sum(strike.struck for strike in run.session.strikes)
+        if injected < 2:
             self.shortfall = "it could not be repeated"
+        elif injected < _REPEATS and not self.shortfall:
+            self.shortfall = f"it was injected in only {injected} of {_REPEATS} rounds"
         self._call_afterwards()
 
     def _play_up_to(self, request: Request) -> OperationSpec:

@@ -95,3 +95,19 @@ def test_a_stalled_client_commits_after_its_lease_has_passed_to_another(is_fence
 
     scenario = declare(serve, faults.delays().limit(max_delay=max_delay), put=make_operation("lock", "commit"))
     assert [name.partition(" of ")[0] for name in list_failing(scenario)] == ["delay a to stall send 2"] * fails
+
+
+def test_a_repeated_value_of_a_setting_is_listed_once():
+    names = list_single_faults(declare(answer, faults.kills(), put=make_operation("put"), settings={"x": [1, 1, 1, 2]}), 1)
+    assert len(names) == len(set(names))
+
+
+def test_a_repeated_fault_that_misses_most_rounds_is_not_counted_as_tried():
+    async def serve(host):
+        while True:
+            (await host.receive()).reply(None if host.incarnation < 4 else ("degraded", 1))
+
+    scenario = declare(serve, faults.kills(), put=make_operation("put"))
+    number = list_single_faults(scenario, 1).index("kill a repeatedly at send 1 of a in put")
+    drawn = generate_named(scenario, 1, number, nemesis="single-faults")
+    assert drawn.single_fault.shortfall == "it was injected in only 3 of 20 rounds"
