@@ -267,7 +267,7 @@ def _draw_rate(random: Random) -> float:
 
 
 def delays(*, hosts: Hosts = None, longest: float | None = None, max_delay: float | None = None) -> FaultMix:
-    """Return a mix of `Delay` faults of up to half a second, plus jitter."""
+    """Return a mix of `Delay` faults of up to half a second, plus jitter.  Aimed delays can be longer, up to `max_delay`."""
     return Delay.mix().limit(hosts=hosts, longest=longest, max_delay=max_delay)
 
 
