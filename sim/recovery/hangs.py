@@ -284,7 +284,7 @@ class HangCheck:
         call = self._probes.find_first_stalled(result.probe for result in results)
         probe = results[0].probe if call is None else self._probes.copy_exactly(call)
         when = "after the recovery phase" if call is None else f"at {call.invoked_at:.3f} s"
-        first = f"{self._caller.describe(probe)} by {probe.client} stalled first, {when}"
+        first = f"{self._caller.describe(probe)} by {probe.client} was the first to fail for good, {when}"
         problem = "calls were answered again only when the clients were restarted"
         if not self._tests_clients:
             remedy = "To fail such a run, set `clients_under_test = True`.  Otherwise let the operation reconnect after an error."

@@ -46,7 +46,7 @@ def test_a_client_under_test_must_recover_without_a_restart(declared, error):
 def test_other_clients_get_a_warning_with_the_setting_and_the_first_call(declared):
     record = play_session(Call(2.0, "c2", "query"), Call(3.0, "c2", "query"), **declared)
     assert summarize(record) == WARNING
-    assert "query() by c2 stalled first, at 2.000 s" in record.doubts[0].message
+    assert "query() by c2 was the first to fail for good, at 2.000 s" in record.doubts[0].message
     assert "`clients_under_test = True`" in record.doubts[0].remedy
 
 
