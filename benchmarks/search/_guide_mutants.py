@@ -1,4 +1,4 @@
-"""Bugs planted in the examples of the manual, for `track_record.py`.
+"""Bugs planted in the examples of the manual, for `work.py`.
 
 The bundled systems declare roles, phases and many kill points.  A user's first program declares little, and the guide's examples stand for
 it.  Their code is taken from the guide, corrected where it is wrong on purpose, and edited: each mutant is a file of its own, which the

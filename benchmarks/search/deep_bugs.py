@@ -1,10 +1,10 @@
-"""Measure how fast the default search finds the bugs that are planted in `protocols/`, for docs/benchmarks/track-record.md.
+"""Measure shrinking, the search with rules, or false alarms on the systems in `protocols/`.  `work.py` measures the default search.
 
-    python -m benchmarks.search.deep_bugs [--production] [--seeds 3] [--seconds 60] [--shrink | --rules KIND] [--clean N]
+    python -m benchmarks.search.deep_bugs [--production] [--seeds 3] [--seconds 60] (--shrink | --rules KIND | --clean N)
         [PROTOCOL[:MUTANT] ...]
 
 Each search runs in a new process, so it pays for its own calibration.  Seconds are CPU time.  Each result is printed when it is known, and
-a table follows at the end.  `--seeds 0 --clean N` runs only the correct protocols.  The exit code is 1 if a correct protocol fails.
+a table follows at the end.  `--clean N` alone runs only the correct protocols.  The exit code is 1 if a correct protocol fails.
 
 The protocols were written without looking at the generator.  Those in `_systems.HELD_OUT` must stay out of all tuning.
 `--production` selects the systems in `production/`, whose bugs are behind long timeouts and large thresholds.
@@ -101,7 +101,8 @@ def list_searches(options: argparse.Namespace) -> list[Search]:
     for name in options.names or default:
         protocol, _, mutant = name.partition(":")
         mutants = [mutant] if mutant else list(load(protocol).TRIGGERS)
-        jobs += [Search(protocol, each, seed) for each in mutants for seed in range(1, options.seeds + 1)]
+        if options.rules or options.shrink:
+            jobs += [Search(protocol, each, seed) for each in mutants for seed in range(1, options.seeds + 1)]
         if options.clean:
             jobs.append(Search(protocol, None, 1))
     return jobs
@@ -137,6 +138,8 @@ def main() -> int:
     parser.add_argument("--clean", type=int, default=0, metavar="N", help="run N schedules of each correct protocol")
     parser.add_argument("--jobs", type=int, default=2)
     options = parser.parse_args()
+    if not (options.rules or options.shrink or options.clean):
+        parser.error("give --rules, --shrink or --clean; benchmarks.search.work measures the default search")
     jobs, results = list_searches(options), []
     with ProcessPoolExecutor(options.jobs, max_tasks_per_child=1) as pool:
         for result in pool.map(run_rules if options.rules else run_search, jobs, [options] * len(jobs)):

@@ -27,8 +27,8 @@ from unittest import mock
 import msgspec
 
 from benchmarks import ROOT
+from benchmarks.search._bugs import list_bundled, load_bug
 from benchmarks.search._shrinker_cases import CASES
-from benchmarks.search.track_record import Hunt, catalog, subject
 from benchmarks.support.command import Parser
 from killpoint.explore.campaign import search
 from killpoint.explore.shrink import Shrinker, runner
@@ -133,15 +133,15 @@ def shared_runs() -> Iterator[None]:
         yield
 
 
-def find_planted_bug(job: Hunt, keep: Path, schedules: int) -> Failure:
+def find_planted_bug(system: str, planted: str, keep: Path, schedules: int) -> Failure:
     """Return the scenario of a planted bug and its first failing schedule, if the search finds one.  Save the schedule in `keep`."""
-    scenario, mutant = subject(job, keep / "programs")
-    path = keep / f"{job.scenario}-{job.mutant}.json"
+    scenario, mutant = load_bug(system, planted, keep / "programs")
+    path = keep / f"{system}-{planted}.json"
     not_found = path.with_suffix(f".not-in-{schedules}")
     if not_found.exists():
         return scenario, None
     if not path.exists():
-        record = search(scenario, seed=job.seed, examples=schedules, mutant=mutant)
+        record = search(scenario, seed=0, examples=schedules, mutant=mutant)
         if record is None:
             not_found.touch()
             return scenario, None
@@ -152,10 +152,10 @@ def find_planted_bug(job: Hunt, keep: Path, schedules: int) -> Failure:
 def list_failures(keep: Path, schedules: int) -> dict[str, Callable[[], Failure]]:
     """Return a function that loads each failure, by name.  The systems take turns, so that a partial measurement covers all of them."""
     jobs = []
-    for scenario, mutants in catalog()[0].items():
-        jobs += [(turn, Hunt(scenario, mutant, seed=0)) for turn, mutant in enumerate(sorted(mutants))]
-    jobs.sort(key=lambda pair: pair[0])
-    return CASES | {f"{job.scenario}-{job.mutant}": partial(find_planted_bug, job, keep, schedules) for _, job in jobs}
+    for system, mutants in list_bundled().items():
+        jobs += [(turn, system, planted) for turn, planted in enumerate(mutants)]
+    jobs.sort(key=lambda job: job[0])
+    return CASES | {f"{system}-{planted}": partial(find_planted_bug, system, planted, keep, schedules) for _, system, planted in jobs}
 
 
 def measure(name: str, scenario: type[Scenario], schedule: Schedule, budget: int, passes: Sequence[str]) -> Result:

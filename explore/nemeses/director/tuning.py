@@ -1,6 +1,6 @@
 """The numbers of the director, each with its reason.
 
-A reason explains why a number is high or low.  The exact value is an estimate, so judge a change by `benchmarks/search/deep_bugs.py`.  Any
+A reason explains why a number is high or low.  The exact value is an estimate, so judge a change by `benchmarks/search/work.py`.  Any
 change alters the directed schedules of every seed.
 
 | name | meaning |

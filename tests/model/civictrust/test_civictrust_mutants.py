@@ -1,6 +1,6 @@
 """Every planted bug has a schedule that exposes it, and the system without the bug survives that schedule.
 
-These are the shortest known triggers, so a mutant that no longer fails is noticed at once.  benchmarks/search/track_record.py shows that
+These are the shortest known triggers, so a mutant that no longer fails is noticed at once.  benchmarks/search/work.py shows that
 exploration finds the bugs unaided.
 """
 

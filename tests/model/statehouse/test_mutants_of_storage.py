@@ -1,6 +1,6 @@
 """Every planted bug has a schedule that exposes it, and the daemon without the bug survives that schedule.
 
-These are the shortest known triggers.  benchmarks/search/track_record.py shows that exploration finds the bugs unaided.
+These are the shortest known triggers.  benchmarks/search/work.py shows that exploration finds the bugs unaided.
 """
 
 from __future__ import annotations
