@@ -1,4 +1,4 @@
-"""The share of the work that each nemesis gets.  `benchmarks/search/ablation.py` measures what the rows earn."""
+"""The share of the work that each nemesis gets.  `benchmarks/search/work.py` measures what the rows earn."""
 
 from __future__ import annotations
 
