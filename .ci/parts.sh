@@ -7,7 +7,7 @@ read -ra pythons <<<"$(python3 .ci/declared.py pythons)"
 test_folders=(sim explore model project processes cli testing servers plugin report properties)
 
 # Two workers take these parts in order.  The tests come after `readme`, whose tests they leave out, and the long ones come first.
-one_core_parts=(readme static "${pythons[@]/#/python-}" lowest notebooks tests-other "${test_folders[@]/#/tests-}" sanitizers distribution manual)
+one_core_parts=(readme static "${pythons[@]/#/python-}" lowest notebooks tests-other "${test_folders[@]/#/tests-}" search sanitizers distribution manual)
 two_core_parts=(real-time)
 
 usual='not nightly'
@@ -151,6 +151,12 @@ check_lowest() {
     fi
     # The fingerprints of Statehouse differ with its own oldest dependencies.
     recorded "$pytest" -q -m "$usual" tests/fingerprints tests/testing/test_hypothesis_adapter.py -k 'not statehouse'
+}
+
+# Fails if the search needs clearly more simulated work to find a sample of planted bugs.
+check_search() {
+    use_dev
+    python -m benchmarks.search.work --against benchmarks/search/results/reference.json protocols production bundled/{civictrust,shardex,statehouse}
 }
 
 # Compiles the preloaded library with warnings as errors, and runs it under the sanitizers.
