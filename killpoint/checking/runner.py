@@ -290,7 +290,7 @@ def _check_model(question: Question, name: str, history: History, timeout: float
     meant = as_meant(question.specifications[name], spoken, operations, keys=history.keyed, name=name)
     examined = _check_specification(question.consistency, history, spoken, *meant, timeout, path)
     verdict = reject_vacuous(examined.verdict, name, examined.specification, judged)
-    verdict = reject_empty(verdict, name, *meant)
+    verdict = reject_empty(verdict, name, *meant, is_file=path is not None)
     if not question.consistency:
         with keep_violation(lambda: verdict.status is Status.INVALID):
             verdict = add_ignored_data_hint(verdict, *meant)

@@ -53,12 +53,20 @@ def _find_model_name(name: str, specification: Specification | None) -> str:
 
 
 def reject_empty(
-    verdict: Verdict, name: str, specification: Specification | None, operations: Sequence[Operation], *, keyed: bool = False
+    verdict: Verdict,
+    name: str,
+    specification: Specification | None,
+    operations: Sequence[Operation],
+    *,
+    keyed: bool = False,
+    is_file: bool = True,
 ) -> Verdict:
     """Turn a valid verdict of a built-in model into `unknown` if the normalized operations have no data to compare."""
     name = _find_model_name(name, specification)
     if verdict.status is not Status.VALID or name in OUTCOMES or name not in BUILT_IN:
         return verdict
+    if name == "kv" and not is_file:
+        return verdict  # only a file can lose a column, and a program's None differs from the initial ""
     lack = _describe_lack(name, specification, operations, keyed=keyed or isinstance(specification, Independent))
     if not lack:
         return verdict
