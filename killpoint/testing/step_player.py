@@ -1,6 +1,6 @@
 """Play a state machine inside any run of a schedule, so that its failure is a verdict like that of a property.
 
-The standard rules have become the schedule's actions.  The user's rules run again, and make their own actions anew.
+The standard rules have become the schedule's actions.  The user's rules run again, and repeat their own actions.
 """
 
 from __future__ import annotations

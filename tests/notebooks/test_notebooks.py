@@ -18,6 +18,7 @@ NOTEBOOKS = sorted(FOLDER.glob("*.ipynb"))
 
 PUBLIC = {"killpoint", "killpoint.explore.shrink", "killpoint.tables", "killpoint.properties"}
 PUBLIC |= {f"killpoint.properties.{name}" for name in ("graph", "readers", "writers")}
+PUBLIC |= {f"killpoint.model.civictrust.{name}" for name in ("causality", "scenario")}
 
 
 def code_cells(path: Path) -> list[nbformat.NotebookNode]:
