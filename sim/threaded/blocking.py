@@ -49,7 +49,7 @@ def repeat(machine: EngineHost, kind: Repeat) -> bool:
     """Count a call that has returned at once, and let time pass after many.  Return True if a step was due.
 
     At first the caller sleeps.  Later only its host's clocks advance, within one slice.  The run therefore cannot end before the loop
-    does, and the watchdog still finds an endless loop.  A thread that polls an open socket is waiting for data, so it always sleeps.
+    does, and the watchdog still finds an endless loop.  A thread that polls an open socket until a deadline always sleeps.
     """
     thread, clock = current(), machine.clock
     loop = (thread or state_of(machine)).busy_loop
@@ -58,7 +58,8 @@ def repeat(machine: EngineHost, kind: Repeat) -> bool:
     may_expire = loop.has_read_clock(clock.wall_readings) or _has_timeout()
     step = loop.take_step(grows=may_expire and kind is EMPTY_READ)
     shared = _SHARED_SECONDS_WITH_DEADLINE if may_expire else _SHARED_SECONDS
-    if kind is WOULD_BLOCK or loop.seconds <= shared:
+    is_waiting = may_expire and kind is WOULD_BLOCK
+    if is_waiting or loop.seconds <= shared:
         block(machine, step)
         clock.delay_sends()
     elif loop.seconds <= _LONGEST_LOOP:
