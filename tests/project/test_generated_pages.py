@@ -73,7 +73,7 @@ def test_a_signature_has_inherited_fields_and_the_values_of_constants(generate):
     assert "most: int = 1000000," in page
 
 
-@pytest.mark.parametrize("member", ["misspelled", "check_invariants"])
+@pytest.mark.parametrize("member", ["misspelled", "bundle"])
 def test_a_member_that_is_missing_or_from_another_package_is_an_error(generate, member):
     with pytest.raises(ValueError, match=rf"lists killpoint\.ClusterMachine\.{member}, which is missing"):
         generate.fill_outline(f"::: killpoint.ClusterMachine() {member}\n")
