@@ -116,11 +116,11 @@ def test_a_failed_assertion_names_a_saved_schedule():
 
 
 @pytest.mark.medium
-@pytest.mark.parametrize(("killed", "budget", "checked"), [("n1", None, True), ("all", None, False), ("n1", "unlimited", True)])
-def test_recovery_is_owed_if_the_script_crashed_few_hosts(killed, budget, checked):
+@pytest.mark.parametrize(("killed", "budget"), [("n1", None), ("all", None), ("n1", "unlimited")])
+def test_a_stall_that_one_crash_causes_fails_however_many_hosts_the_script_crashed(killed, budget):
     cluster = Cluster(Stuck, budget=budget, check=False)
     cluster.kill(killed)
-    assert (cluster.finish().failure is not None) is checked
+    assert cluster.finish().failure.name == "NoHang"
 
 
 @pytest.mark.parametrize(
