@@ -13,7 +13,6 @@ from collections.abc import Iterator
 from functools import cache
 from multiprocessing.connection import Connection
 from pathlib import Path
-from pkgutil import resolve_name
 from random import Random
 from types import FrameType
 
@@ -31,10 +30,11 @@ from ..calibration import InjectionPoint
 from ..catalog import find_scenario, with_faults
 from ..generate import Generated, generate_named
 from ..nemeses.default import is_directed
+from ..references import read
 from .import_values import ImportValues
 from .leaks import Leaks
 
-__all__ = ["Event", "Request", "ScheduleResult", "open_saved", "run_schedules"]
+__all__ = ["Event", "Request", "ScheduleResult", "run_schedules"]
 
 COLLECT_EVERY = 64
 """The number of runs between two garbage collections, unless the request sets `unlike`."""
@@ -103,7 +103,7 @@ class ScheduleResult(msgspec.Struct, frozen=True, omit_defaults=True):
 
 def run_schedules(request: Request, parent: Connection) -> None:
     """Run the requested schedules, and send a `ScheduleResult` for each."""
-    scenario = open_saved(Path(request.saved))[1] if request.saved else find_scenario(request.scenario)
+    scenario = read(Path(request.saved))[1] if request.saved else find_scenario(request.scenario)
     scenario = with_faults(scenario, request.faults)
     scenario.mutant(request.mutant)
     scattered = scatter() if request.unlike else []
@@ -145,15 +145,6 @@ def run_schedules(request: Request, parent: Connection) -> None:
         if done % COLLECT_EVERY == COLLECT_EVERY - 1:
             gc.freeze()  # the survivors are in caches, so later collections can skip them
     scattered.clear()
-
-
-def open_saved(path: Path) -> tuple[codec.Filed, type[Scenario]]:
-    """Open a schedule file in a worker process as `killpoint replay` does.
-
-    The reader is named like that command, and not imported, because it belongs to the layer above, which can load a state machine.
-    """
-    opened: tuple[codec.Filed, type[Scenario]] = resolve_name("killpoint.run:read")(path)
-    return opened
 
 
 def _select_schedule(request: Request, scenario: type[Scenario], number: int) -> Generated:

@@ -23,8 +23,8 @@ from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.session import run
 from ..determinism.confirm import fresh_environment
-from ..determinism.job import open_saved
 from ..explain.failure import FailureReport
+from ..references import read
 from ..support.workers import Worker, WorkerError, messages
 
 __all__ = ["SeededReplays"]
@@ -105,7 +105,7 @@ class SeededReplays(NamedTuple):
 
 
 def _replay(path: Path, explain: _Explain | None, parent: Connection) -> None:
-    filed, scenario = open_saved(path)
+    filed, scenario = read(path)
     with ignoring_breakpoints():
         record = run(filed.schedule, scenario)
         if record.failure is None:

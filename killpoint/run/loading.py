@@ -8,12 +8,12 @@ from typing import Any
 
 from ..explore.campaign.results import Results
 from ..explore.catalog import find_scenario
+from ..explore.references import reference_from
 from ..report.campaigns.campaign import failure_lines, seed_lines
 from ..report.formatting import clean, format_count
 from ..sim import codec
 from ..sim.scenario import Scenario
 from ..tables import Table
-from .references import reference_from
 from .run import Run, replay_file
 from .run import load as load_schedule
 

@@ -22,6 +22,7 @@ from ..explore.explain.failure import FailureReport, explain_failure
 from ..explore.explain.graph_confirm import confirm_on_graph
 from ..explore.explain.races import explain_races
 from ..explore.explain.story import build_story
+from ..explore.references import read
 from ..explore.storage.schedule_files import encode_run
 from ..explore.storage.stale import has_code_changed, list_server_changes, stale_warning, variant_warning
 from ..explore.storage.unchanged import list_changed_inputs, note_inputs
@@ -50,7 +51,6 @@ from ..sim.schedule import Schedule
 from ..sim.session import Session, run
 from ..tables import Table
 from .failovers import failover_table
-from .references import read
 from .tables import Trace, Verdicts, fault_table, operation_table
 from .times import HALF_A_MICROSECOND, end_of, parse_time
 from .variants import compare, derive_variant, sweep_table

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from ..explore.catalog import UnknownScenarioError, find_scenario
-from ..explore.marked.machines import load_machine
-from ..explore.support.import_path import restore_import_path
 from ..sim import codec
 from ..sim.codec import Filed
 from ..sim.scenario import Scenario
+from .catalog import UnknownScenarioError, find_scenario
+from .marked.machines import load_machine
+from .support.import_path import restore_import_path
 
 __all__ = ["read", "reference_from", "scenario_of"]
 
