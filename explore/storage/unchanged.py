@@ -32,8 +32,10 @@ from ...sim.base.frames import is_installed, strip_site_packages
 from ...sim.base.opened_files import OPENED
 from ...sim.record import Record
 from ...sim.scenario import Scenario
+from ...sim.scenario.hash_seed import OWN_SEED
 from ...sim.state.packages import is_library
 from ...sim.trials.inputs import is_program_file, list_inputs, list_roots
+from ..support.hash_seeds import HASH_SEED, parse_hash_seed
 from ..support.local_records import load_record, store_record
 from ..support.sources import digest_file, is_project_module, locate_file, name_file
 from .stale import has_code_changed, list_server_changes
@@ -50,6 +52,8 @@ _TOOLS |= {"_hypothesis_globals", "_hypothesis_pytestplugin"}
 _RUNNERS = frozenset({"killpoint", "trio", "pytest", "hypothesis"})
 """The packages that are never the program's code."""
 _BOOKKEEPING = re.compile(r"_|(OLD)?PWD|SHLVL|PYTEST_.*|COLUMNS|LINES")
+_SEED_VARIABLE = "PYTHONHASHSEED"
+"""Commands set it themselves, so the seeds are compared instead."""
 _LISTED = 12
 
 
@@ -192,11 +196,16 @@ def _list_differences(then: _Inputs, filed: codec.Filed, record: Record) -> Iter
         yield "the schedule in the file"
     yield from _compare(filed.made_by, codec.versions())
     yield from list_server_changes(filed, record)
+    seed = parse_hash_seed(filed.made_by)
+    if seed is not None:
+        yield from _compare({HASH_SEED: str(seed)}, {HASH_SEED: "random" if OWN_SEED is None else str(OWN_SEED)})
     if then.variables is None:
         return
     yield from _compare({"platform": then.platform}, {"platform": _describe_platform()})
     variables = _digest_variables()
     names = {name for name, _ in then.variables.items() ^ variables.items()}
+    if seed is not None or _SEED_VARIABLE not in then.variables:  # otherwise it is an older file's only record of its seed
+        names.discard(_SEED_VARIABLE)
     if names:
         yield f"environment variables ({_list_variables(names, then.files)})"
     yield from _compare(then.tools, {name: _find_version(name) for name in then.tools})

@@ -107,6 +107,17 @@ def test_pytest_doubts_a_pass_unless_a_file_that_was_read_at_collection_has_the_
     assert "1 passed" in execute(tmp_path, strict).stdout
 
 
+def test_the_hash_seed_is_a_difference_only_if_the_replay_has_another(tmp_path, monkeypatch):
+    monkeypatch.delenv("PYTHONHASHSEED", raising=False)
+    make_project(tmp_path, "function")
+    (tmp_path / "test_shop.py").write_text(TESTS["machine"])
+    assert execute(tmp_path, "pytest -q --killpoint-examples=2").returncode == 1
+    replay = f"killpoint replay {next(tmp_path.glob('.killpoint/*.json'))} --json"
+    for variables, seeds in [({}, ""), ({"PYTHONHASHSEED": "7"}, "hash seed 0 then, 7 now; ")]:
+        (doubt,) = json.loads(execute(tmp_path, replay, SHOP_MODE="1", **variables).stdout)["doubts"]
+        assert doubt["message"].endswith(f"Differences: {seeds}environment variables (SHOP_MODE).")
+
+
 def test_a_strict_search_does_not_count_such_a_pass_as_a_fix(tmp_path):
     make_project(tmp_path, "function")
     assert execute(tmp_path, SEARCH).returncode == 1
