@@ -6,13 +6,13 @@ valid UTF-8 with a bounded length and masked secrets.  The caller escapes it for
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from typing import cast
 
 from ..properties._secrets.masking import LONGEST_SECRET, mask, mask_ends, note_variable
 from ..properties._support.phrases import escape_unprintable
 from ..properties.history import Value, render
+from ..sim.net.message_kinds import MESSAGE_TAG, NAMELESS, strip_id
 from ..sim.recording.trace import TraceEvent
 from .cells import name_cells
 from .segments import label_segment, segment_of
@@ -44,8 +44,6 @@ __all__ = [
     "value_text",
 ]
 
-NAMELESS = ("str", "bytes", "int", "float", "bool", "NoneType", "tuple")
-"""Type names that are too general to identify a message."""
 _OBSERVED_ORDER = ("role", "term", "phase")
 _EFFECTS = {"nothing": "did nothing", "over-budget": "did nothing: over budget", "never-reached": "never reached its injection point"}
 _EFFECTS_AT_LENGTH = {
@@ -145,21 +143,12 @@ def message_name(body: Value) -> str:
 
     A tuple that begins with an id, as `(id, body)` does, has the name of its second field.
     """
-    rest = body
-    while isinstance(rest, tuple) and rest:
-        if name := _name_field(rest[0]):
-            return name
-        rest = rest[1] if len(rest) > 1 else None
-    return _name_field(rest) or type(body).__name__
-
-
-def _name_field(field: Value) -> str:
-    """Return the first word of a string or the class of a struct, or else ""."""
-    if isinstance(field, str):
-        word = re.match(r"[A-Za-z][A-Za-z_-]{0,23}(?![A-Za-z0-9_-])", mask(field[:LONGEST_SECRET]))
-        return word[0] if word else ""
+    named = strip_id(body)
+    field = named[0] if isinstance(named, tuple) and named else named
+    if isinstance(field, str) and (word := MESSAGE_TAG.match(mask(field[:LONGEST_SECRET]))):
+        return word[0]
     name = type(field).__name__
-    return "" if name in NAMELESS else name
+    return type(body).__name__ if name in NAMELESS else name
 
 
 def loss_text(kept: int, unsynced: int, unit: str) -> str:

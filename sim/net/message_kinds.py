@@ -12,16 +12,51 @@ from collections.abc import Hashable
 
 import msgspec
 
-__all__ = ["classify_message"]
+__all__ = ["MESSAGE_TAG", "NAMELESS", "classify_message", "classify_whole_message", "strip_id"]
 
+NAMELESS = ("str", "bytes", "int", "float", "bool", "NoneType", "tuple")
+"""Type names that are too general to identify a message."""
+MESSAGE_TAG = re.compile(r"[A-Za-z][A-Za-z_-]{0,23}(?![A-Za-z0-9_-])")
+"""The word that names a message, at the start of a string."""
+
+_NUMBERED_TAG = re.compile(r"\D*\d\D*")
 _WORDS = re.compile(rb"(?<![\w-])[A-Za-z_]{3,}(?![\w-])")
 _FLAGS = re.compile(rb"true|false|null|\[\]")
 _BYTES, _FIRST_WORDS, _FIELDS = 160, 3, 12
 """How much of a message is examined."""
 
 
+def strip_id(message: object) -> object:
+    """Return the body of `(id, body)` if it begins with a word or a struct.  Return any other message as it is."""
+    rest = message
+    while isinstance(rest, tuple) and rest:
+        if _is_name(rest[0]):
+            return rest
+        rest = rest[1] if len(rest) > 1 else None
+    return rest if _is_name(rest) else message
+
+
+def _is_name(field: object) -> bool:
+    if isinstance(field, str):
+        return MESSAGE_TAG.match(field) is not None
+    return type(field).__name__ not in NAMELESS
+
+
 def classify_message(body: object) -> Hashable:
     """Return the kind of a message, or of the bytes of one write to a socket.  Cost: a few microseconds."""
+    if not isinstance(body, tuple) or len(body) != 2:
+        return classify_whole_message(body)
+    inner = strip_id(body)
+    if inner is body:
+        return classify_whole_message(body)
+    first = body[0]
+    # A flag or a tag such as "phase1" is not an id.
+    is_tag = isinstance(first, bool) or (isinstance(first, str) and _NUMBERED_TAG.fullmatch(first))
+    return first if is_tag else None, classify_whole_message(inner)
+
+
+def classify_whole_message(body: object) -> Hashable:
+    """Return the kind of a message without stripping an id.  Stored triggers count these kinds, so a change alters their runs."""
     if isinstance(body, tuple):
         return _classify_fields(body)
     if isinstance(body, msgspec.Struct):
@@ -44,7 +79,7 @@ def _classify_fields(fields: tuple[object, ...]) -> Hashable:
         elif isinstance(field, tuple):
             kind.append(None if field else False)
         elif isinstance(field, msgspec.Struct):
-            kind.append(classify_message(field))
+            kind.append(classify_whole_message(field))
         else:
             kind.append(None)
     return tuple(kind)

@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from ...properties.history import OK, Outcome
 from ..injecting.targeting import ANY, TRIGGERED
-from ..net.message_kinds import classify_message
+from ..net.message_kinds import classify_whole_message
 from ..noise import keyed_integer
 from ..schedule import Action, Boundary, Call, Inject, Schedule, Trigger, drop_needless_keys, pin_choices
 from ..workload.following_calls import FollowingCalls
@@ -202,7 +202,7 @@ class TriggerQueue:
         kind, silence = None, 0.0
         if body is not None:
             if body is not self._classified[0]:  # a broadcast passes here once for each send and each delivery
-                self._classified = body, classify_message(body)
+                self._classified = body, classify_whole_message(body)
             kind, now = self._classified[1], self._world.now
             link = event, machine.name, peer, kind
             silence = now - self._last_carried.get(link, -inf)

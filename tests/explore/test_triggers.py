@@ -8,7 +8,7 @@ import trio
 from killpoint import Call, Inject, Scenario, Schedule, Trigger, any_key, faults, operation, unique
 from killpoint.sim import codec
 from killpoint.sim.faults import Kill, Pause
-from killpoint.sim.net.message_kinds import classify_message
+from killpoint.sim.net.message_kinds import classify_message, classify_whole_message
 from killpoint.sim.session import run
 
 
@@ -143,3 +143,16 @@ def test_a_kind_ignores_numbers_and_keys_but_not_words_and_flags():
     assert classify_message(("ask", 1, "query")) != classify_message(("ask", 1, "store"))
     assert classify_message(b'["vote",3,true]') == classify_message(b'["vote",4,true]')
     assert classify_message(b'["vote",3,true]') != classify_message(b'["vote",3,false]')
+
+
+@pytest.mark.parametrize("ids", [(7, 8), ("c1-7", "c2-8"), (("c1", 7), ("c2", 8))])
+def test_the_search_classifies_the_body_after_an_id(ids):
+    first, second = ids
+    assert classify_message((first, ("put", 1))) == classify_message((second, ("put", 2)))
+    assert classify_message((first, ("put", 1))) != classify_message((first, ("get", 1)))
+    assert classify_whole_message((first, ("put", 1))) == classify_whole_message((first, ("get", 1))), "stored triggers would move"
+
+
+@pytest.mark.parametrize("tags", [("phase1", "phase2"), ("p1a", "p1b"), (True, False)])
+def test_a_numbered_tag_or_a_flag_is_not_an_id(tags):
+    assert len({classify_message((tag, ("put", 1))) for tag in tags}) == 2
