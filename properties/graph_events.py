@@ -150,6 +150,8 @@ def _format_details(event: TraceEventLike) -> str:
     # None is a real value for a message body or an ok result.  In other fields it means "not set".
     nullable = {"body"} | ({"result"} if event.detail.get("outcome") == "ok" else set())
     shown = {name: value for name, value in event.detail.items() if name not in HIDDEN and (value is not None or name in nullable)}
+    if event.kind == "disk" and shown.get("size") == 0:  # it counts transferred bytes, and would read as a truncated file's new size
+        del shown["size"]
     return ", ".join(f"{name} {_format_value(value)}" for name, value in shown.items())
 
 

@@ -26,8 +26,9 @@ from ..properties.graph_check import GraphCheck
 from ..properties.graph_cycles import Counterexample
 from ..properties.history import Incident, Operation, clients_of, render
 from ..properties.verdict import Status, Verdict
-from ..report.formatting import call_text, short, value_text
+from ..report.formatting import call_text, event_text, short, value_text
 from ..run import Explanation, Run
+from ..sim.recording.trace import TraceEvent
 from .excerpt import build_excerpt
 from .style import BLUE, GREY, OUTCOMES, RED, axes, label, no_data
 
@@ -242,6 +243,8 @@ def _describe_briefly(event: TraceEventLike) -> str:
         return f"deliver {render(event.detail['body'])}"
     if event.kind == "strike":
         return f"fault {event.detail.get('fault')} {event.detail.get('target') or ''}: {event.detail.get('effect')}"
+    if event.kind == "disk" and isinstance(event, TraceEvent):
+        return event_text(event)
     if event.kind == "kill":
         return "kill"
     return describe_event(event)

@@ -13,10 +13,10 @@ from matplotlib import pyplot as plt
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 
-from killpoint import Call, Inject, Run, Sample, faults, plots, sample
+from killpoint import Call, Inject, Run, Sample, Scenario, faults, plots, sample
 from killpoint.plots.series import spans_of
 from killpoint.properties import Complete, History, Incident, Invoke, Outcome
-from killpoint.properties.graph import graph_of
+from killpoint.properties.graph import describe_event, graph_of
 
 
 @pytest.fixture
@@ -116,6 +116,19 @@ def test_a_counterexample_is_drawn_with_its_cycle(ax: Axes) -> None:
     plots.graph(lost_write().graph_check, ax=ax)
     assert legend(ax) == ["real-time", "overwritten-by"]
     assert [text.get_text() for text in ax.texts[:2]] == ["write(1)\n\u2192 ok", "read()\n\u2192 None"]
+
+
+def test_a_truncation_is_not_labelled_with_a_size_of_zero(ax: Axes) -> None:
+    async def shorten(host):
+        await host.disk.append("log", b"12345")
+        await host.disk.truncate("log", 3)
+        await host.receive()
+
+    graph = scripted(type("Shortens", (Scenario,), {"hosts": {"a": shorten}})).graph
+    events = {node: event for node, event in graph.nodes(data="event") if event and event.kind == "disk"}
+    plots.graph(graph.subgraph(events), ax=ax)
+    assert [text.get_text().replace("\n", " ") for text in ax.texts[:2]] == ["append log, 5 bytes", "truncate log"]
+    assert ["size" in describe_event(event) for event in events.values()] == [True, False]
 
 
 def test_text_from_users_is_not_read_as_mathematics(ax: Axes) -> None:
