@@ -100,13 +100,16 @@ class LeaderChurn:
         among = list({point.event: point for point in among}.values()) if self._chained else among
         if self._chained:  # a bug that needs several leaders to crash usually needs each at a different point
             self._places = random.sample(list(among), min(random.choice([1, 2, 3, 3]), len(among)))
-        else:
+        elif among:
             self._places = [random.choice(among) for _ in range(random.choice([1, 2, 2, 3]))]
+        else:  # a successor may take over by a timer alone, without any injection point
+            self._places = []
 
     def next(self, at: float, random: Random) -> list[Action]:
         """Draw the round that starts at `at` seconds, in order of time."""
-        place = random.choice(self._places)
+        place = random.choice(self._places) if self._places else None
         if self._chained:
+            assert place is not None
             lasting = AT_ONCE if random.random() < 0.4 else round(self._failover * random.choice([0.5, 2.0]), 4)
             # An undisturbed leader may never reach these points.
             boundary = None if random.random() < 0.33 else Boundary(self._leader, place.event)
@@ -122,9 +125,10 @@ class LeaderChurn:
                 actions.append(Inject(at, self._crash(self._leader, lasting, random)))
             if self._pauses_all:
                 actions.append(Inject(at, Pause(target="all", duration=round(self._failover * random.uniform(0.8, 1.5), 4))))
-            host = place.role or ANY
-            ordinal = 1 + min(int(random.expovariate(1.5)), 10)
-            actions.append(Inject(at, self._crash(host, AT_ONCE, random), Boundary(host, place.event, ordinal, place.phase)))
+            if place is not None:
+                host = place.role or ANY
+                ordinal = 1 + min(int(random.expovariate(1.5)), 10)
+                actions.append(Inject(at, self._crash(host, AT_ONCE, random), Boundary(host, place.event, ordinal, place.phase)))
         if random.random() < self._calls:
             actions += self._volley(at, 0.01, random)
         return actions
