@@ -164,6 +164,7 @@ class Session:
         self._changed_settings = startup.find_changed_settings(header, kind)
         self._has_calmed = False
         self._limited_monitors: list[Monitor] = []
+        self._advanced_to = 0.0
         self._lingers_from: float | None = None
         """The time of the last action, if `end_faults_at` has made it the start of `linger`."""
         self._record: Record | None = None
@@ -304,6 +305,7 @@ class Session:
 
     def advance_to(self, time: float) -> None:
         """Process every event before `time`."""
+        self._advanced_to = max(self._advanced_to, time)
         self.world.advance_before(time)
 
     def apply(self, action: Action) -> None:
@@ -444,6 +446,8 @@ class Session:
         """Advance from the last action to the start of the recovery phase."""
         if self._player is not None:
             self._player.play_rest()
+        elif self._lingers_from is None and self._dispatcher.actions and self._advanced_to > self._dispatcher.actions[-1].at:
+            self.end_faults_at(max(self._header.calm_at, self.now + LINGER))  # a replay must wait as long as the caller did
         start = self.world.now if self._lingers_from is None else self._lingers_from
         start = self._dispatcher.drain(start)
         earliest = max(self._header.calm_at, self.scenario._kp_duration() or 0.0)
