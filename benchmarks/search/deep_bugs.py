@@ -90,7 +90,7 @@ def run_rules(job: Search, options: argparse.Namespace) -> Search:
         config = replace(config, limit=options.seconds)
     began = time.process_time()
     progress = Timed(config, kind.expected())
-    failure = explore_stateful(kind, progress, lambda _run, _error: None)
+    failure = explore_stateful(kind, progress)
     return job._replace(found=failure is not None, schedules=progress.tally.schedules, seconds=progress.seconds)
 
 

@@ -80,7 +80,7 @@ class Run:
         assert record.trace is not None
         note_run_secrets(record)
         self.record = msgspec.structs.replace(record, trace=label_server_traffic(record.trace))
-        if filed is not None and filed.failure is None and "hypothesis steps" in filed.made_by:
+        if filed is not None and "hypothesis steps" in filed.made_by and (filed.failure is None or filed.schedule.machine is not None):
             reason = "a rule or an invariant failed, and only its test can repeat these steps; use pytest --killpoint-replay"
             verdicts = (*record.verdicts, Verdict("The state machine", Status.UNKNOWN, reason))
             self.record = msgspec.structs.replace(self.record, verdicts=verdicts)

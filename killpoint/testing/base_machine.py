@@ -16,7 +16,6 @@ from ..explore.campaign.coverage import make_empty_tally
 from ..explore.catalog import reference_to
 from ..explore.generate import calibrate
 from ..explore.nemeses.base import NemesisLike
-from ..explore.nemeses.default import LONG
 from ..explore.support.catch_up import repeat_with_catch_up
 from ..report.campaigns.stats import Tally
 from ..sim.apps.shared_state import add_machine
@@ -24,19 +23,19 @@ from ..sim.base.hypothesis_constants import exclude_own_constants
 from ..sim.record import Record
 from ..sim.scenario import Failed, Scenario, ScenarioError, Unknown
 from ..sim.scenario.validation import first_scenario_problem
-from ..sim.schedule import QUORUM_SAFE, UNLIMITED, Schedule
+from ..sim.schedule import QUORUM_SAFE, UNLIMITED
 from ..sim.session import run as run_schedule
 from .case import MachineTestCase
 from .cluster import Cluster
 from .errors import PropertyFailedError, is_failure
 from .following import Follower
 from .function_style import offer_machine
-from .hypothesis_adapter import is_users, list_strategies, postpone_initializers, watch_draws, wrap_rules
+from .hypothesis_adapter import encode_choices, is_users, list_strategies, postpone_initializers, watch_draws, wrap_rules
 from .misplaced import refuse_misplaced_checks
 from .progress import events_of
-from .stateful import FailedCheck, MachineRun, RunPlan, UnshrunkFailure
-from .step_log import StepLog
-from .step_player import MachineSource, StepPlayer
+from .stateful import FailedRun, MachineRun, RunPlan
+from .step_log import WHOLE_MACHINE, StepLog
+from .step_player import MachineSource, StepPlayer, make_violation
 
 __all__ = ["BaseMachine"]
 
@@ -73,8 +72,8 @@ class BaseMachine(RuleBasedStateMachine):
     reference: ClassVar[str]
     tally: ClassVar[Tally]
     failing: ClassVar[Record | None] = None
-    shrinks_schedules: ClassVar[bool] = False
-    """True if Killpoint's shrinker, and not Hypothesis's, shrinks a violated property."""
+    shrinks_schedules: ClassVar[bool] = True
+    """Has no effect: Killpoint's shrinker takes the failures of every machine."""
     _kp_opening_rule: ClassVar[str]
     """The `@initialize` rule that starts the cluster."""
     _kp_steps_format: ClassVar[int] = 0
@@ -118,7 +117,7 @@ class BaseMachine(RuleBasedStateMachine):
         self._kp_log = StepLog(self)
         self._kp_player: StepPlayer | None = None
         self._kp_is_watched = False
-        self._kp_ended: Record | Schedule | None = None
+        self._kp_failure: FailedRun | None = None
         self._kp_nemeses: tuple[str, ...] = ()
         self._kp_outer_error = sys.exception()
         # Hypothesis runs @initialize rules in any order, but the user's need a running cluster.
@@ -192,10 +191,6 @@ class BaseMachine(RuleBasedStateMachine):
         """Return the scenario for which the nemeses draw this machine's schedules."""
         return cls.scenario
 
-    def _kp_has_long_steps(self) -> bool:
-        """Return True if single steps of this run do so much that Hypothesis would shrink it slowly."""
-        return LONG in self._kp_nemeses
-
     @classmethod
     def chosen_nemesis(cls) -> str | NemesisLike | None:
         """Return the nemesis that replaces the scenario's, if any."""
@@ -208,7 +203,12 @@ class BaseMachine(RuleBasedStateMachine):
 
     def teardown(self) -> None:
         """End all faults, let the system recover and check every property.  This happens even if an override does not call it."""
-        self._kp_finish_run()
+        try:
+            self._kp_finish_run()
+        finally:
+            self._kp_note_failure()
+            if self._kp_failure is not None and not self._kp_log.is_busy:  # an override first completes its cleanup
+                raise self._kp_failure
 
     def _kp_open(self, cluster: Cluster, *, simplest: bool = False) -> None:
         cluster._kp_hand_over()
@@ -243,47 +243,47 @@ class BaseMachine(RuleBasedStateMachine):
             error = raised
             raise
         finally:
-            run = cluster._kp_record or cluster._kp_session.pin(cluster.schedule) or cluster.schedule
+            if cluster._kp_record is None:
+                cluster._kp_session.world.stop()  # so that no property judges the final state of an unfinished run
             cluster.close()
-            self._kp_note_run(run, error)
+            if cluster._kp_record is not None and (error is None or is_failure(error)):
+                cluster._kp_record = self._kp_count_run(cluster._kp_record)
 
-    def _kp_note_run(self, run: Record | Schedule, error: BaseException | None) -> None:
-        """Count the run and remember it if it failed."""
+    def _kp_count_run(self, run: Record) -> Record:
+        """Add a run to the statistics, and return it with its nemeses."""
+        run = msgspec.structs.replace(run, nemeses=self._kp_nemeses, failover=calibrate(self.scenario).report_failover())
+        if self._kp_follower is not None and not self._kp_follower.remaining:
+            run = msgspec.structs.replace(run, single_fault=self._kp_follower.single_fault)
+        if currently_in_test_context():
+            for name in events_of(run):
+                event(name)
         state = self._kp_machine_run
-        if isinstance(run, Record):
-            run = msgspec.structs.replace(run, nemeses=self._kp_nemeses, failover=calibrate(self.scenario).report_failover())
-            if self._kp_follower is not None and not self._kp_follower.remaining:
-                run = msgspec.structs.replace(run, single_fault=self._kp_follower.single_fault)
-            if currently_in_test_context():
-                for name in events_of(run):
-                    event(name)
-        if state is None or (error is not None and not is_failure(error)):
-            return
-        if state.progress is not None and state.failing is None and isinstance(run, Record):
+        if state is not None and state.progress is not None:
             state.progress.add(run)
             state.progress.sought.update(self.cluster._kp_sought)
-        self._kp_ended = run
-        if error is not None:
-            self._kp_note_failure(run, error)
+        return run
 
-    def _kp_note_failure(self, run: Record | Schedule, error: BaseException) -> None:
-        """Hand the first failure to Killpoint's shrinker if that can take it, and otherwise leave it to Hypothesis."""
-        state = self._kp_machine_run
-        if state is None:
+    def _kp_note_failure(self) -> None:
+        """Keep the exception that is being raised, if it is the first failure of a run in a test."""
+        state, error = self._kp_machine_run, sys.exception()
+        if state is None or not self._kp_finished or self._kp_failure is not None:
             return
-        is_first, state.failing = state.failing is None, run
-        if not is_first:
+        if error is None or error is self._kp_outer_error or not is_failure(error):
             return
-        shrinks_itself = state.shrinks_itself or self._kp_has_long_steps()
-        if shrinks_itself and isinstance(error, PropertyFailedError) and isinstance(run, Record):
-            raise UnshrunkFailure(run)
-        failed = self._kp_log.failed
-        is_own = failed is not None and failed[0] is error and not isinstance(error, PropertyFailedError)
-        if failed is not None and is_own and state.source is not None:
-            schedule = self._kp_log.complete(self.cluster._kp_session.schedule, state.source.register(failed[1]))
-            raise FailedCheck(schedule, error)
-        if state.before_shrinking is not None:
-            state.before_shrinking(run, error)
+        session, failed = self.cluster._kp_session, self._kp_log.failed
+        record = self.cluster._kp_record or session._make_record()
+        check = WHOLE_MACHINE
+        if isinstance(error, PropertyFailedError) and record.failure is not None:
+            error = None
+        else:
+            if failed is not None and failed[0] is error:
+                check = failed[1]
+            violation = make_violation(session, error, check, len(session.world.event_log.history))
+            record = msgspec.structs.replace(record, verdicts=(violation, *record.verdicts))
+        if self.cluster._kp_record is None:
+            record = self._kp_count_run(record)
+        schedule = self._kp_log.complete(record.schedule, state.source.register(check))
+        self._kp_failure = FailedRun(state.source.kind, record, schedule, error, encode_choices())
 
 
 @cache
@@ -334,12 +334,8 @@ def _then_finish(teardown: Callable[[Any], None]) -> Callable[[BaseMachine], Non
         try:
             with self._kp_log.watch("teardown"):
                 teardown(self)
-        except Exception as error:
-            if self._kp_ended is not None and is_failure(error):  # an assertion after the call of the base
-                self._kp_note_failure(self._kp_ended, error)
-            raise
         finally:
-            self._kp_finish_run()
+            BaseMachine.teardown(self)
 
     wrapped.finishes_run = True  # type: ignore[attr-defined]
     return wrapped

@@ -23,7 +23,9 @@ from ..explore.support.throttle import Throttle
 from ..report.campaigns.stats import Tally
 from ..report.formatting import format_count
 from ..sim.base.user_errors import AuthorError
+from ..sim.engines.debugging import ignoring_breakpoints
 from ..sim.record import Record
+from ..sim.session import run
 from .config import NO_SETTINGS, Config, configure
 from .doubts import list_failing, make_doubt_error
 from .errors import NotDeterministicError, PropertyFailedError
@@ -32,10 +34,9 @@ from .misplaced import refuse_misplaced_checks
 from .numbered import explore_numbered
 from .progress import Progress
 from .regressions import Regressions
-from .reports import Reporter
-from .stateful import StepsFailure, explore_stateful
+from .reports import Reporter, attach_report
+from .stateful import STEPS, FailedRun, explore_stateful
 from .step_player import MachineSource
-from .step_reports import FirstFailure, report_steps, restore_exception
 
 if TYPE_CHECKING:
     from .base_machine import BaseMachine
@@ -70,9 +71,18 @@ def run_machine(source: MachineSource, assigned: Settings) -> None:
     with enforce_ctrl_c(), monitor_checks(CheckTimer(_throttle(options.tell), limit=check_time_limit())):
         failed = _run_test(kind, config)
         if isinstance(failed, PropertyFailedError):
-            failed = restore_exception(failed, source, options)
+            failed = attach_report(_find_exception(failed.record, source), failed, options)
     if failed is not None:
         raise failed
+
+
+def _find_exception(record: Record | None, source: MachineSource) -> BaseException | None:
+    """Return the user's own exception, if a rule or an invariant has failed.  Cost: one run."""
+    if record is None or record.failure is None or record.schedule.machine is None:
+        return None
+    with ignoring_breakpoints():
+        run(record.schedule, source.kind.scenario)  # if a flaky check passes now, the exception of an earlier run remains
+    return source.errors.get(record.failure.signature)
 
 
 def _throttle(tell: Callable[[str], None]) -> Callable[[str], None]:
@@ -112,10 +122,8 @@ def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) 
     tally = progress.tally
     tally.is_strict = config.options.strict
     tally.given_doubts += regressions.doubts
-    first = FirstFailure(kind.scenario, config.options, config.name)
-    found: StepsFailure | Record | None
     try:
-        found = explore_stateful(kind, progress, first.announce) if kind.is_stateful() else explore_numbered(kind, progress)
+        found = explore_stateful(kind, progress) if kind.is_stateful() else explore_numbered(kind, progress)
     except AuthorError as error:
         again = config.again(max(tally.schedules + 1, progress.batch_end), progress.seconds)
         raise AuthorError(f"{error}.  This was schedule {tally.schedules + 1} of {config.name}; {again} reproduces it") from error
@@ -130,11 +138,8 @@ def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) 
     progress.write_notes(failed=found is not None)
     kind.tally, kind.failing = tally, found if isinstance(found, Record) else None
     reporter = Reporter(kind.scenario, config.options, config.name, tried=format_count(tally.schedules, "schedule"), again=progress.again)
-    if isinstance(found, StepsFailure):
-        report = report_steps(reporter, found, shrinks=config.has_phase(Phase.shrink))
-        if not reporter.unsaved:
-            first.discard()
-        return report
+    if isinstance(found, FailedRun):
+        return _report_unrepeated(reporter, found)
     if found is not None:
         try:
             if config.has_phase(Phase.shrink):
@@ -151,6 +156,17 @@ def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) 
     if not failing:
         return None
     return make_doubt_error(failing, [*_describe_calls(kind, config, tally), f"Tried:    {reporter.tried}", f"Seed:     {progress.again}"])
+
+
+def _report_unrepeated(reporter: Reporter, found: FailedRun) -> BaseException:
+    """Save and report a failure that its schedule does not repeat."""
+    if found.steps:
+        reporter.notes.append("The failure needs more than the rules, such as a precondition or a strategy.  Only pytest can replay it.")
+    else:
+        reporter.notes.append("Hypothesis cannot repeat the failure either.  Look for state that outlives a run, real time or randomness.")
+    heading = "Not shrunk, because its steps do not repeat the failure"
+    failed = reporter.report_unshrunk(found.record, heading, repeats=False, file_notes={STEPS: found.steps})
+    return attach_report(found.error, failed, reporter.options)
 
 
 def _describe_calls(kind: type[BaseMachine], config: Config, tally: Tally) -> list[str]:

@@ -77,7 +77,7 @@ class ClusterMachine(BaseMachine):
 
     The subclass gets a rule `call_NAME` for each operation, `advance`, and those of the methods below whose faults are in the scenario's
     mix.  Override a method to replace its rule, or set it to None to remove the rule.  Unlike the methods of `Cluster`, a fault that does
-    not apply does nothing here, so that Hypothesis can delete any rule while it shrinks.  These methods obey the limits of the mix: a
+    not apply does nothing here, so that shrinking can delete any earlier step.  These methods obey the limits of the mix: a
     fault ends after `longest` at the latest, and does nothing to a host that the mix spares.
 
     Every second run follows the next schedule of `explore`, with your rules between or after its actions, and your invariants after
@@ -137,9 +137,6 @@ class ClusterMachine(BaseMachine):
     @classmethod
     def _kp_find_drawn_scenario(cls) -> type[Scenario]:
         return cls._kp_followed_scenario
-
-    def _kp_has_long_steps(self) -> bool:
-        return self._kp_follower is not None or super()._kp_has_long_steps()
 
     @cached_property
     def _kp_key_drawer(self) -> KeyDrawer:

@@ -36,7 +36,6 @@ _REPRODUCE = "_hypothesis_internal_use_reproduce_failure"
 _MARKS = tuple(f"hypothesis_stateful_{name}" for name in ("rule", "initialize_rule", "invariant", "preconditions"))
 _PADDING = (b"",) * 1000
 """Choices that give the simplest values, because Hypothesis replaces a choice of the wrong type."""
-_ADVICE = re.compile(r"@reproduce_failure\('[^']+', b'([^']+)'\)")
 
 
 class UnsupportedHypothesisError(ImportError):
@@ -92,8 +91,6 @@ def _check_state_machines() -> None:
 if hypothesis.__version_info__ < OLDEST:
     raise _make_error("it is too old")
 
-_engine = _find("internal.conjecture.engine")
-_find("internal.conjecture.engine:MAX_SHRINKING_SECONDS")
 _find("internal.conjecture.data:ConjectureData.draw_boolean")
 _find("internal.conjecture.data:ConjectureData.draw_integer")
 _find("strategies:SearchStrategy.do_draw")
@@ -348,7 +345,7 @@ class ManualEngine:
                 each.function(self._machine)
 
 
-# -- seeds, saved steps and shrinking ---------------------------------------------------------------
+# -- seeds and saved steps --------------------------------------------------------------------------
 
 
 def get_seed(kind: object) -> Any:
@@ -394,8 +391,8 @@ def use_seed(kind: object, seed: int) -> AbstractContextManager[None]:
 
 
 @contextmanager
-def repeat_steps(kind: object, blob: str, printed: list[str]) -> Iterator[None]:
-    """Make the machine that runs in the block repeat the steps from `take_blob`.  Hypothesis's description of them goes to `printed`.
+def repeat_steps(kind: object, blob: str) -> Iterator[None]:
+    """Make the machine that runs in the block repeat the steps from `encode_choices`, without printing them.
 
     Raises:
         StaleStepsError: the steps do not fit the machine.
@@ -403,7 +400,7 @@ def repeat_steps(kind: object, blob: str, printed: list[str]) -> Iterator[None]:
     try:
         # The saved choices end at the failing step.  If that passes now, one more choice tells Hypothesis to end the example.
         choices = _encode_failure([*_decode_failure(blob.encode()), True])
-        with _override(kind, _REPRODUCE, (hypothesis.__version__, choices)), _with_reporter(lambda line: printed.append(str(line))):
+        with _override(kind, _REPRODUCE, (hypothesis.__version__, choices)), _with_reporter(lambda _line: None):
             yield
     except DidNotReproduce as error:
         if "shape of the test data" in str(error) or "an assumption" in str(error):
@@ -414,26 +411,9 @@ def repeat_steps(kind: object, blob: str, printed: list[str]) -> Iterator[None]:
         raise StaleStepsError(f"Hypothesis cannot read them: {error}") from error
 
 
-def take_blob(error: BaseException) -> str | None:
-    """Remove the advice on `@reproduce_failure` from an exception's notes.  Return its encoded steps."""
-    notes = getattr(error, "__notes__", [])
-    for note in notes:
-        if found := _ADVICE.search(note):
-            notes.remove(note)
-            return found[1]
-    return None
-
-
-@contextmanager
-def limit_shrinking(seconds: float, message: str) -> Iterator[None]:
-    """Stop Hypothesis's shrinker after `seconds`.  It then prints `message` instead of its warning about five minutes."""
-    report = _current_reporter()
-
-    def reword(line: object) -> None:
-        report(message if "more than five minutes" in str(line) else line)
-
-    with _override(_engine, "MAX_SHRINKING_SECONDS", seconds), _with_reporter(reword):
-        yield
+def encode_choices() -> str:
+    """Return the choices of the running example so far, in the format of `@reproduce_failure`."""
+    return str(_encode_failure(_current_build_context().data.choices).decode())
 
 
 # -- statistics and strategies ----------------------------------------------------------------------

@@ -50,7 +50,6 @@ class ScenarioMachine(BaseMachine):
     """
 
     nemesis: ClassVar[str | NemesisLike | None] = None
-    shrinks_schedules = True
     _kp_follower: Follower
     _kp_opening_rule = "begin"
 

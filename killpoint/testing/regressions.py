@@ -11,6 +11,8 @@ from hypothesis import Phase
 
 from ..explore.campaign.doubtful_runs import repeat_saved_doubts
 from ..explore.catalog import refers_to
+from ..explore.explain.failure import FailureReport
+from ..explore.findings.finding import explain_in_time
 from ..explore.findings.regressions import SavedFailure, saved_failures
 from ..explore.storage.unchanged import list_replay_doubts
 from ..properties.verdict import Status
@@ -23,9 +25,8 @@ from ..sim.session import run
 from .config import Config
 from .doubts import list_failing, make_doubt_error, note_doubts
 from .errors import PropertyFailedError
-from .reports import Reporter
-from .stateful import STEPS, StepsFailure, replay_steps
-from .step_reports import report_replayed_steps
+from .reports import Reporter, attach_report
+from .stateful import STEPS, FailedRun, replay_steps
 
 if TYPE_CHECKING:
     from .base_machine import BaseMachine
@@ -131,11 +132,12 @@ class Regressions:
                 return None
             if saved.record.verdicts[0].status is Status.UNKNOWN:
                 stale = str(saved.record.verdicts[0])
-        if STEPS in filed.made_by and kind.is_stateful():
+        needs_steps = filed.failure is None or filed.schedule.machine is not None  # the schedule alone cannot show the failure
+        if STEPS in filed.made_by and kind.is_stateful() and (needs_steps or saved.record.failure is None):
             outcome = replay_steps(kind, self._config, filed.made_by[STEPS])
-            if isinstance(outcome, StepsFailure):
-                return report_replayed_steps(self._reporter, outcome, saved)
-            if outcome is not None and filed.failure is None:  # a rule or invariant failed, which the schedule alone cannot show
+            if isinstance(outcome, FailedRun):
+                return self._report_steps(outcome, saved)
+            if outcome is not None and needs_steps:
                 stale = f"its steps cannot be repeated, because {outcome}, so it no longer tests anything."
         if saved.record.failure is None:
             stale = stale or saved.stale
@@ -150,6 +152,13 @@ class Regressions:
         if not self._reporter.unsaved:
             saved.discard_draft()
         return failed
+
+    def _report_steps(self, found: FailedRun, saved: SavedFailure) -> BaseException:
+        """Report a file whose failure Hypothesis has repeated."""
+        record = found.reproduce()
+        report = FailureReport(found.record) if record is None else explain_in_time(record, self._kind.scenario)
+        lines = report.lines(saved.heading, verbose=self._options.verbose)
+        return attach_report(found.error, self._reporter.make_error(lines, saved.path, report.record, report), self._options)
 
     def _note_move(self, notice: str) -> None:
         """Show that a fault has moved.  It stays out of `doubts`, because most fixes move a fault, and a strict test must then pass."""

@@ -19,7 +19,16 @@ from ..sim.record import Record
 from ..sim.scenario import Scenario
 from .errors import PropertyFailedError
 
-__all__ = ["Reporter"]
+__all__ = ["Reporter", "attach_report"]
+
+
+def attach_report(error: BaseException | None, failed: PropertyFailedError, options: ExploreOptions) -> BaseException:
+    """Return the user's own exception with the report as a note, so that it keeps its type and traceback.  Without one, return the report."""
+    if error is None:
+        return failed
+    error.add_note(str(failed))
+    options.notes.update(schedule=str(failed.path), replay=failed.replay)
+    return error
 
 
 @dataclass
@@ -44,7 +53,7 @@ class Reporter:
     notes: list[str] = field(default_factory=list)
     unsaved: str = ""
 
-    def shrink(self, record: Record, *, announce: bool = True, file_notes: Mapping[str, str] | None = None) -> Finding:
+    def shrink(self, record: Record, *, announce: bool = True) -> Finding:
         """Save, shrink, confirm and explain a failing run.  If `announce`, print a notice before shrinking.
 
         Raises:
@@ -59,9 +68,7 @@ class Reporter:
 
         with interruptible() as stop, abandon_runs(stop):
             shrinker = Shrinker(self.scenario, record, stop=stop)
-            finding = shrink_and_save(
-                self.scenario, shrinker, folder=self.options.folder, name=self.name, saved=tell, notes=file_notes or {}
-            )
+            finding = shrink_and_save(self.scenario, shrinker, folder=self.options.folder, name=self.name, saved=tell)
         self.unsaved = finding.unsaved
         if stop():
             self.options.tell("\n".join(finding.lines(verbose=self.options.verbose)))
@@ -73,15 +80,17 @@ class Reporter:
         finding = self.shrink(record)
         return self.make_error(finding.summary_lines(verbose=self.options.verbose), finding.path, finding.record, finding.report)
 
-    def report_unshrunk(self, record: Record, heading: str, *, evidence: bool = True) -> PropertyFailedError:
-        """Save a failing run as it is, and return its report."""
+    def report_unshrunk(
+        self, record: Record, heading: str, *, evidence: bool = True, repeats: bool = True, file_notes: Mapping[str, str] | None = None
+    ) -> PropertyFailedError:
+        """Save a failing run as it is, and return its report.  Further runs explain it only if its schedule `repeats` the failure."""
         path = self.options.folder / file_name(self.name, record)
         with SaveAttempt(self.options.folder) as attempt:
-            save(record, self.scenario, self.options.folder, self.name)
+            save(record, self.scenario, self.options.folder, self.name, notes=file_notes or {})
             heading = f"{heading}: {path}"
         self.unsaved = attempt.problem
         heading = f"{heading}; {conditions_text(record, seed=False)}"
-        report = explain_in_time(record, self.scenario)
+        report = explain_in_time(record, self.scenario) if repeats else FailureReport(record)
         return self.make_error(report.lines(heading, evidence=evidence, verbose=self.options.verbose), path, record, report)
 
     def report_saved(self, saved: SavedFailure, *, evidence: bool = True) -> PropertyFailedError:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import sys
 from binascii import crc32
-from collections.abc import Mapping
 from pathlib import Path
 
 from ..explore.storage.schedule_files import encode_run, sanitize_name
@@ -31,14 +30,14 @@ def script_path(options: ExploreOptions, scenario: type[Scenario]) -> Path:
     return options.folder / "scripts" / f"{name}{suffix}.json"
 
 
-def save_script(path: Path, run: Record | Schedule, scenario: type[Scenario], notes: Mapping[str, str] | None = None) -> None:
+def save_script(path: Path, run: Record | Schedule, scenario: type[Scenario]) -> None:
     """Write a finished run, or the schedule of an unfinished one, atomically."""
     if isinstance(run, Record):
-        write_atomically(path, [encode_run(run, scenario, {**(notes or {}), **note_inputs(run, scenario)}, path).encode()])
+        write_atomically(path, [encode_run(run, scenario, note_inputs(run, scenario), path).encode()])
     else:
         run = run.replace(scenario=shorten_reference(run.scenario, path))
         code = scenario.mutant(run.mutant)._kp_private_hooks().digest_shared_code()
-        codec.write(path, run, code=code, notes={**note_import_path(), **(notes or {})})
+        codec.write(path, run, code=code, notes=note_import_path())
 
 
 def is_final_attempt() -> bool:

@@ -17,9 +17,12 @@ from .hypothesis_adapter import Draw, describe_value, list_variables, name_varia
 if TYPE_CHECKING:
     from .base_machine import BaseMachine
 
-__all__ = ["StepLog"]
+__all__ = ["WHOLE_MACHINE", "StepLog"]
 
 __tracebackhide__ = True  # pytest shows the user's frames only
+
+WHOLE_MACHINE = "The state machine"
+"""The name of the check for a failure that no single rule or invariant has raised."""
 
 
 class StepLog:
@@ -41,7 +44,7 @@ class StepLog:
         self.is_busy = False
         self.made: set[int] = set()
         self.failed: tuple[BaseException, str] | None = None
-        self.evaluated: set[str] = set()
+        self.evaluated = {WHOLE_MACHINE}
 
     def note_draw(self, draw: Draw) -> None:
         """Keep a value that may become an argument, or add one that a rule has drawn to its step."""

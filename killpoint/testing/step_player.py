@@ -35,21 +35,21 @@ from .hypothesis_adapter import ManualEngine, StaleStepsError, list_strategies
 if TYPE_CHECKING:
     from .base_machine import BaseMachine
 
-__all__ = ["MachineSource", "StepPlayer"]
+__all__ = ["MachineSource", "StepPlayer", "make_violation"]
 
 __tracebackhide__ = True  # pytest shows the user's frames only
 
 
 @dataclass
 class MachineSource:
-    """Creates the instances of a machine.  `errors` has the exception of the latest one that has failed in a replay."""
+    """Creates the instances of a machine.  `errors` has the latest exception of a replay for each signature of a failure."""
 
     kind: type[BaseMachine]
     create: Callable[[], BaseMachine]
     node: str = ""
     needs_test: bool = False
     position: int = 0
-    errors: list[BaseException] = field(default_factory=list)
+    errors: dict[tuple[str, str], BaseException] = field(default_factory=dict)
 
     def __call__(self, saved: MachineSteps) -> StepPlayer:
         """Return the player of one run."""
@@ -291,25 +291,26 @@ class StepPlayer(Player):
             if is_stale or failed is None or failed[0] is not error:
                 self.problem = str(error) if isinstance(error, StaleStepsError) else f"a step cannot be repeated: {error!r}"
             else:
-                self._source.errors[:] = [error]
-                self._violation = self._make_violation(error, failed[1], start)
+                self._source.errors[failed[1], type(error).__name__] = error
+                self._violation = make_violation(session, error, failed[1], start)
             session.world.stop()
         finally:
             if self._cluster._kp_unique != unique:
                 self._rule_unique = self._cluster._kp_unique
 
-    def _make_violation(self, error: BaseException, name: str, start: int) -> Verdict:
-        """Return a verdict whose evidence has the check's own calls from position `start` of the history, or else the latest events."""
-        history = self._session.world.event_log.history
-        calls = [event.operation for event in history[start:] if isinstance(event, Complete)]
-        events = [] if calls else [event.index for event in history if isinstance(event, Observe)][-1:]
-        if not calls and not events:
-            calls = [event.operation for event in history if isinstance(event, Complete)][-1:]
-        frames = [frame for frame in extract_tb(error.__traceback__) if frame.name == name]
-        lines = tuple(f"{Path(frame.filename).name}:{frame.lineno}: {frame.line}" for frame in frames[-1:])
-        kind, message = type(error).__name__, str(error).partition("\n")[0]
-        reason = f"{kind} at {self._session.now:g} s" + (f": {message}" if message else "")
-        return Verdict(name, Status.INVALID, reason, Evidence(kind, lines, tuple(calls[-3:]), tuple(events)))
+
+def make_violation(session: Session, error: BaseException, name: str, start: int) -> Verdict:
+    """Return a verdict whose evidence has the check's own calls from position `start` of the history, or else the latest events."""
+    history = session.world.event_log.history
+    calls = [event.operation for event in history[start:] if isinstance(event, Complete)]
+    events = [] if calls else [event.index for event in history if isinstance(event, Observe)][-1:]
+    if not calls and not events:
+        calls = [event.operation for event in history if isinstance(event, Complete)][-1:]
+    frames = [frame for frame in extract_tb(error.__traceback__) if frame.name == name]
+    lines = tuple(f"{Path(frame.filename).name}:{frame.lineno}: {frame.line}" for frame in frames[-1:])
+    kind, message = type(error).__name__, str(error).partition("\n")[0]
+    reason = f"{kind} at {session.now:g} s" + (f": {message}" if message else "")
+    return Verdict(name, Status.INVALID, reason, Evidence(kind, lines, tuple(calls[-3:]), tuple(events)))
 
 
 def _parse(text: str) -> Any:

@@ -22,7 +22,7 @@ def test_an_old_version_is_refused(monkeypatch):
     assert "too old" in import_error()
 
 
-@pytest.mark.parametrize("name", ["hypothesis.core.encode_failure", "hypothesis.internal.conjecture.engine.MAX_SHRINKING_SECONDS"])
+@pytest.mark.parametrize("name", ["hypothesis.core.encode_failure", "hypothesis.stateful.VarReference"])
 def test_a_missing_private_name_is_named(monkeypatch, name):
     monkeypatch.delattr(name)
     assert f"it has no {name}" in import_error()
@@ -35,7 +35,7 @@ def test_a_renamed_mark_is_refused_because_rules_would_be_skipped(monkeypatch):
 
 def test_a_replay_that_ends_with_an_unknown_message_does_not_pass():
     blob = hypothesis.core.encode_failure([False]).decode()
-    with pytest.raises(adapter.UnsupportedHypothesisError, match="new words"), adapter.repeat_steps(type("Machine", (), {}), blob, []):
+    with pytest.raises(adapter.UnsupportedHypothesisError, match="new words"), adapter.repeat_steps(type("Machine", (), {}), blob):
         raise DidNotReproduce("new words")
 
 

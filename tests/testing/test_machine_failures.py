@@ -5,6 +5,7 @@ import subprocess
 import sys
 from contextlib import suppress
 from dataclasses import dataclass
+from itertools import count
 from pathlib import Path
 from unittest import SkipTest
 
@@ -90,7 +91,7 @@ def fail(factory, phases=tuple(Phase), **options):
     with use(ExploreOptions(seed=1, examples=100, **options)), pytest.raises(AssertionError) as caught:
         run_state_machine_as_test(factory, settings=settings(database=None, deadline=None, phases=phases))
     (path,) = Path(".killpoint").glob("*.json")
-    return "\n".join(caught.value.__notes__), path
+    return "\n".join(getattr(caught.value, "__notes__", [str(caught.value)])), path
 
 
 @pytest.fixture(autouse=True)
@@ -217,3 +218,71 @@ def test_a_class_with_its_own_init_replays_without_the_generate_phase():
         fail(Counting, [Phase.explicit], corpus=path.parent)
     except SkipTest:
         pytest.fail("the saved failure was not replayed")
+
+
+def test_a_failure_that_happens_once_is_reported_unshrunk_and_its_file_never_passes():
+    calls, cleaned = count(), []
+
+    class Flaky(ClusterMachine):
+        scenario = Shelf
+
+        @rule()
+        def stumble(self):
+            self.has_failed = next(calls) == 2
+            assert not self.has_failed
+
+        def teardown(self):
+            super().teardown()
+            cleaned.append(getattr(self, "has_failed", False))
+
+    report, path = fail(Flaky)
+    for part in ("stumble fails", "Not shrunk, because", "state.stumble()", "state that outlives a run"):
+        assert part in report
+    assert any(cleaned)
+    assert killpoint.load(path).comparison == "unknown"
+    with pytest.raises(SkipTest, match="cannot be repeated"):
+        fail(Flaky, replay=path)
+
+
+def test_a_property_that_fails_through_the_side_effect_of_a_rule_keeps_that_rule():
+    broken = []
+
+    async def serve(host):
+        while True:
+            (await host.receive()).reply(())
+            assert not broken
+
+    class Breaking(ClusterMachine):
+        scenario = type("Fragile", (Shelf,), {"hosts": {"n1": serve}})
+
+        @rule()
+        def damage(self):
+            broken.append(True)
+
+        def teardown(self):
+            try:
+                super().teardown()
+            finally:
+                broken.clear()
+
+    report, path = fail(Breaking)
+    assert "Shrunk from" in report
+    assert report.count("state.damage()") == 1
+    assert "NoCrash fails" in fail(Breaking, replay=path)[0]
+
+
+def test_what_if_refuses_to_change_the_fault_of_a_rule():
+    class Killing(ClusterMachine):
+        scenario = Shelf
+
+        @initialize()
+        def crash(self):
+            self.kill("n1")
+            assert not self.cluster.down
+
+    run = killpoint.load(fail(Killing, [Phase.generate])[1])
+    for change in ({"without": "kill"}, {"at": 2}, {"duration": 1}):
+        with pytest.raises(ValueError, match="a rule injects the fault 0"):
+            run.what_if(**change)
+    with pytest.raises(ValueError, match="a rule injects the fault 0"):
+        run.sweep(at=[1, 2])

@@ -74,8 +74,9 @@ def test_a_machine_finds_a_deep_bug_whose_schedule_passes_without_it():
         follow_schedule = None
 
     Planted.TestCase.settings = settings(database=None, phases=[Phase.generate])
-    with use(ExploreOptions(seed=1, examples=300)), pytest.raises(PropertyFailedError, match=r"state\.hand_over\(") as caught:
+    with use(ExploreOptions(seed=1, examples=300)), pytest.raises(PropertyFailedError) as caught:
         Planted.TestCase("runTest").runTest()
+    assert "hand-overs" in Planted.failing.nemeses
     replayed = killpoint.load(caught.value.path)
     assert replayed.identical
     assert run(replayed.schedule.replace(mutant=None), Paxos).failure is None

@@ -77,7 +77,7 @@ class InterruptedTestError(BaseException):
 
 
 @pytest.mark.medium
-def test_a_violation_is_saved_before_hypothesis_shrinks_it_and_the_next_test_replays_it():
+def test_a_violation_is_saved_before_it_is_shrunk_and_the_next_test_replays_it():
     def interrupt(line):
         assert "while it is being shrunk" in line
         raise InterruptedTestError
@@ -91,14 +91,13 @@ def test_a_violation_is_saved_before_hypothesis_shrinks_it_and_the_next_test_rep
 
 
 @pytest.mark.medium
-def test_the_shrinker_of_hypothesis_stops_at_the_default_limit_and_the_first_file_is_removed(monkeypatch, capsys):
+def test_shrinking_a_free_run_stops_at_the_default_limit_and_the_first_file_is_removed(monkeypatch):
     class Free(StaleSteps):
-        follow_schedule = None  # Killpoint's own shrinker takes a followed schedule
+        follow_schedule = None
 
     monkeypatch.delenv("KILLPOINT_SHRINKING")
     monkeypatch.setattr("killpoint.explore.findings.finding.LIMIT", 1e-9)
-    failure(Free, seed=1, examples=100)
-    assert "Set KILLPOINT_SHRINKING" in capsys.readouterr().out
+    assert "reached the time limit" in str(failure(Free, seed=1, examples=100))
     assert list(Path(".killpoint").glob("*.json"))
     assert not list(Path(".killpoint").glob("*.unshrunk.json"))
 
@@ -203,14 +202,15 @@ def test_an_invariant_of_a_subclass_is_checked_after_every_action_and_its_failur
 @pytest.mark.medium
 def test_steps_that_cannot_be_repeated_do_not_pass():
     class Fails(machine(Correct)):
-        @precondition(lambda self: {}["mine"])  # no step records a precondition, so Hypothesis keeps this failure
+        @precondition(lambda self: {}["mine"])  # no step records a precondition
         @rule()
         def mine(self):
             pass
 
     Fails.TestCase.settings = own(phases=[Phase.generate])
-    failure(Fails, KeyError, seed=1)
+    assert "Only pytest can replay it" in text_of(failure(Fails, KeyError, seed=1))
     (path,) = Path(".killpoint").iterdir()
+    assert "Replayed" in text_of(failure(Fails, KeyError, replay=path))
     assert killpoint.load(path).comparison == "unknown"
     path.write_text(re.sub(r'("hypothesis steps": ")\S+', r"\g<1>1.0", path.read_text()))
     assert "saved with Hypothesis 1.0" in str(failure(Fails, unittest.SkipTest, replay=path))
@@ -313,7 +313,7 @@ def test_a_teardown_that_forgets_its_base_does_not_skip_the_final_checks():
 
 
 @pytest.mark.slow
-def test_cluster_machine_prints_shrunk_steps_that_can_be_pasted_and_saves_their_schedule():
+def test_cluster_machine_shrinks_a_free_run_and_saves_its_schedule():
     class Planted(ClusterMachine):
         scenario = Correct
         mutant = "forgetful"
@@ -321,14 +321,11 @@ def test_cluster_machine_prints_shrunk_steps_that_can_be_pasted_and_saves_their_
 
     Planted.TestCase.settings = own(stateful_step_count=30, max_examples=500)
     failed = failure(Planted, seed=1)
-    steps = [line for line in str(failed).splitlines() if line.startswith("state")]
-    assert "state.kill(host='n1')" in steps
-    assert len(steps) <= 8
+    assert "kill n1" in str(failed)
+    assert len(failed.record.schedule.actions) <= 5
     assert len(re.findall("seed", str(failed))) == 1
     assert killpoint.load(failed.path).identical
-    with pytest.raises(PropertyFailedError, match="Linearizable"):
-        exec("\n".join(steps), {"Planted": Planted})
-    assert "state.kill(host='n1')" in str(failure(Planted, seed=2, examples=1)), "the saved steps run first"
+    assert failure(Planted, seed=2, examples=1).record.digest == failed.record.digest, "the saved schedule runs first"
 
 
 @pytest.mark.medium
@@ -376,7 +373,8 @@ def test_an_argument_named_like_a_keyword_of_rule_is_drawn_too():
         hand_over = None  # the director makes its own reads
 
     Reading.TestCase.settings = own(phases=[Phase.generate])
-    assert "state.call_read(target_='n" in str(failure(Reading, seed=1))
+    actions = failure(Reading, seed=1).record.schedule.actions
+    assert any("target" in getattr(action, "arguments", ()) for action in actions)
 
 
 @pytest.mark.medium

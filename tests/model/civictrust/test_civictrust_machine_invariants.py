@@ -35,4 +35,4 @@ def test_each_kind_of_fault_finds_a_planted_bug_by_itself(rule, mutant, violated
     planted.TestCase.settings = settings(max_examples=150, phases=[Phase.generate], database=None)
     with use(ExploreOptions(seed=1, folder=tmp_path)), pytest.raises(PropertyFailedError, match=f"^{violated} fails") as caught:
         planted.TestCase("runTest").runTest()
-    assert f"state.{rule}(" in str(caught.value)
+    assert rule.replace("_", "-") in {action.fault.kind() for action in caught.value.record.schedule.actions if hasattr(action, "fault")}
