@@ -251,6 +251,8 @@ class Run:
         strike = variant.find_strike(record)
         if variant.changed is not None and record.failure is None and (strike is None or not strike.struck):
             result._missed = "The changed fault did not take effect, so this run did not test it."
+        elif variant.is_postponed(record):
+            result._missed = "The changed fault waited for the end of a rule, so this run did not test its time."
         return result
 
     def sweep(

@@ -52,13 +52,32 @@ class Variant(NamedTuple):
             strike = self.find_strike(record)
             if not self.in_full or strike is None or strike.action not in cut_short(record.schedule, record.strikes, record.calmed):
                 return record
-            action = self.schedule.actions[strike.action]
+            action = record.schedule.actions[strike.action]
             assert isinstance(action, Inject)
             return run(self.schedule.replace(calm_at=strike.time + action.fault.duration), scenario, trace=trace)
 
     def find_strike(self, record: Record) -> Strike | None:
         """Return the outcome of the changed fault, or None if the run ended before it."""
-        return next((strike for strike in record.strikes if strike.action == self.changed), None)
+        position = self._find_position(record)
+        return next((strike for strike in record.strikes if strike.action == position), None)
+
+    def is_postponed(self, record: Record) -> bool:
+        """Return True if the changed fault had to wait for the end of a machine's rule."""
+        position = self._find_position(record)
+        if self.changed is None or position is None or self.schedule.machine is None:
+            return False
+        return record.schedule.actions[position].at > self.schedule.actions[self.changed].at
+
+    def _find_position(self, record: Record) -> int | None:
+        """Return the position of the changed fault in the run.  Rules make their actions anew, which shifts the others."""
+        if self.changed is None or self.schedule.machine is None:
+            return self.changed
+        positions = dict(zip(_list_own_positions(self.schedule), _list_own_positions(record.schedule), strict=False))
+        return positions.get(self.changed)
+
+
+def _list_own_positions(schedule: Schedule) -> list[int]:
+    return [position for position, action in enumerate(schedule.actions) if not is_rule_action(action)]
 
 
 def derive_variant(
@@ -203,7 +222,9 @@ def sweep_table(
     for point, variant in planned:
         result = variant.execute(scenario, trace=False)
         effect = None
-        if variant.changed is not None:
+        if variant.is_postponed(result):
+            effect = "postponed"
+        elif variant.changed is not None:
             strike = variant.find_strike(result)
             effect = "never-reached" if strike is None else strike.effect
         failed = None if result.failure is None else result.failure.name

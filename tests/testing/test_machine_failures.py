@@ -271,6 +271,20 @@ def test_a_property_that_fails_through_the_side_effect_of_a_rule_keeps_that_rule
     assert "NoCrash fails" in fail(Breaking, replay=path)[0]
 
 
+def test_what_if_says_when_a_moved_fault_waits_for_a_rule():
+    class Filled(Growing):
+        @initialize()
+        def fill(self):
+            for item in (1, 2):
+                with suppress(Failed, Unknown):
+                    self.cluster.call("put", item)
+
+    run = killpoint.load(fail(Filled)[1])
+    assert "waited for the end of a rule" in run.what_if("kill", at=0.0005).stale
+    assert run.what_if("kill", at=0.5).stale is None
+    assert [row["effect"] for row in run.sweep("kill", at=[0.0005, 0.5])] == ["postponed", "struck"]
+
+
 def test_what_if_refuses_to_change_the_fault_of_a_rule():
     class Killing(ClusterMachine):
         scenario = Shelf
