@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 import unittest
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, ClassVar
 
@@ -30,11 +31,12 @@ from .config import NO_SETTINGS, Config, configure
 from .doubts import list_failing, make_doubt_error
 from .errors import NotDeterministicError, PropertyFailedError
 from .guard_warnings import warn_about_guards
+from .hypothesis_adapter import collect_notes
 from .misplaced import refuse_misplaced_checks
 from .numbered import explore_numbered
 from .progress import Progress
 from .regressions import Regressions
-from .reports import Reporter, attach_report
+from .reports import Reporter, attach_notes, attach_report
 from .stateful import STEPS, FailedRun, explore_stateful
 from .step_player import MachineSource
 
@@ -71,18 +73,24 @@ def run_machine(source: MachineSource, assigned: Settings) -> None:
     with enforce_ctrl_c(), monitor_checks(CheckTimer(_throttle(options.tell), limit=check_time_limit())):
         failed = _run_test(kind, config)
         if isinstance(failed, PropertyFailedError):
-            failed = attach_report(_find_exception(failed.record, source), failed, options)
+            failed = _complete_report(failed, source)
     if failed is not None:
         raise failed
 
 
-def _find_exception(record: Record | None, source: MachineSource) -> BaseException | None:
-    """Return the user's own exception, if a rule or an invariant has failed.  Cost: one run."""
-    if record is None or record.failure is None or record.schedule.machine is None:
-        return None
-    with ignoring_breakpoints():
-        run(record.schedule, source.kind.scenario)  # if a flaky check passes now, the exception of an earlier run remains
-    return source.errors.get(record.failure.signature)
+def _complete_report(failed: PropertyFailedError, source: MachineSource) -> BaseException:
+    """Add the machine's notes to a report.  Return the user's own exception, if a rule or an invariant has failed.  Cost: one run."""
+    record, heading = failed.record, "Notes:"
+    if record is not None and record.schedule.machine is None:  # the reported run has no rules
+        record, heading = source.first_failure, "Notes of the run before shrinking:"
+    if record is None or record.failure is None:
+        return failed
+    with suppress(Exception), ignoring_breakpoints(), collect_notes() as notes:  # an error of the replay must not hide the failure
+        again = run(record.schedule, source.kind.scenario).failure
+        if again is not None and again.signature == record.failure.signature:
+            attach_notes(failed, notes, heading)
+    # If a flaky check has passed now, the exception of an earlier run remains.
+    return attach_report(source.errors.get(record.failure.signature), failed, current())
 
 
 def _throttle(tell: Callable[[str], None]) -> Callable[[str], None]:
@@ -104,7 +112,8 @@ def _run_test(kind: type[BaseMachine], config: Config) -> BaseException | None:
     if failed is not None:
         return failed
     if config.has_phase(Phase.generate):
-        return _explore(kind, config, regressions) or _check_determinism(kind, config)
+        failed = _explore(kind, config, regressions)
+        return _check_determinism(kind, config) if failed is None else failed  # a user's exception can be falsy
     if not regressions.replayed:
         raise unittest.SkipTest("the settings leave out Phase.generate, and there is no saved schedule to replay")
     failing = list_failing(regressions.doubts, config.options)
@@ -166,6 +175,7 @@ def _report_unrepeated(reporter: Reporter, found: FailedRun) -> BaseException:
         reporter.notes.append("Hypothesis cannot repeat the failure either.  Look for state that outlives a run, real time or randomness.")
     heading = "Not shrunk, because its steps do not repeat the failure"
     failed = reporter.report_unshrunk(found.record, heading, repeats=False, file_notes={STEPS: found.steps})
+    attach_notes(failed, found.notes)
     return attach_report(found.error, failed, reporter.options)
 
 

@@ -11,6 +11,7 @@ import re
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
+from contextvars import ContextVar
 from functools import partial, wraps
 from pkgutil import resolve_name
 from random import Random
@@ -36,6 +37,7 @@ _REPRODUCE = "_hypothesis_internal_use_reproduce_failure"
 _MARKS = tuple(f"hypothesis_stateful_{name}" for name in ("rule", "initialize_rule", "invariant", "preconditions"))
 _PADDING = (b"",) * 1000
 """Choices that give the simplest values, because Hypothesis replaces a choice of the wrong type."""
+_notes: ContextVar[list[str] | None] = ContextVar("notes", default=None)
 
 
 class UnsupportedHypothesisError(ImportError):
@@ -184,6 +186,29 @@ def drop_seed_advice(is_needless: Callable[[], bool]) -> AbstractContextManager[
             report(line)
 
     return _with_reporter(filter_line)  # type: ignore[no-any-return]
+
+
+@contextmanager
+def collect_notes() -> Iterator[list[str]]:
+    """Yield a list that receives the text of each `hypothesis.note` under `forward_notes`."""
+    notes: list[str] = []
+    token = _notes.set(notes)
+    try:
+        yield notes
+    finally:
+        _notes.reset(token)
+
+
+@contextmanager
+def forward_notes() -> Iterator[None]:
+    """Pass the block's notes to `collect_notes`, if that is active.  Other runs do not pay for formatting them."""
+    __tracebackhide__ = True
+    notes = _notes.get()
+    if notes is None:
+        yield
+        return
+    with _override(_current_build_context(), "is_final", True), _with_reporter(notes.append):
+        yield
 
 
 # -- recording and repeating single steps -----------------------------------------------------------

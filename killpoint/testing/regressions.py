@@ -25,7 +25,7 @@ from ..sim.session import run
 from .config import Config
 from .doubts import list_failing, make_doubt_error, note_doubts
 from .errors import PropertyFailedError
-from .reports import Reporter, attach_report
+from .reports import Reporter, attach_notes, attach_report
 from .stateful import STEPS, FailedRun, replay_steps
 
 if TYPE_CHECKING:
@@ -158,7 +158,11 @@ class Regressions:
         record = found.reproduce()
         report = FailureReport(found.record) if record is None else explain_in_time(record, self._kind.scenario)
         lines = report.lines(saved.heading, verbose=self._options.verbose)
-        return attach_report(found.error, self._reporter.make_error(lines, saved.path, report.record, report), self._options)
+        failed = self._reporter.make_error(lines, saved.path, report.record, report)
+        if found.error is not None:  # `run_machine` adds the notes of a failed property
+            attach_notes(failed, found.notes)
+        self._config.source.first_failure = found.record
+        return attach_report(found.error, failed, self._options)
 
     def _note_move(self, notice: str) -> None:
         """Show that a fault has moved.  It stays out of `doubts`, because most fixes move a fault, and a strict test must then pass."""

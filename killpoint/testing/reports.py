@@ -14,12 +14,21 @@ from ..explore.findings.regressions import SavedFailure
 from ..explore.shrink.shrinker import Shrinker
 from ..explore.storage.schedule_files import SaveAttempt, file_name, save
 from ..explore.support.options import ExploreOptions
+from ..properties._secrets.masking import mask_document
+from ..report.formatting import clean
 from ..report.text import conditions_text
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from .errors import PropertyFailedError
 
-__all__ = ["Reporter", "attach_report"]
+__all__ = ["Reporter", "attach_notes", "attach_report"]
+
+
+def attach_notes(failed: PropertyFailedError, notes: Sequence[str], heading: str = "Notes:") -> None:
+    """Append the text of `hypothesis.note` calls to a report."""
+    if notes:
+        lines = mask_document("\n".join(notes)).splitlines()
+        failed.args = ("\n    ".join([f"{failed}\n{heading}", *(clean(line, 10_000) for line in lines)]),)
 
 
 def attach_report(error: BaseException | None, failed: PropertyFailedError, options: ExploreOptions) -> BaseException:

@@ -55,7 +55,7 @@ __all__ = ["ENOUGH_PHASES", "install_rules", "prefer_mixin"]
 __tracebackhide__ = True  # pytest shows the user's frames only
 
 DURATIONS = (1.0, 0.1, 0.01, 0.001, 0.3, 3.0)
-"""The seconds that `advance` draws.  Hypothesis shrinks towards the first."""
+"""The seconds that `advance` draws.  The first is the simplest."""
 
 ENOUGH_PHASES = 16
 """After this many phases, Hypothesis no longer picks `hand_over` in a run.  Apps and servers get fewer."""

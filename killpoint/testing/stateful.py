@@ -29,7 +29,7 @@ from ..sim.record import Record
 from ..sim.schedule import Schedule
 from ..sim.session import run as run_schedule
 from .config import Config
-from .hypothesis_adapter import StaleStepsError, list_rule_signatures, repeat_steps, use_seed
+from .hypothesis_adapter import StaleStepsError, collect_notes, list_rule_signatures, repeat_steps, use_seed
 from .numbered import explore_numbered
 from .progress import Progress
 from .step_player import MachineSource
@@ -61,6 +61,7 @@ class FailedRun(BaseException):
         record: The run as Hypothesis has played it, with the machine's steps.
         error: The exception, or None if a property has failed.
         steps: The note `STEPS`, or "" if Hypothesis cannot repeat the failure.
+        notes: The text of each `hypothesis.note`, once Hypothesis has repeated the failure.
     """
 
     def __init__(self, kind: type[BaseMachine], record: Record, schedule: Schedule, error: BaseException | None, blob: str) -> None:
@@ -70,6 +71,7 @@ class FailedRun(BaseException):
         self.record = replace(record, schedule=schedule, pinned=None)
         self.error = error
         self.steps = f"{hypothesis.__version__} {_signature(kind)} {blob}"
+        self.notes: list[str] = []
 
     def reproduce(self) -> Record | None:
         """Return a run whose schedule repeats the failure, or None.  A property needs the steps only if they act outside the cluster."""
@@ -124,11 +126,14 @@ def explore_stateful(kind: type[BaseMachine], progress: Progress) -> FailedRun |
         found = _run_batches(kind, progress)
     if not isinstance(found, FailedRun):
         return found
+    progress.config.source.first_failure = found.record
     record = found.reproduce()
     if record is not None:
         return record
     with suppress(Exception):  # an error of the replay must not hide the failure
-        if isinstance(replay_steps(kind, progress.config, found.steps), FailedRun):
+        again = replay_steps(kind, progress.config, found.steps)
+        if isinstance(again, FailedRun):
+            found.notes = again.notes
             return found
     if found.error is None:  # the system is not deterministic, and the usual report looks for the cause
         return found.drop_steps()
@@ -184,10 +189,12 @@ def replay_steps(kind: type[BaseMachine], config: Config, steps: str) -> FailedR
         return "the machine's rules have changed"
     failure = None
     try:
-        with repeat_steps(config.source.create, blob):
+        with repeat_steps(config.source.create, blob), collect_notes() as notes:
             failure = _run(MachineRun(config.source), _settings(config, set()))
     except StaleStepsError as error:
         return str(error)
+    if failure is not None:
+        failure.notes = notes
     return failure
 
 

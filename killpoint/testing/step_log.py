@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from ..properties._secrets.masking import mask_for_storage
 from ..sim.schedule import Drawn, MachineSteps, Schedule, Step, mark_rule_action
-from .hypothesis_adapter import Draw, describe_value, list_variables, name_variable
+from .hypothesis_adapter import Draw, describe_value, forward_notes, list_variables, name_variable
 
 if TYPE_CHECKING:
     from .base_machine import BaseMachine
@@ -73,12 +73,13 @@ class StepLog:
 
     @contextmanager
     def watch(self, name: str) -> Iterator[None]:
-        """Attribute the actions and the exception of the block to the user's method `name`."""
+        """Attribute the actions, notes and exception of the block to the user's method `name`."""
         was_busy, self.is_busy = self.is_busy, True
         first, _ = self._locate()
         self.evaluated.add(name)
         try:
-            yield
+            with forward_notes():
+                yield
         except BaseException as error:
             if self.failed is None or self.failed[0] is not error:
                 self.failed = error, name

@@ -50,6 +50,8 @@ class MachineSource:
     needs_test: bool = False
     position: int = 0
     errors: dict[tuple[str, str], BaseException] = field(default_factory=dict)
+    first_failure: Record | None = None
+    """The failing run as Hypothesis has played it."""
 
     def __call__(self, saved: MachineSteps) -> StepPlayer:
         """Return the player of one run."""

@@ -12,7 +12,7 @@ from unittest import SkipTest
 import pytest
 from hypothesis import Phase, note, settings
 from hypothesis import strategies as st
-from hypothesis.stateful import Bundle, consumes, initialize, invariant, rule, run_state_machine_as_test
+from hypothesis.stateful import Bundle, consumes, initialize, invariant, precondition, rule, run_state_machine_as_test
 
 import killpoint
 from killpoint import ClusterMachine, Failed, Scenario, Unknown, faults, operation
@@ -300,3 +300,64 @@ def test_what_if_refuses_to_change_the_fault_of_a_rule():
             run.what_if(**change)
     with pytest.raises(ValueError, match="a rule injects the fault 0"):
         run.sweep(at=[1, 2])
+
+
+def test_the_report_has_the_notes_of_the_shrunk_run_only():
+    class Noting(ClusterMachine):
+        scenario = Shelf
+        total = 0
+
+        @rule()
+        def add(self):
+            self.total += 1
+            note(f"total {self.total}")
+
+        @invariant()
+        def is_small(self):
+            if self.total == 2:
+                note("too\x1b large")
+            assert self.total < 2
+
+    report, path = fail(Noting)
+    for text in (report, fail(Noting, replay=path)[0]):
+        assert text.endswith("Notes:\n    total 1\n    total 2\n    too\\x1b large")
+
+
+def test_a_failed_property_has_the_notes_of_its_first_run():
+    async def crash(host):
+        await host.receive()
+        raise ValueError
+
+    class Noting(ClusterMachine):
+        scenario = type("Crashing", (Shelf,), {"hosts": {"n1": crash}})
+
+        @initialize()
+        def prepare(self):
+            note("prepared")
+
+    assert fail(Noting, [Phase.generate])[0].endswith("before shrinking:\n    prepared")
+
+
+def test_a_falsy_exception_of_a_precondition_fails_the_test_with_its_notes():
+    class EmptyError(AssertionError):
+        def __len__(self):
+            return 0
+
+    def refuse(_machine):
+        raise EmptyError
+
+    class Refusing(ClusterMachine):
+        scenario = Shelf
+
+        @initialize()
+        def prepare(self):
+            note("prepared")
+
+        @precondition(refuse)
+        @rule()
+        def never(self):
+            pass
+
+    report, path = fail(Refusing)
+    for text in (report, fail(Refusing, replay=path)[0]):
+        assert text.endswith("Notes:\n    prepared")
