@@ -79,10 +79,10 @@ def openings(may_follow: Callable[[int], bool]) -> st.SearchStrategy[Opening]:
     """Return a strategy whose draws in one run give the same value.  `may_follow` takes the number of a schedule."""
 
     def build(draw: Callable[..., Any], _draw_boolean: Callable[[float], bool]) -> Opening:
-        search = draw(st.runner())._kp_machine_run or MachineRun()
+        search = draw(st.runner())._kp_machine_run
         digits = draw(_DIGITS)
         planned: tuple[int | None, ...] = (None, None, None)
-        if search.plan is not None and search.progress is not None:
+        if search is not None and search.plan is not None and search.progress is not None:
             planned = (int(search.plan.follows), search.progress.config.seed % _SEED_END, search.plan.number)
         follows, seed, number = [draw(ForcedInteger(end, value)) for end, value in zip((2, _SEED_END, _SEED_END), planned, strict=True)]
         if follows and may_follow(number):

@@ -271,6 +271,20 @@ def test_a_property_that_fails_through_the_side_effect_of_a_rule_keeps_that_rule
     assert "NoCrash fails" in fail(Breaking, replay=path)[0]
 
 
+def test_a_machine_that_chooses_its_scenario_when_created_finds_the_bug():
+    class Late(Growing):
+        def __init__(self):
+            super().__init__()
+            self.scenario = Other
+
+    class Other(Shelf):
+        pass
+
+    with pytest.raises(AssertionError) as caught:
+        run_state_machine_as_test(Late, settings=settings(database=None, deadline=None, derandomize=True, phases=[Phase.generate]))
+    assert caught.traceback[-1].name == "never_shrinks"
+
+
 def test_what_if_says_when_a_moved_fault_waits_for_a_rule():
     class Filled(Growing):
         @initialize()
