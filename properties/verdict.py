@@ -34,6 +34,7 @@ __all__ = [
     "ServiceFinding",
     "Status",
     "Verdict",
+    "WaitFrame",
     "flatten_items",
 ]
 __all__ += ["is_about_final_state", "kinds_of", "observations_of", "verdict_of"]
@@ -54,6 +55,15 @@ STATUS_PHRASES = {Status.VALID: "holds", Status.INVALID: "fails", Status.UNKNOWN
 _Category = Literal["crash", "no-progress", "in-flight", "lost", "stall", "other"]
 
 
+class WaitFrame(msgspec.Struct, frozen=True):
+    """A frame of a waiting thread or task.  It `awaits` a `task` or thread, a `resource` of its host such as a queue, or any `other` thing."""
+
+    file: str
+    function: str
+    awaits: Literal["task", "resource", "other"] = "other"
+    host: str = ""
+
+
 class Evidence(msgspec.Struct, frozen=True):
     """The details of an `invalid` verdict.
 
@@ -69,6 +79,7 @@ class Evidence(msgspec.Struct, frozen=True):
         category: Chooses the explanations in a report: `crash` for an exception, `no-progress` for a call that keeps failing,
             `in-flight` for calls that never end, `lost` for missing `items`, `stall` for a missed deadline of recovery or service, or
             `other`.  A kind with one of these names is its own category.
+        frames: The frames of the stacks in `lines`, which the simulator sets.
 
     Raises:
         ValueError: The category is unknown.
@@ -81,6 +92,7 @@ class Evidence(msgspec.Struct, frozen=True):
     hosts: tuple[str, ...] = ()
     items: tuple[int | str, ...] = ()
     category: _Category = "other"
+    frames: tuple[WaitFrame, ...] = ()
 
     def __post_init__(self) -> None:
         categories = get_args(_Category)

@@ -10,6 +10,7 @@ from math import inf, nextafter
 from msgspec.structs import replace
 
 from .engines.debugging import call_as_debugger
+from .processes import PROCESS_YIELDS, SERVER_YIELDS
 from .record import Record
 from .recording.trace import TraceEvent
 from .recovery.glances import skip_probes
@@ -20,7 +21,24 @@ from .session import Session
 from .workload.set_ups import run_set_ups
 from .world import World
 
-__all__ = ["Observer", "look_before", "rerun"]
+__all__ = ["Observer", "describe_mismatch", "find_limit", "is_limit", "look_before", "rerun"]
+
+
+def is_limit(name: str, kind: str) -> bool:
+    """Return True for the signature of a verdict that a limit of the real machine gives, such as one on real time."""
+    return name in (PROCESS_YIELDS, SERVER_YIELDS) or kind == "crash:NeverYields"
+
+
+def find_limit(record: Record | None) -> str | None:
+    """Return the reason if such a limit has ended a run.  Another digest then does not show that the run differs."""
+    verdicts = () if record is None else record.verdicts
+    return next((verdict.reason for verdict in verdicts if is_limit(*verdict.signature)), None)
+
+
+def describe_mismatch(again: Record | None, otherwise: str = "differed") -> str:
+    """Return a predicate for a rerun with another digest: the limit that has ended it, or `otherwise`."""
+    reason = find_limit(again)
+    return otherwise if reason is None else f"was stopped by a limit ({reason})"
 
 
 class Observer:

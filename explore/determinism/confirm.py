@@ -21,8 +21,8 @@ from typing import Any
 import msgspec
 
 from ...report.formatting import clean
-from ...sim.processes import PROCESS_YIELDS, SERVER_YIELDS
 from ...sim.record import Record
+from ...sim.rerun import is_limit
 from ..support.hash_seeds import read_hash_seed
 
 __all__ = ["INTERRUPTED", "Confirmation", "confirm", "confirm_meanwhile", "foreign_environment", "fresh_environment"]
@@ -58,7 +58,10 @@ class _Replayed(msgspec.Struct):
     failure: _Verdict | None
     comparison: str = ""
     verdicts: tuple[_Verdict, ...] = ()
+    probes_unfinished: bool = False
 
+
+_UNFINISHED = Confirmation(False, "NOT confirmed: in a fresh process, a limit stopped the check for hangs")
 
 INTERRUPTED = Confirmation(False, "not replayed in a fresh process")
 """The result when a stop was requested before the replay ended."""
@@ -104,7 +107,7 @@ def confirm_meanwhile(
 
         def conclude() -> Confirmation:
             result = wait()
-            if not is_brief or not result.differs:
+            if not is_brief or not (result.differs or result is _UNFINISHED):
                 return result
             with _start_replay(path, record, stop, due, []) as wait_in_full:
                 return wait_in_full()
@@ -178,22 +181,23 @@ def _await_confirmation(process: subprocess.Popen[str], record: Record, stop: Ca
     if machine is not None and seen.comparison == "unknown":
         return Confirmation(False, f"NOT confirmed: a fresh process could not check {machine.check} (`killpoint replay` says why)")
     failure = seen.failure
+    name, kind = record.failure.signature
+    is_alike = failure is not None and (failure.property, failure.kind) == (name, kind)
+    if is_alike and (seen.digest == record.digest or kind == _SPIN):
+        return Confirmation(True, "confirmed in a fresh process")
     for verdict in seen.verdicts:
-        if failure is None and verdict.property in (PROCESS_YIELDS, SERVER_YIELDS):  # these limits count real time
+        if is_limit(verdict.property, verdict.kind):
             return Confirmation(False, f"NOT confirmed: a fresh process gave the run up ({clean(verdict.reason, 300)})")
+    if failure is None and seen.digest == record.digest and seen.probes_unfinished:
+        return _UNFINISHED
     if failure is None:
         return Confirmation(
             False, "NOT confirmed: in a fresh process it passes, so runs differ (see `killpoint determinism`)", differs=True
         )
-    name, kind = record.failure.signature
     if failure.property != name:
         other = failure.property
         return Confirmation(False, f"NOT confirmed: in a fresh process {other} fails instead (see `killpoint determinism`)", differs=True)
     if failure.kind != kind:
         how = f"{name} fails with {failure.kind} instead of {kind}"
         return Confirmation(False, f"NOT confirmed: in a fresh process {how} (see `killpoint determinism`)", differs=True)
-    if seen.digest != record.digest and kind != _SPIN:
-        return Confirmation(
-            False, "it fails in a fresh process too, but the run is NOT identical (see `killpoint determinism`)", differs=True
-        )
-    return Confirmation(True, "confirmed in a fresh process")
+    return Confirmation(False, "it fails in a fresh process too, but the run is NOT identical (see `killpoint determinism`)", differs=True)

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from ...properties.history import Incident, Operation
 from ...properties.verdict import Verdict
+from ...sim.base.frame_lines import replace_lines
 from ...sim.base.frames import is_installed
 from ...sim.engines.stacks import TaskStack, running_stack, task_stacks
 from ...sim.machine import ProcessHostEngine
@@ -65,7 +66,7 @@ def _add_call_stack(verdict: Verdict, call: Operation, stack: list[str]) -> Verd
     evidence = verdict.evidence
     if evidence is None or not _blames(verdict, call):
         return verdict
-    return replace(verdict, evidence=replace(evidence, lines=(*evidence.lines[:1], *stack, *evidence.lines[1:])))
+    return replace(verdict, evidence=replace_lines(evidence, (*evidence.lines[:1], *stack, *evidence.lines[1:])))
 
 
 def _add_error_reply(verdict: Verdict, record: Record) -> Verdict:

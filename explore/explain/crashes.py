@@ -14,7 +14,7 @@ from ...sim.base.user_errors import AuthorError
 from ...sim.disk import JournalEntry, Node
 from ...sim.engines.debugging import ignoring_breakpoints
 from ...sim.record import Record
-from ...sim.rerun import rerun
+from ...sim.rerun import describe_mismatch, rerun
 from ...sim.scenario import Scenario
 from .files import compare
 from .observer import CrashObserver, ObservedCrash, ObservedDiskOperation
@@ -45,11 +45,13 @@ def explain_crashes(record: Record, scenario: type[Scenario], stop: Callable[[],
     observer = CrashObserver()
     with ignoring_breakpoints():
         try:
-            repeated = rerun(record.schedule, scenario, observer, check_hangs=False).digest == record.digest
+            again = rerun(record.schedule, scenario, observer, check_hangs=False)
         except AuthorError:
-            repeated = False
-        if not repeated:
-            return CrashReport(note="The files after the crash are not shown, because a second run of the schedule differed.")
+            again = None
+        if again is None or again.digest != record.digest:
+            return CrashReport(
+                note=f"The files after the crash are not shown, because a second run of the schedule {describe_mismatch(again)}."
+            )
         due = time.monotonic() + LIMIT
         found, note = _suggest(observer.crashes, CrashTrials(record, scenario, observer.crashes, lambda: stop() or time.monotonic() >= due))
     in_sqlite = {each.call.source or each.node for crash in observer.crashes for each in crash.operations if each.by_sqlite}

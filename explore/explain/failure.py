@@ -39,6 +39,7 @@ from .failed_start import is_failed_start
 from .graph_confirm import confirm_on_graph, graph_lines
 from .longer_calm import find_sufficient_calm
 from .next_questions import choose_questions
+from .questions.errors import list_unwound
 from .races import explain_races
 from .redelivery import explain_redelivery
 from .shared_state import explain_shared_state
@@ -246,6 +247,9 @@ def explain_failure(
             story = attempt("story", lambda: build_story(shown, scenario, is_over), always=True)
     if not seconds:
         due = time.monotonic() + _LEAST
+    asks = choose_questions(
+        shown, scenario, story, lambda host: attempt("question about a leak", partial(list_unwound, shown, scenario, host))
+    )
     # The searches come last, because they may use all the time that is left.
     races = attempt("interleaving", lambda: explain_races(record, scenario, is_over))
     graph = attempt("check on the history graph", lambda: confirm_on_graph(record, scenario))
@@ -265,7 +269,6 @@ def explain_failure(
         cause = "was interrupted" if stop() else "reached the time limit"
         warnings += wrap_line(f"Explaining {cause}, and left out (`killpoint replay` adds them): {', '.join(dict.fromkeys(unfinished))}.")
     failed_start = is_failed_start(record, scenario)
-    asks = choose_questions(shown, scenario, story)
     return FailureReport(shown, statements, races, graph, crashes, ext4, shared, tuple(warnings), story, held, calm, failed_start, asks)
 
 

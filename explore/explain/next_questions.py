@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from math import floor
 
 from ...properties.history import Incident
-from ...report.failures.sections import has_stacks
-from ...report.failures.story import Story
+from ...properties.verdict import WaitFrame
+from ...report.failures.story import SourceLine, Story
 from ...report.failures.tracebacks import find_own_frame, read_crash_frames
 from ...sim.base.frames import is_installed, is_program
 from ...sim.processes import find_process_hosts
@@ -19,13 +19,19 @@ from .races.files import is_observed
 
 __all__ = ["choose_questions"]
 
-_FRAME = re.compile(r"    at (.+?):\d+ in ([^\s:]+)")
-_ONLY_WAITS = re.compile(r"(?:^|[._])(?:read|recv|receive|wait|poll|select|sleep)\w*$")
+_Stacks = Sequence[Sequence[SourceLine]]
+
+_ONLY_WAITS = re.compile(r"(?:^|[._])(?:read|recv|receive|wait(?!er|_for_)|poll|select|sleep)\w*$")
 """The names of a library's functions whose callers decide how long to wait."""
 
 
-def choose_questions(record: Record, scenario: type[Scenario], story: Story | None) -> tuple[tuple[str, ...], ...]:
-    """Return up to two questions: about the crashed or stuck function, the exceptions, or a host's calls from the first fault on."""
+def choose_questions(
+    record: Record, scenario: type[Scenario], story: Story | None, list_unwound: Callable[[str], _Stacks | None]
+) -> tuple[tuple[str, ...], ...]:
+    """Return up to two questions: about the crashed or stuck function, the exceptions, or a host's calls from the first fault on.
+
+    `list_unwound` returns the frames of a host's exceptions after the first fault.  It is called only if a resource may have leaked.
+    """
     kind = scenario.mutant(record.schedule.mutant).fitted(record.schedule.settings)
     processes = dict(find_process_hosts(kind))
     opaque = [name for name, program in processes.items() if not program.is_python]
@@ -49,14 +55,16 @@ def choose_questions(record: Record, scenario: type[Scenario], story: Story | No
         if evidence is not None and is_stall(record):  # it names a client only if restarting the clients ends the stall
             stalled = [name for name in evidence.hosts if name in kind.client_names()]
         suspects = stalled or readable
-        if not stalled and has_stacks(record) and record.asked:  # the wait begins on the host that the last call has reached
+        waits = () if evidence is None else evidence.frames
+        if not stalled and waits and record.asked:  # the wait begins on the host that the last call has reached
             stalled = [name for name in record.asked[max(record.asked)] if name in readable]
-        host, time = _choose_moment(story, stalled or readable or hosts or record.hosts)
-        if evidence is not None and has_stacks(record):
-            stuck = _find_stuck_functions(evidence.lines)
-            for name in (*stalled, *suspects, *kind.client_names()):
-                if name in stuck:
-                    return ("lines", stuck[name], "--host", name, *_format_since(time)), first
+        host, time = _choose_moment(record, story, stalled or readable or hosts or record.hosts)
+        for name in (*stalled, *suspects, *kind.client_names()):
+            own = [frame for frame in waits if frame.host == name and _decides_wait(frame)]
+            if own:
+                functions = _choose_functions(own, list_unwound)
+                lines = [("lines", function, "--host", name, *_format_since(time)) for function in functions]
+                return (*lines, first)[:2]
     since = _format_since(time)
     if host in opaque:
         return first, ("traffic", host, *since)
@@ -70,27 +78,39 @@ def _format_since(time: float) -> tuple[str, ...]:
     return ("--since", str(floor(time * 1000) / 1000)) if time >= 0.001 else ()
 
 
-def _find_stuck_functions(lines: Sequence[str]) -> dict[str, str]:
-    """Return the function that decides the wait in each host's first stack.  Evidence has its stacks only as lines."""
-    found: dict[str, str] = {}
-    host = ""
-    for line in lines:
-        frame = _FRAME.match(line)
-        if frame is None:
-            host = line.partition(": ")[0]
-            continue
-        file, function = frame[1], frame[2].replace(".<locals>", "")
-        if is_installed(file) and _ONLY_WAITS.search(function):
-            continue
-        if is_observed(file) and "<" not in function:
-            found.setdefault(host, function)
-    return found
+def _name_function(frame: WaitFrame) -> str:
+    return frame.function.replace(".<locals>", "")
 
 
-def _choose_moment(story: Story | None, hosts: Collection[str]) -> tuple[str, float]:
-    """Return the first of `hosts` to act after the story's first fault, and the time of that fault, or else of the host's row."""
+def _decides_wait(frame: WaitFrame) -> bool:
+    if is_installed(frame.file) and _ONLY_WAITS.search(frame.function):
+        return False
+    return is_observed(frame.file) and "<" not in _name_function(frame)
+
+
+def _choose_functions(frames: Sequence[WaitFrame], list_unwound: Callable[[str], _Stacks | None]) -> list[str]:
+    """Return a host's stuck function, after any function that may have leaked the awaited resource.
+
+    That is one in the same file which the first exception has passed.  It is either on the stuck stack too, or else the innermost.
+    """
+    stuck = next((frame for frame in frames if frame.awaits != "task"), frames[0])
+    waiting = {frame.function.rpartition(".")[2] for frame in frames if frame.awaits != "task"}
+    stacks = list_unwound(stuck.host) if stuck.awaits == "resource" else None
+    for stack in stacks or ():
+        passed = [line.function for line in stack if line.file == stuck.file and line.function.isidentifier()]
+        if not passed:
+            continue
+        leaking = next((function for function in passed if function in waiting), passed[0])
+        if leaking == stuck.function.rpartition(".")[2]:
+            break
+        return [leaking, _name_function(stuck)]
+    return [_name_function(stuck)]
+
+
+def _choose_moment(record: Record, story: Story | None, hosts: Collection[str]) -> tuple[str, float]:
+    """Return the first of `hosts` to act after the first fault, and the time of that fault, or else of the host's row."""
     rows = [] if story is None else [row for _, row in story.list_main_rows()]
-    start = min((row.time for row in rows if row.kind == "fault" and row.host), default=0.0)
+    start = min((strike.time for strike in record.strikes if strike.struck), default=0.0)
     rows = [row for row in rows if row.host in hosts]
     for row in rows:
         if row.time > start:

@@ -24,6 +24,7 @@ from ..sim.codec import Failure
 from ..sim.engines.debugging import ignoring_breakpoints
 from ..sim.record import Record
 from ..sim.recovery import UNJUDGED, glance
+from ..sim.rerun import find_limit
 from ..sim.scenario import Scenario
 from ..sim.schedule import Schedule
 from ..sim.session import run as simulate
@@ -168,6 +169,8 @@ def _document(request: Request, answer: Answer, saved: Failure | None) -> dict[s
         same_failure = bool(identical) if record.failure is None else record.failure.signature == (saved.property, saved.kind)
         if not identical and record.failure is None and UNJUDGED in record.doubts:
             same_failure = None
+        if not identical and find_limit(record):
+            identical, same_failure = None, same_failure or None
     rows = []
     for row in answer.rows:
         kind = type(row).__name__.removesuffix("Row").lower()

@@ -21,7 +21,8 @@ from ..run.run import replay_file
 from ..run.views import Timeline
 from ..sim.base.doubts import Doubt
 from ..sim.engines.debugging import DebuggerQuit, ignoring_breakpoints
-from ..sim.recovery import glance
+from ..sim.recovery import UNJUDGED, glance
+from ..sim.rerun import find_limit
 from .arguments import UsageError
 from .console import exit_code_for, print_json, refuse_unwritable, show, verdict_to_dict
 from .interrupt import Interruptible
@@ -84,6 +85,8 @@ def run(options: Namespace) -> int:
 
 
 def _differs_without_reason(replayed: Run) -> bool:
+    if find_limit(replayed.record):
+        return False
     return replayed.identical is False and not replayed.changes and not replayed._advise_hash_seed()
 
 
@@ -172,7 +175,9 @@ def _describe_comparison(replayed: Run, *, variant: bool) -> str:
         words = "Unknown"
     if variant:
         words += f" with the mutant {replayed.schedule.mutant}" if replayed.schedule.mutant else " without a mutant"
-    if replayed.identical is not None:
+    if replayed.identical is False and find_limit(replayed.record):
+        words += ", and a limit stopped the run"
+    elif replayed.identical is not None:
         words += ", the identical run" if replayed.identical else ", but not the identical run"
     changes = f" ({'; '.join(replayed.changes)})" if replayed.changes else ""
     return f"{words}{changes}; digest {replayed.digest}."
@@ -189,6 +194,7 @@ def _document(replayed: Run, report: FailureReport) -> dict[str, object]:
         "changes": replayed.changes,
         "stale": replayed.stale,
         "doubts": _list_doubts(replayed),
+        "probes_unfinished": any(doubt.code == UNJUDGED.code for doubt in replayed.record.doubts),
         "digest": replayed.digest,
         "ended": replayed.record.ended,
         "failure": None if failure is None else verdict_to_dict(failure),

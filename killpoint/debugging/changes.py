@@ -9,7 +9,7 @@ from ..explore.explain.questions.writes import answer_writes
 from ..explore.explain.recording import observe_run
 from ..properties.history import Value
 from ..sim.record import Record
-from ..sim.rerun import Observer
+from ..sim.rerun import Observer, describe_mismatch
 from ..sim.scenario import Scenario
 from ..tables import Table
 from .sources import NOT_REPEATED
@@ -32,9 +32,10 @@ def change_table(record: Record, scenario: type[Scenario], name: str, host: str 
     else:
         if answer.notes:
             warnings.warn(" ".join(answer.notes), stacklevel=3)
-        if answer.record is not None and answer.record.digest == record.digest:
+        again = answer.record
+        if again is not None and again.digest == record.digest:
             return Table((_list_cells(row) for row in answer.rows if isinstance(row, WriteRow)), columns=_COLUMNS)
-    raise RuntimeError(f"the changes of {name!r} cannot be listed, because {NOT_REPEATED}")
+    raise RuntimeError(f"the changes of {name!r} cannot be listed, because the run {describe_mismatch(again, NOT_REPEATED)}")
 
 
 def _list_cells(row: WriteRow) -> dict[str, Value]:

@@ -12,13 +12,13 @@ from ..sim.engines.debugging import ignoring_breakpoints
 from ..sim.engines.stacks import running_stack
 from ..sim.record import Record
 from ..sim.recording.trace import TraceEvent
-from ..sim.rerun import Observer, rerun
+from ..sim.rerun import Observer, describe_mismatch, rerun
 from ..sim.scenario import Scenario
 from ..sim.world import World
 
 __all__ = ["NOT_REPEATED", "RunEvent", "attach_sources"]
 
-NOT_REPEATED = "the run did not repeat: the scenario's code has changed, or it is not deterministic (see `killpoint determinism`)"
+NOT_REPEATED = "did not repeat: the scenario's code has changed, or it is not deterministic (see `killpoint determinism`)"
 
 
 class RunEvent(TraceEvent, frozen=True, dict=True):
@@ -55,7 +55,9 @@ class _StackFinder(Observer):
         with ignoring_breakpoints():
             repeated = rerun(self._record.schedule, self._scenario, self, check_hangs=False)
         if repeated.digest != self._record.digest:
-            warnings.warn(f"events have no source lines, because {NOT_REPEATED}", RuntimeWarning, stacklevel=1)
+            warnings.warn(
+                f"events have no source lines, because the run {describe_mismatch(repeated, NOT_REPEATED)}", RuntimeWarning, stacklevel=1
+            )
             return {}
         return self._found
 

@@ -18,10 +18,10 @@ from ..report.answers.masking import mask_rows
 from ..report.failures.story import Story
 from ..report.run_secrets import note_run_secrets
 from ..sim.engines.debugging import ignoring_breakpoints
-from ..sim.processes import PROCESS_YIELDS, SERVER_YIELDS, find_process_hosts
+from ..sim.processes import find_process_hosts
 from ..sim.record import Record
 from ..sim.recovery import UNJUDGED, Horizon
-from ..sim.rerun import Observer, rerun
+from ..sim.rerun import Observer, find_limit, rerun
 from ..sim.scenario import Scenario
 from ..sim.schedule import Schedule
 from .times import parse_time
@@ -38,6 +38,8 @@ _SUBJECTS = {
 }
 """The fewest and the most subjects of each question."""
 _APPLIES_TO = {"only": ("calls", "lines", "writes", "errors"), "depth": ("calls",)}
+_MOST_FAILURES = 3
+"""The further failed probes that end an overview of a stall.  A question with a subject sees more, since the subject may get stuck later."""
 _MILLISECOND_ROUNDING, _MICROSECOND_ROUNDING = 5.00001e-4, 5.01e-7
 
 
@@ -88,6 +90,8 @@ def ask(
             f"{question.host} is a real server, which has no Python code: ask for its `traffic`, or name a host that calls it"
         )
     horizon = Horizon(question.since or 0.0, question.until, inf if stalled_at is None else stalled_at)
+    if not question.subjects:
+        horizon.most_failures = _MOST_FAILURES
     try:
         answer = _replay(question, schedule, scenario, horizon, has_run=has_run)
     except QuestionError:
@@ -198,9 +202,8 @@ def describe_replay(record: Record | None, digest: str | None, signature: tuple[
         return "Only a whole replay can be compared with the original run."
     if record.digest == digest:
         return "The replay was the identical run."
-    for verdict in record.verdicts:
-        if verdict.name in (PROCESS_YIELDS, SERVER_YIELDS):
-            return f"The replay did not finish: {verdict.reason}"
+    if reason := find_limit(record):
+        return f"The replay did not finish: {reason}"
     if record.failure is None and UNJUDGED in record.doubts:
         result = "hangs were not checked (`killpoint replay` gives the verdict)"
     elif record.failure is None:

@@ -30,7 +30,7 @@ USUAL_ROWS = 30
 
 _RESULT_WIDTH = 80
 _NOTES = 3
-_DIFFERED = "The statements are not shown, because a second run of the schedule, which recorded them, differed."
+_UNRECORDED = "The statements are not shown, because a second run of the schedule could not record them."
 _LONG_SUSPENSION = 0.05
 """The seconds from which a suspension is shown even if no other statement ran meanwhile."""
 
@@ -45,7 +45,7 @@ def build_statement_report(record: Record, limit: int | None = USUAL_ROWS, story
     entries = _list_all(connections, events, story.values if story else ())
     notes = tuple(_list_undecoded(connections))[:_NOTES] + tuple(_list_shared(connections))[:_NOTES]
     if record.trace is None and record.statistics.servers:
-        notes = (_DIFFERED,)
+        notes = (_UNRECORDED,)
     if not entries:
         return StatementReport(notes=notes) if notes else None
     entries += [*list_faults(record, connections), *list_role_changes(events, connections)]

@@ -6,8 +6,10 @@ import linecache
 from collections.abc import Iterator, Sequence
 from pathlib import PurePath
 from types import FrameType
-from typing import Any
+from typing import Any, Literal
 
+from ...properties.verdict import WaitFrame
+from ..base.frame_lines import FrameLine
 from ..base.frames import is_installed, is_program, is_standard, select_frames
 from .stacks import StackEntry, list_program_entries
 from .variable_names import list_variables
@@ -62,8 +64,9 @@ class WaitText:
                     shown.append(self._waits[waiter])
         return shown
 
-    def describe(self, waits: Sequence[Wait], prefix: str = "") -> list[str]:
+    def describe(self, waits: Sequence[Wait], host: str = "") -> list[str]:
         """Return the lines for some of the waits.  Waiters with the same stack and resource are shown once."""
+        prefix = f"{host}: " if host else ""
         groups: dict[object, list[Wait]] = {}
         for wait in waits:
             places = tuple((frame.f_code, frame.f_lineno) for frame in wait.frames)
@@ -75,7 +78,7 @@ class WaitText:
             lines.append(
                 f"{prefix}{_name_group([wait.name for wait in group])} {self._describe_goal(group[0])}{_locate_in_python(group[0])}"
             )
-            lines += _describe_stack(group[0])
+            lines += _describe_stack(group[0], host)
         if len(groups) > _STACKS:
             lines.append(f"{prefix}{len(groups) - _STACKS} more stacks are not shown")
         return lines
@@ -194,10 +197,18 @@ def _select_entries(wait: Wait, most: int = 0) -> list[StackEntry]:
     return [entries[place] for place in select_frames([entry.frame.f_code.co_filename for entry in entries], most)]
 
 
-def _describe_stack(wait: Wait) -> list[str]:
+def _classify(wait: Wait) -> Literal["task", "resource", "other"]:
+    if any(blocker is not wait.waiter for blocker in wait.blockers):
+        return "task"
+    return "other" if wait.resource is None or not wait.goal.kind else "resource"
+
+
+def _describe_stack(wait: Wait, host: str) -> list[str]:
     """Return the frames that `select_frames` keeps, each with its source line."""
-    lines = []
+    lines: list[str] = []
     for entry in _select_entries(wait, _FRAMES):
-        source = linecache.getline(entry.frame.f_code.co_filename, entry.line).strip()
-        lines.append(f"    at {entry}: {source}" if source else f"    at {entry}")
+        code = entry.frame.f_code
+        source = linecache.getline(code.co_filename, entry.line).strip()
+        text = f"    at {entry}: {source}" if source else f"    at {entry}"
+        lines.append(FrameLine.create(text, WaitFrame(code.co_filename, code.co_qualname, _classify(wait), host)))
     return lines

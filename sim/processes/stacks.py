@@ -8,6 +8,8 @@ from collections.abc import Callable, Iterable, Sequence
 from pathlib import PurePath
 from typing import NamedTuple
 
+from ...properties.verdict import WaitFrame
+from ..base.frame_lines import FrameLine, assign_host
 from ..base.frames import is_installed, is_program, select_frames
 from ..engines.spins import describe_loops
 
@@ -105,7 +107,7 @@ def describe_wait(frames: Sequence[Frame], locked: str) -> tuple[str, ...]:
     # The caller of a lock's method shows which object owns the lock, such as a queue.
     library = frames[: min(frames.index(selected[0]), 2)]
     callers = [program[place] for place in select_frames(files, _SHOWN_FRAMES) if program[place] not in library]
-    return goal, *(f"    at {frame}" for frame in [*library, *callers])
+    return goal, *(FrameLine.create(f"    at {frame}", WaitFrame(frame.file, frame.function)) for frame in [*library, *callers])
 
 
 def describe_threads(host: str, waits: Iterable[tuple[str, tuple[str, ...]]]) -> list[str]:
@@ -117,7 +119,7 @@ def describe_threads(host: str, waits: Iterable[tuple[str, tuple[str, ...]]]) ->
     for wait in sorted(groups, key=lambda wait: len(wait) == 1):
         first, *others = groups[wait]
         more = f" (and {len(others)} more)" if others else ""
-        lines += [f"{host}: {first}{more} {wait[0]}", *wait[1:]]
+        lines += [f"{host}: {first}{more} {wait[0]}", *assign_host(host, wait[1:])]
     return lines
 
 

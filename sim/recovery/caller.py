@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from functools import cached_property
-from math import ceil
+from functools import cached_property, partial
+from math import ceil, inf
 from typing import NamedTuple, Protocol
 
-from ...properties.history import FAIL, INFO, OK, Complete, Event, Outcome, Value, render
+from ...properties.history import FAIL, INFO, OK, Complete, Event, Invoke, Outcome, Value, render
 from ..base.error_replies import ErrorReply
 from ..base.thread_observer import observe_threads
 from ..engines.debugging import ignoring_breakpoints
@@ -32,8 +32,8 @@ _SLICE = 5.0
 _STARTUP = 1.0
 """The virtual seconds in which restarted clients get ready."""
 
-_LOOKS = (0.02, 0.2, 0.7)
-"""The waits between the looks at a call's stack, as shares of its timeout.  A library's own timeout may end the call early."""
+_LOOKS = (0.02, 0.22, 0.92)
+"""The times of the looks at a call's stack, as shares of its timeout.  A library's own timeout may end the call early."""
 
 
 class Probe(NamedTuple):
@@ -65,6 +65,8 @@ class Result(NamedTuple):
     is_instant: bool = False
     end: Complete | None = None
     error_reply: ErrorReply | None = None
+    stack: Sequence[str] = ()
+    """The last wait of its client, if the call began after `Caller.keeps_stacks_from`."""
 
     def describe_reply(self) -> list[str]:
         """Return a line of evidence if the call got an HTTP error with a body."""
@@ -100,6 +102,8 @@ class Caller:
         self.status = status
         self._list_used = list_used
         self._reserved: Sequence[Action] = ()
+        self.keeps_stacks_from = inf
+        self._stacks: dict[int, list[str]] = {}
         self._open: dict[str, tuple[Probe, float]] = {}
 
     @cached_property
@@ -127,7 +131,17 @@ class Caller:
         if not self.clients.call(Call(self.world.now, probe.client, probe.operation, arguments)):
             return False
         self._open[probe.client] = probe, self.world.now
+        invoke = self.clients.states[probe.client].open
+        if invoke is not None and invoke.time >= self.keeps_stacks_from:
+            timeout = self.operations[probe.operation].timeout
+            for share in _LOOKS:
+                self.world.look_at(invoke.time + share * timeout, partial(self._keep_stack, probe.client, invoke))
         return True
+
+    def _keep_stack(self, client: str, invoke: Invoke) -> None:
+        state = self.clients.states[client]
+        if state.open is invoke:
+            self._stacks[invoke.operation] = describe_call(state.machine, invoke.function)
 
     def collect(self) -> list[Result]:
         """Return the results of the calls that have ended since the last collection."""
@@ -137,7 +151,8 @@ class Caller:
             if state.open is None and (end := state.ended) is not None:
                 del self._open[client]
                 reply = self.clients.error_replies.get(end.operation)
-                results.append(Result(probe, end.outcome, end.error or "", state.has_reply, end.time == began, end, reply))
+                stack = self._stacks.pop(end.operation, ())
+                results.append(Result(probe, end.outcome, end.error or "", state.has_reply, end.time == began, end, reply, stack))
         return results
 
     def call(self, *probes: Probe) -> list[Result]:
@@ -147,20 +162,6 @@ class Caller:
         self.await_idle(*started)
         ended = {result.probe.client: result for result in self.collect()}
         return [ended.get(probe.client) or Result(probe, INFO, self.clients.explain_skip(probe.client)) for probe in probes]
-
-    def describe_wait(self, probe: Probe) -> list[str]:
-        """Make a call, and return the last stack at which its client waited.  A call that succeeds or ends soon has none."""
-        self._open.clear()
-        if not self.start(probe):
-            return []
-        state = self.clients.states[probe.client]
-        lines: list[str] = []
-        for share in _LOOKS:
-            self.world.run_until(lambda: state.open is None, within=share * self.operations[probe.operation].timeout)
-            if state.open is not None:
-                lines = describe_call(state.machine, probe.operation)
-        self.await_idle(probe.client)
-        return [] if any(result.outcome is OK for result in self.collect()) else lines
 
     def await_idle(self, *clients: str) -> None:
         """Let the open calls of these clients end."""

@@ -13,7 +13,7 @@ the harm of the other faults.  One without it shows the harm of the theft, where
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from functools import partial
@@ -21,6 +21,7 @@ from typing import NamedTuple
 
 from ...properties.history import FAIL, OK, Event, Incident, Operation, Value
 from ...properties.verdict import Evidence, Status, Verdict
+from ..base.frame_lines import replace_lines
 from ..record import Doubt, Record, Severity
 from ..schedule import Schedule
 from ..workload.awaited import Awaited
@@ -77,7 +78,6 @@ class _Stall:
     Attributes:
         is_provisional: Whether the rounds have stopped early, for the control run.
         symptoms: The hosts' own errors, and their stacks.
-        client_stack: The wait of an unanswered call in its client.
         overtime: The rounds after the deadline.
         restarted: A last round with restarted clients.
     """
@@ -85,7 +85,6 @@ class _Stall:
     rounds: list[Round] = field(default_factory=list)
     is_provisional: bool = False
     symptoms: list[str] = field(default_factory=list)
-    client_stack: list[str] = field(default_factory=list)
     overtime: list[Round] = field(default_factory=list)
     restarted: Round | None = None
 
@@ -116,6 +115,7 @@ class HangCheck:
         self._excuses = Excuses()
         self._thefts = list_thefts(record)
         self._is_judging_theft = False
+        self._crashes: dict[str, Incident] = {}
         self.problem = ""
         """The first stall that the control run has not excused."""
 
@@ -134,7 +134,7 @@ class HangCheck:
                 if not last.is_dead or any(result.outcome is FAIL and result.has_reply for result in last.results):
                     return None
                 if self._horizon is not None:
-                    self._horizon.limit_probes(caller.world)
+                    self._horizon.limit_probes(caller)
             if self._horizon is not None:
                 return UNJUDGED
             errors = self._describe_errors(Excuses().list_unexcused(last))
@@ -205,6 +205,7 @@ class HangCheck:
         world, deadline = caller.world, self._terms.deadline
         began, symptoms, stall = world.now, Symptoms(world, events), _Stall()
         awaited = None
+        self._keep_late_stacks(caller)
         for each in self._rounds.call_all(caller, list_starts(deadline), deadline, self._work):
             stall.rounds.append(each)
             self._excuses.recovered.update(result.probe.identity for result in each.results if result.is_answered)
@@ -214,7 +215,7 @@ class HangCheck:
                 stall.is_provisional = True
                 return stall
             if self._horizon is not None:
-                self._horizon.limit_probes(world)
+                self._horizon.limit_probes(caller)
             if len(stall.rounds) == 2:  # not earlier, because most runs end before it
                 awaited = Awaited(world)
         if not stall.rounds:
@@ -222,18 +223,28 @@ class HangCheck:
         if not self._terms.is_owed or not self._has_reached_deadline(stall.rounds[-1]):
             return stall
         stall.symptoms = symptoms.describe()
+        self._crashes = symptoms.find_client_crashes()
         awaited = awaited or Awaited(world)
         if not stall.symptoms and not any(result.has_reply for result in self._excuses.list_unexcused(stall.rounds[-1])):
             stall.symptoms = awaited.describe_unanswered()
         else:  # the errors come last, because a short report leaves out the middle
             stall.symptoms = awaited.describe_background() + stall.symptoms
-        for start in (factor * deadline for factor in _OVERTIME if not is_glance()):
-            if caller.wait(began + start - world.now, _OPTIONAL_WORK):
-                stall.overtime.append(self._rounds.call_long(caller, Round(start)))
-        stall.client_stack = self._describe_client(caller, self._excuses.list_unexcused(stall.rounds[-1]) or self._list_stuck(stall))
+        if not is_glance():
+            stall.overtime = list(self._call_overtime(caller, began))
         caller.restart_clients()
         stall.restarted = self._rounds.call_long(caller, Round(world.now - began))
         return stall
+
+    def _call_overtime(self, caller: Caller, began: float) -> Iterator[Round]:
+        """Yield the rounds after the deadline.  Skip a wait that would be far too costly at the pace of the previous one."""
+        pace = 0.0
+        for factor in _OVERTIME:
+            start, now, work = factor * self._terms.deadline, caller.world.now, caller.work
+            seconds = began + start - now
+            if pace * seconds > 2 * _OPTIONAL_WORK or not caller.wait(seconds, _OPTIONAL_WORK):
+                return
+            pace = (caller.work - work) / self._terms.deadline  # a shorter wait is mostly the aftermath of a round
+            yield self._rounds.call_long(caller, Round(start))
 
     def _check_stall(self, stall: _Stall) -> Verdict | Doubt | None:
         """Compare a stall with the control run."""
@@ -275,7 +286,7 @@ class HangCheck:
             cured = stall.restarted.succeeded.intersection(self._rounds.expected)
             cured.difference_update(self._excuses.refused, *(each.succeeded for each in (*stall.rounds, *stall.overtime)))
             if results := stall.rounds[-1].select(cured):
-                return self._judge_clients(results, stall.client_stack + stall.symptoms)
+                return self._judge_clients(results, stall.symptoms)
         return _doubt_refusal(self._describe_errors(self._list_stuck(stall))[0], stall.rounds[-1].start)
 
     def _judge_clients(self, results: Sequence[Result], symptoms: Sequence[str], *, is_certain: bool = True) -> Verdict | Doubt:
@@ -291,9 +302,11 @@ class HangCheck:
             return Doubt("stuck-operation", Severity.WARNING, f"After faults, {problem} ({first}; {errors[0]}).", remedy)
         if doubt := self._doubt_failure(f"{problem} ({errors[0]})", is_certain=is_certain):
             return doubt
+        if (crashed := self._judge_crash(results, symptoms)) is not None:
+            return crashed
         advice = "if a client may need a restart, set `clients_under_test = False`"
         calls = [each for each in self._probes.calls if (probe.operation, probe.client) in self._probes.copy_exactly(each).subjects]
-        lines = [*errors, *results[0].describe_reply(), first, advice, *symptoms]
+        lines = [*errors, *results[0].describe_reply(), first, advice, *results[0].stack, *symptoms]
         host = self._client_hosts[results[0].probe.client]
         return self._fail("no-recovery", problem, lines, calls, host)
 
@@ -320,12 +333,13 @@ class HangCheck:
         while revived:
             with self._replay(self._record.schedule, False) as again, again.detach() as events:
                 symptoms = Symptoms(again.world, events)
+                self._keep_late_stacks(again)
                 stalled = slow.find_stalled(again, revived)
                 if stalled is None:
                     break
                 probe, attempts = stalled
                 lines = symptoms.describe()
-                stack = self._describe_client(again, attempts.results[-1:])
+                self._crashes = symptoms.find_client_crashes()
                 again.restart_clients()
                 blames_clients = again.call(probe)[0].outcome is OK
             position, failed = revived.index(probe), attempts.results[-1]
@@ -340,7 +354,7 @@ class HangCheck:
             if evidence is Status.UNKNOWN:
                 doubt = _doubt_mixed(error)
             elif blames_clients:
-                result = self._judge_clients([failed], stack + lines, is_certain=attempts.is_complete)
+                result = self._judge_clients([failed], lines, is_certain=attempts.is_complete)
                 if isinstance(result, Verdict):
                     return result
                 doubt = result
@@ -428,7 +442,9 @@ class HangCheck:
         if enough := next(filter(excuses.is_whole, stall.overtime), None):
             advice = _advise_deadline(enough.start)
         elif stall.restarted is not None and excuses.is_whole(stall.restarted):
-            return self._judge_clients(results, stall.client_stack + stall.symptoms)
+            return self._judge_clients(results, stall.symptoms)
+        elif (crashed := self._judge_crash(results, stall.symptoms)) is not None:
+            return crashed
         else:
             advice = _advise_declaration(results[0], stall.overtime[-1].start if stall.overtime else None)
         calls = [call for call in self._probes.calls if last.is_dead or self._probes.copy(call).identity == results[0].probe.identity]
@@ -448,6 +464,7 @@ class HangCheck:
             if self._is_judging_theft and failed.is_answered:
                 return None
             key, lines = due[0], symptoms.describe()
+            self._crashes = symptoms.find_client_crashes()
             longer, still_failed = await_keys(again, due, [(factor - 1) * deadline for factor in _OVERTIME], _OPTIONAL_WORK)
             again.restart_clients()
             blames_clients = still_failed is not None and await_keys(again, due, [0.0], None)[1] is None
@@ -481,11 +498,22 @@ class HangCheck:
     def _has_reached_deadline(self, last: Round) -> bool:
         return last.is_complete and last.start >= self._terms.deadline
 
-    def _describe_client(self, caller: Caller, results: Sequence[Result]) -> list[str]:
-        """Repeat the first of some unanswered calls for its stack, if a report may blame its client."""
-        if not results or not self._tests_clients or is_glance():
-            return []
-        return caller.describe_wait(results[0].probe)
+    def _keep_late_stacks(self, caller: Caller) -> None:
+        """Keep the stacks of late calls, if a report may blame a client.  An extra call for a stack could change the verdict."""
+        if self._tests_clients and not is_glance():
+            caller.keeps_stacks_from = caller.world.now + self._terms.deadline / 2
+
+    def _judge_crash(self, results: Sequence[Result], symptoms: Sequence[str]) -> Verdict | None:
+        """Return the verdict on a proved stall if one of its calls fails because a probe has crashed its client."""
+        hosts = (self._client_hosts[result.probe.client] for result in results)
+        host = next((each for each in hosts if each in self._crashes), None)
+        if host is None:
+            return None
+        crash = self._crashes[host].detail
+        problem = "failed an assertion" if crash["error"] == "AssertionError" else f"crashed with {crash['error']}"
+        reason = f"the client {host} {problem} in a call after the faults, at {crash['where']}"
+        origin = "Killpoint made that call to check the recovery, so it is not in the schedule"
+        return self._fail("no-recovery", reason, [origin, *symptoms], (), host)
 
     def _describe_errors(self, results: Iterable[Result]) -> list[str]:
         errors: dict[str, str] = {}
@@ -511,10 +539,8 @@ class HangCheck:
         events = [event.index for event in self._record.history if isinstance(event, Incident) and event.kind in ("calm", "restart")]
         if kind == "hang":
             events = [shown[-1].invoked]
-        evidence = Evidence(
-            kind, tuple(lines), tuple(call.id for call in shown), tuple(events[-1:]), clients + self._hosts, category="stall"
-        )
-        return Verdict("NoHang", Status.INVALID, reason, evidence)
+        evidence = Evidence(kind, (), tuple(call.id for call in shown), tuple(events[-1:]), clients + self._hosts, category="stall")
+        return Verdict("NoHang", Status.INVALID, reason, replace_lines(evidence, lines))
 
 
 def judge_overdue(overdue: Overdue, record: Record) -> Verdict:
@@ -524,8 +550,8 @@ def judge_overdue(overdue: Overdue, record: Record) -> Verdict:
     when = f"at {invoke.time:.3f} s" if calls else "after the recovery phase"
     reason = f"the call of {invoke.function} by {invoke.process} {when} did not end by itself within {overdue.timeout:g} s"
     lines = ("the operation has `must_end`, so its client needs a shorter timeout of its own", *overdue.stack)
-    evidence = Evidence("overdue", lines, tuple(call.id for call in calls), tuple(call.invoked for call in calls))
-    return Verdict("NoHang", Status.INVALID, reason, evidence)
+    evidence = Evidence("overdue", (), tuple(call.id for call in calls), tuple(call.invoked for call in calls))
+    return Verdict("NoHang", Status.INVALID, reason, replace_lines(evidence, lines))
 
 
 def _advise_deadline(seconds: float) -> str:

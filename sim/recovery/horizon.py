@@ -8,8 +8,10 @@ from contextvars import ContextVar
 from dataclasses import dataclass
 from math import inf
 
+from ...properties.history import OK, Outcome
 from ..record import Doubt, Severity
 from ..world import World
+from .caller import Caller
 
 __all__ = ["UNJUDGED", "Horizon", "current_horizon"]
 
@@ -29,12 +31,14 @@ class Horizon:
         since: The start of the period of interest.
         until: Its end.  Without one, the replay ends soon after it has shown a stall.
         stalled: The time by which the original run had stalled, if that is known.
+        most_failures: The further probes that may fail after a failed round, if there is no `until`.
         ended: The time at which the latest replay was ended early.
     """
 
     since: float = 0.0
     until: float | None = None
     stalled: float = inf
+    most_failures: float = inf
     ended: float | None = None
 
     @contextmanager
@@ -50,9 +54,20 @@ class Horizon:
         """Schedule the end of a run that begins now."""
         self._stop_after(world, self.stalled, _RUN_MARGIN)
 
-    def limit_probes(self, world: World) -> None:
+    def limit_probes(self, caller: Caller) -> None:
         """Schedule the end of a run in which a round of probes has just failed.  The earliest end counts."""
+        world, failures = caller.world, 0
         self._stop_after(world, world.now, _PROBE_MARGIN)
+
+        def count_failure(_client: str, outcome: Outcome) -> None:
+            nonlocal failures
+            if outcome is not OK and world.now >= self.since:
+                failures += 1
+                if failures == self.most_failures:
+                    self._stop_after(world, world.now, 0.0)
+
+        if self.until is None:
+            caller.clients.listeners.append(count_failure)
 
     def _stop_after(self, world: World, stalled: float, margin: float) -> None:
         history = world.event_log.history

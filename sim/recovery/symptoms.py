@@ -23,6 +23,11 @@ class Symptoms:
         self._events = events
         self._counts = world.errors.counts.copy()
 
+    def find_client_crashes(self) -> dict[str, Incident]:
+        """Return the first crash of each client's host."""
+        crashes = (event for event in reversed(self._events) if isinstance(event, Incident) and event.kind == "crash")
+        return {str(event.host): event for event in crashes if event.host in self._world.clients}
+
     def describe(self) -> list[str]:
         """Return a line for each crash, for the most frequent handled exceptions, and for each host whose program has ended."""
         world = self._world

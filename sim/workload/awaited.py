@@ -79,7 +79,7 @@ class Awaited:
                 awaited = text.select_awaited(self._find_handlers(machine, busy)) or busy
             waiters = {wait.waiter for wait in awaited}
             rest = [wait for wait in busy if wait.waiter not in waiters and wait.goal is not JOIN]
-            stacks += text.describe(awaited, prefix=f"{machine.name}: ")
+            stacks += text.describe(awaited, machine.name)
             others += text.summarize(rest, prefix=f"{machine.name}: ")
         return stacks + others + [f"{', '.join(dict.fromkeys(hosts))}: {summary}" for summary, hosts in idle.items()]
 

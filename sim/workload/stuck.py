@@ -33,7 +33,7 @@ def describe_waits(machines: Iterable[Machine]) -> list[str]:
             lines += machine.processes.describe_stacks()
         elif machine.engine is not None:
             text = WaitText(machine.engine.list_waits())
-            lines += text.describe(text.select_relevant(), prefix=f"{machine.name}: ")
+            lines += text.describe(text.select_relevant(), machine.name)
     return lines
 
 
@@ -60,7 +60,7 @@ def describe_call(client: Machine, function: str, *, sleeps: bool = True) -> lis
     waits = text.select_call(function) or text.select_relevant()[::-1]
     if not sleeps and all(wait.goal is SLEEP for wait in waits):
         return []
-    return text.describe(waits, prefix=f"{client.name}: ")
+    return text.describe(waits, client.name)
 
 
 def report_stuck(machine: Machine, *others: Machine, advice: str = "") -> None:

@@ -79,3 +79,10 @@ def test_the_saved_start_of_a_hang_ends_a_long_recovery_phase(tmp_path):
     saved = codec.read(save(run(LONG_HANG, Stuck), Stuck, tmp_path, "hang"), Stuck).failure
     assert saved.stalled_at == pytest.approx(1.5, abs=0.01)
     assert len(ask_calls(LONG_HANG, stalled_at=saved.stalled_at).rows) == 11
+
+
+def test_an_overview_ends_after_a_few_failed_probes():
+    def count_timeouts(**period):
+        return ask(Request("errors", **period), HANG, Stuck, lambda: None)[1].rows[0].count
+
+    assert 3 < count_timeouts() < 7 < count_timeouts(until=20)

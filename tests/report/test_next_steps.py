@@ -159,6 +159,40 @@ def test_without_a_stack_the_question_begins_at_the_first_fault():
     assert found.questions[-1] == ("calls", "--host", "web", "--since", "0.3")
 
 
+class Pool:
+    def __init__(self):
+        self.slots = asyncio.Semaphore(1)
+
+    async def borrow(self):
+        await self.slots.acquire()
+
+    async def use(self, client):
+        await client.request("web", "order", timeout=0.2)
+        self.slots.release()
+
+
+@pytest.mark.medium
+def test_a_leak_is_asked_about_where_the_first_fault_caused_it():
+    async def reply(host):
+        while True:
+            (await host.receive()).reply(None)
+
+    class Leaking(Shop):
+        hosts = {"web": reply}  # noqa: RUF012
+        loop = "asyncio"
+        clients_under_test = True
+
+        @operation()
+        async def order(self, client):
+            pool = client.memory.setdefault("pool", Pool())
+            await asyncio.create_task(pool.borrow())
+            await pool.use(client)
+
+    found = explain(Leaking, (*ACTIONS[:2], Call(0.31, "c1", "order", {})))
+    assert found.questions == tuple(("lines", name, "--host", "c1", "--since", "0.3") for name in ("use", "Pool.borrow"))
+    assert {type(line) for line in found.record.failure.evidence.lines} == {str}
+
+
 PROGRAM = """
 import time
 

@@ -352,9 +352,15 @@ class ChangeRecorder(Listener):
 
 
 def record_changes(
-    record: Record, scenario: type[Scenario], *, limit: int = MAX_WORK, reach: int = 0, stop: Callable[[], bool] = lambda: False
+    record: Record,
+    scenario: type[Scenario],
+    *,
+    limit: int = MAX_WORK,
+    reach: int = 0,
+    stop: Callable[[], bool] = lambda: False,
+    on_mismatch: Callable[[Record | None], None] = lambda _again: None,
 ) -> Recording | None:
-    """Repeat a run and record it.  Return None if that was not the identical run.
+    """Repeat a run and record it.  If that was not the identical run, pass it to `on_mismatch` and return None.
 
     A long run is recorded around its faults and before the event `reach`, which defaults to the last.  Cost: one traced run with `limit`
     units of work.  If they run out before that event, up to two more such runs follow, unless `stop` returns True.
@@ -365,6 +371,7 @@ def record_changes(
     recorder = ChangeRecorder(limit=limit, windows=windows)
     recording = recorder.run(record.schedule, scenario)
     if recording is None or recording.record.digest != record.digest:
+        on_mismatch(None if recording is None else recording.record)
         return None
     recording.record = replace(recording.record, verdicts=record.verdicts, doubts=record.doubts)  # the rerun did not check for hangs
     for fewest in _RETRIES:

@@ -26,7 +26,7 @@ from ..recording import get_type_name
 from .question import Answer, ErrorRow, Handler, Question, QuestionError
 from .traced import Inquiry
 
-__all__ = ["answer_errors", "list_first_errors"]
+__all__ = ["answer_errors", "list_first_errors", "list_unwound"]
 
 _SIGNALS = ("BlockingIOError", "SSLWantReadError", "SSLWantWriteError", "WouldBlock", "Empty")
 """The exceptions that are ordinary results of non-blocking calls."""
@@ -269,6 +269,16 @@ def list_first_errors(record: Record, scenario: type[Scenario], until: float) ->
     firsts = {flight.row.host: flight for flight in reversed(flights)}  # one noisy host must not hide the others
     chosen = sorted(flights, key=lambda each: (not each.ends_loop, each is not firsts[each.row.host]))[:_REPORTED]
     return tuple(_summarize(flight) for flight in flights if flight in chosen)
+
+
+def list_unwound(record: Record, scenario: type[Scenario], host: str) -> list[tuple[SourceLine, ...]]:
+    """Return the frames that each new kind of exception has passed on a host, the innermost first.  Cost: one traced run."""
+    errors = _Errors(Question("errors", host=host), _REPORT_CALLS)
+    try:
+        errors.replay(record.schedule, scenario, probes=False)
+    except QuestionError:
+        return []
+    return [tuple(flight.stack) for flight in errors.list_kinds(record)]
 
 
 def _summarize(flight: _Flight) -> RaisedError:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from ....report.answers.traffic import Burst, find_bursts_to_record, read_traffic
 from ....report.run_secrets import note_run_secrets
 from ....sim.engines.debugging import ignoring_breakpoints
 from ....sim.recording.trace import TraceEvent
-from ....sim.rerun import Observer, rerun
+from ....sim.rerun import Observer, find_limit, rerun
 from ....sim.scenario import Scenario
 from ....sim.schedule import Schedule
 from ....sim.world import World
@@ -55,13 +57,18 @@ def answer_traffic(question: Question, schedule: Schedule, scenario: type[Scenar
     It costs a second replay if the rows need bytes that the first did not keep.
     """
     links = _Links(question, set())
+    notes: tuple[str, ...] = ()
     with ignoring_breakpoints():
         record = rerun(schedule, scenario, links)
         if bursts := find_bursts_to_record([*(record.trace or ()), *links.probes], links.covers, question.limit):
+            if find_limit(record) and question.covers(question.host, record.ended):  # the later bursts are unknown
+                question = replace(question, until=record.ended)
+                notes = (f"A limit stopped the first replay, so the rows end at {record.ended:.6f} s.",)
             del record  # frees the first trace
             links = _Links(question, bursts)
             record = rerun(schedule, scenario, links)
     note_run_secrets(record)
     rows, omitted = read_traffic([*(record.trace or ()), *links.probes], links.covers, question.limit, full=question.full)
-    notes = (f"After {record.ended:.6f} s, Killpoint probed whether the system had recovered.",) if links.probes else ()
+    if links.probes:
+        notes += (f"After {record.ended:.6f} s, Killpoint probed whether the system had recovered.",)
     return Answer(tuple(rows), record, omitted, notes)

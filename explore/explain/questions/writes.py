@@ -136,7 +136,9 @@ class _Writes(Inquiry):
             place = scope.find(frame, path)
             if place.value is not EMPTY and self._find_followed(place) is None and self._is_wanted(place, path, call):
                 self._watch(place, path, frame, call, follows=True)
-        addresses = [id(scope.find(frame, path).value) for path in plan.aliases]
+        addresses = []
+        if any(variable.parts for variable in self._followed.values()):  # a number or a string has no aliases
+            addresses = [id(scope.find(frame, path).value) for path in plan.aliases]
         named = [variable for _, _, variable in running.named]
         for variable in self._followed.values():
             is_reached = (plan.may_change_any and variable.host == call.host) or not variable.parts.isdisjoint(addresses)

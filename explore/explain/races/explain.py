@@ -11,6 +11,7 @@ from ....report.formatting import seconds
 from ....sim.base.thread_observer import observe_threads
 from ....sim.faults import Cancellation, Preemption
 from ....sim.record import Record
+from ....sim.rerun import describe_mismatch, find_limit
 from ....sim.scenario import Scenario
 from ....sim.schedule import CollectionNoise, DelayNoise, Inject, PreemptNoise, TaskNoise
 from ..recording import observe_run
@@ -31,8 +32,9 @@ LONGEST_NOISY_RUN = 200
 """The most events of a run with random noise that is recorded.  A longer one takes minutes, and most of its disturbances do not matter."""
 
 _TOO_LONG = "The interleaving is not shown, because the run is long and still has random noise; run `killpoint shrink` first."
-_DIFFERED = "The interleaving is not shown, because a second run of the schedule, which recorded its lines, differed."
+_MISMATCH = "The interleaving is not shown, because a second run of the schedule, which recorded its lines, {}."
 _NO_VARIABLES = "Shared variables are not named, because watching them kept objects alive and so changed the run."
+_TOO_SLOW = "Shared variables are not named, because a limit stopped the run that watched them."
 _NO_TOOL = "The interleaving is not shown, because other tools use the ids of sys.monitoring; run without a profiler or coverage."
 _NOT_SHRUNK = "The schedule still has random noise, so the failure may not depend on what is shown."
 
@@ -56,14 +58,14 @@ def explain_races(record: Record, scenario: type[Scenario], stop: Callable[[], b
         return RaceReport(notes=(_TOO_LONG,))
     notes = []
     try:
-        recorder = _record_again(record, scenario, hosts, variables=True)
+        recorder, again = _record_again(record, scenario, hosts, variables=True)
         if recorder is None:
-            notes.append(_NO_VARIABLES)
-            recorder = _record_again(record, scenario, hosts, variables=False)
+            notes.append(_TOO_SLOW if find_limit(again) else _NO_VARIABLES)
+            recorder, again = _record_again(record, scenario, hosts, variables=False)
     except NoToolError:
         return RaceReport(notes=(_NO_TOOL,))
     if recorder is None:
-        return RaceReport(notes=(_DIFFERED,))
+        return RaceReport(notes=(_MISMATCH.format(describe_mismatch(again)),))
     timelines = list(recorder.timelines.values())
     for timeline in timelines:
         timeline.disturbances += attribute_decisions(timeline)
@@ -117,11 +119,15 @@ def _is_single_program(record: Record, scenario: type[Scenario]) -> bool:
     return all(isinstance(action, Inject) and isinstance(action.fault, Preemption) for action in record.schedule.actions)
 
 
-def _record_again(record: Record, scenario: type[Scenario], hosts: Collection[str], *, variables: bool) -> RaceRecorder | None:
-    """Replay a run with a recorder.  Return None if that was not the identical run."""
+def _record_again(
+    record: Record, scenario: type[Scenario], hosts: Collection[str], *, variables: bool
+) -> tuple[RaceRecorder | None, Record | None]:
+    """Replay a run with a recorder.  Return the recorder if that was the identical run, and the new record."""
     recorder = RaceRecorder(hosts, _locate_cancelled_handlers(record), variables=variables)
     repeated = observe_run(record.schedule, scenario, recorder, watch_instructions(recorder), observe_threads(recorder))
-    return recorder if repeated is not None and repeated.digest == record.digest else None
+    if repeated is None or repeated.digest != record.digest:
+        return None, repeated
+    return recorder, repeated
 
 
 def _choose_foci(timelines: Iterable[Timeline], decisive: Collection[Disturbance]) -> list[Focus]:

@@ -10,7 +10,7 @@ from ....report.failures.story import Story
 from ....report.failures.story_connections import drop_wake_ups
 from ....report.run_secrets import note_run_secrets
 from ....sim.record import Record
-from ....sim.rerun import Observer
+from ....sim.rerun import Observer, describe_mismatch, find_limit
 from ....sim.scenario import Scenario
 from ..changes.recorder import ChangeRecorder, Recording, record_changes
 from ..questions.errors import list_first_errors
@@ -48,11 +48,12 @@ _WORK_PER_EVENT = 200
 """The work of the hosts' code that costs a trial as much as one event."""
 _TRIALS = 8
 
-_DIFFERED = "Only events are shown, because a second run of the schedule differed; `killpoint determinism FILE` checks the program."
+_DIFFERED = "differed; `killpoint determinism FILE` finds the difference"
+_ONLY_EVENTS = "Only events are shown, because a second run of the schedule {}."
 _TOO_LONG = f"Only events are shown, because the run has more than {_LONGEST:,} of them; run `killpoint shrink` first."
 _STOPPED = "Only events are shown, because the explanation was stopped early; `killpoint replay FILE` shows more."
-_OTHER_RUN = "The story is of a second run of the schedule, which differed but violates the same property."
-_NO_TRACE = "There is no story, because a second run of the schedule differed; `killpoint determinism FILE` finds the difference."
+_OTHER_RUN = "The story is of a second run of the schedule, which {} but violates the same property."
+_NO_TRACE = "There is no story, because a second run of the schedule {}."
 
 
 def build_story(record: Record, scenario: type[Scenario], stop: Callable[[], bool] = lambda: False, limit: int | None = 25) -> Story:
@@ -66,25 +67,29 @@ def build_story(record: Record, scenario: type[Scenario], stop: Callable[[], boo
     notes: list[str] = []
     named = _find_named_events(record)
     length = len(record.trace) if record.trace else record.statistics.events
-    recording = None
+    recording = again = None
+    others: list[Record | None] = []
     if length > _LONGEST:
         notes.append(_TOO_LONG)
     elif stop():
         notes.append(_STOPPED)
-    elif (recording := record_changes(record, scenario, limit=_WORK, reach=max(named, default=0), stop=stop)) is None:
-        notes.append(_DIFFERED)
+    else:
+        recording = record_changes(record, scenario, limit=_WORK, reach=max(named, default=0), stop=stop, on_mismatch=others.append)
+        notes += [_ONLY_EVENTS.format(describe_mismatch(other, _DIFFERED)) for other in others]
     if record.trace is None:
         again = recording.record if recording else observe_run(record.schedule, scenario, Observer())
         if again is not None and again.digest == record.digest:
             record = replace(record, trace=again.trace, asked=again.asked)
         elif again is not None and _fails_alike(again, record):
-            return _tell_other_run(again, scenario, limit, has_variables=_DIFFERED in notes)
+            return _tell_other_run(again, scenario, limit, has_variables=bool(others))
     if not record.trace:
-        return Story(notes=(_NO_TRACE,))
+        return Story(notes=(_NO_TRACE.format(describe_mismatch(again, _DIFFERED)),))
     return replace(_tell(record, scenario, recording, stop, limit), notes=tuple(notes))
 
 
 def _fails_alike(one: Record, other: Record) -> bool:
+    if find_limit(one) and not find_limit(other):
+        return False
     return one.failure is not None and other.failure is not None and one.failure.name == other.failure.name
 
 
@@ -95,7 +100,7 @@ def _tell_other_run(record: Record, scenario: type[Scenario], limit: int | None,
         record = recording.record
     else:
         recording = None
-    return replace(_tell(record, scenario, recording, lambda: True, limit), notes=(_OTHER_RUN,))
+    return replace(_tell(record, scenario, recording, lambda: True, limit), notes=(_OTHER_RUN.format(describe_mismatch(record)),))
 
 
 def _tell(record: Record, scenario: type[Scenario], recording: Recording | None, stop: Callable[[], bool], limit: int | None) -> Story:

@@ -5,6 +5,7 @@ import trio
 
 from killpoint import Call, Failed, Inject, Scenario, Schedule, Unknown, faults, operation, unique
 from killpoint.properties import Available
+from killpoint.sim.recovery.hangs import HangCheck
 from killpoint.sim.session import run
 
 pytestmark = pytest.mark.medium
@@ -118,3 +119,33 @@ def test_an_interrupted_request_must_be_answered_in_the_end(interrupted, duplica
 @pytest.mark.parametrize("reply", ["done", "exists", "status 500", "wait", "crash"])
 def test_a_system_may_treat_duplicates_in_any_way(reply):
     assert summarize(play_job(reply, reply, must_end=True)) == PASS
+
+
+@pytest.mark.parametrize(("error", "words"), [(AssertionError, "failed an assertion"), (KeyError, "crashed with KeyError")])
+def test_a_client_that_a_probe_crashes_has_its_own_headline(error, words):
+    failure = play_session(error=error, clients_under_test=True).failure
+    assert failure.reason.startswith(f"the client c2 {words} in a call after the faults, at ")
+    assert "stale session" in "".join(failure.evidence.lines)
+    assert failure.signature == ("NoHang", "no-recovery")
+
+
+def test_the_stack_of_a_client_costs_no_call(monkeypatch):
+    times = []
+
+    class Stuck(Scenario):
+        hosts = dict.fromkeys(["db"], report_incarnation)
+        clients_under_test = True
+
+        @operation()
+        async def query(self, client):
+            times.append(trio.current_time())
+            session = await client.request("db", "query", timeout=0.5)
+            if client.memory.setdefault("session", session) != session:
+                await trio.sleep_forever()
+
+    schedule = Schedule("any", 0, (Call(0.1, "c1", "query"), KILL), budget="unlimited")
+    assert run(schedule, Stuck).failure.evidence.frames
+    with_stacks = times.copy()
+    monkeypatch.setattr(HangCheck, "_keep_late_stacks", lambda *_: None)
+    assert not run(schedule, Stuck).failure.evidence.frames
+    assert times == with_stacks * 2

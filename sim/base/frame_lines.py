@@ -1,0 +1,36 @@
+"""Carry the frames of a wait to its evidence together with their text, so that no report has to parse that text."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from msgspec.structs import replace
+
+from ...properties.verdict import Evidence, WaitFrame
+
+__all__ = ["FrameLine", "assign_host", "replace_lines"]
+
+
+class FrameLine(str):
+    """A line of a stack.  It cannot be encoded, so evidence must get it through `replace_lines`."""
+
+    __slots__ = ("frame",)
+    frame: WaitFrame
+
+    @classmethod
+    def create(cls, text: str, frame: WaitFrame) -> FrameLine:
+        """Return `text` with its frame."""
+        line = cls(text)
+        line.frame = frame
+        return line
+
+
+def assign_host(host: str, lines: Iterable[str]) -> list[str]:
+    """Return the lines with `host` in each frame."""
+    return [FrameLine.create(line, replace(line.frame, host=host)) if isinstance(line, FrameLine) else line for line in lines]
+
+
+def replace_lines(evidence: Evidence, lines: Sequence[str]) -> Evidence:
+    """Return the evidence with these lines, and with their frames added."""
+    frames = tuple(line.frame for line in lines if isinstance(line, FrameLine))
+    return replace(evidence, lines=tuple(map(str, lines)), frames=evidence.frames + frames)
