@@ -28,6 +28,7 @@ is_among() {
     return 1
 }
 
+# Only the parts tests-* run the nightly number of random cases.  The other parts repeat those tests, so they clear NIGHTLY for pytest.
 check() {
     case $1 in
         python-* | tests-*) "check_${1%%-*}" "${1#*-}" ;;
@@ -63,7 +64,7 @@ check_readme() {
     mkdir "$scratch/clone"
     git ls-files -z --cached --others --exclude-standard | tar --null --files-from=- --ignore-failed-read --create | tar --extract -C "$scratch/clone"
     cd "$scratch/clone"
-    export PATH=$scratch/tools/bin:$PATH PIP_COMPILE=0
+    export PATH=$scratch/tools/bin:$PATH PIP_COMPILE=0 NIGHTLY=''
     printf '$ %s\n' "${commands[0]}"
     expect 1 bash -c "${commands[0]}" | tee "$scratch/example.log"
     grep -q '^Linearizable(Register) fails' "$scratch/example.log"
@@ -125,7 +126,7 @@ check_python() {
     make_environment "$1" "$interpreter" -e ".[$sim_extras]" trustme "${packages[@]}"
     use_programs
     if [ -n "${NIGHTLY:-}" ]; then
-        recorded "$pytest" -q -m 'medium or not slow' tests/sim "${newest_tests[@]}"
+        NIGHTLY='' recorded "$pytest" -q -m 'medium or not slow' tests/sim "${newest_tests[@]}"
         recorded "$pytest" -q tests/fingerprints tests/processes/test_process_trees.py
     else
         recorded "$pytest" -q -m 'not slow' tests/sim/{engines,interpose,threaded,test_shared_state.py} "${newest_tests[@]}"
@@ -145,7 +146,7 @@ check_lowest() {
     make_environment lowest "$interpreter" -e ".[$sim_extras]" trustme --constraint "$scratch/lowest.txt"
     expect_trio lowest OLDEST_TRIO
     if [ -n "${NIGHTLY:-}" ]; then
-        recorded "$pytest" -q -m 'medium or not slow' tests/sim tests/testing tests/plugin
+        NIGHTLY='' recorded "$pytest" -q -m 'medium or not slow' tests/sim tests/testing tests/plugin
     else
         recorded "$pytest" -q -m 'not slow' tests/sim/{trio_engine,interpose,kernel,test_sim_codec.py,test_http_client.py} tests/testing tests/plugin
     fi
