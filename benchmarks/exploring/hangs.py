@@ -18,7 +18,6 @@ from benchmarks.support.processes import time_module
 VICTIMS = {
     "aiohttp_postgres_prepare": "db",
     "aiohttp_redis_lock": "web",
-    "fastapi_postgres_writer": "db",
     "flask_postgres_reconnect": "db",
     "flask_redis_script": "db",
 }
@@ -30,8 +29,7 @@ def encode_hang(service: str) -> str:
     """Return a schedule after which the service hangs."""
     operations = ["read", "read"] if service == "flask_postgres_reconnect" else ["inc", "read"]
     actions = [{"at": (5 + number) / 5, "client": "c1", "operation": operations[number % 2], "arguments": {}} for number in range(12)]
-    first = 1.75 if service == "fastapi_postgres_writer" else 1.83  # that hang needs a write during the outage
-    actions += [{"at": at, "fault": "kill", "target": VICTIMS[service], "duration": 0.1} for at in (first, 2.9)]
+    actions += [{"at": at, "fault": "kill", "target": VICTIMS[service], "duration": 0.1} for at in (1.83, 2.9)]
     actions.sort(key=lambda action: action["at"])
     header = {"format": "killpoint.schedule/1", "scenario": f"{service}.py:Broken", "seed": 1, "repeatable": True, "persistence": "posix"}
     return json.dumps({**header, "actions": actions})
