@@ -236,15 +236,11 @@ class HangCheck:
         return stall
 
     def _call_overtime(self, caller: Caller, began: float) -> Iterator[Round]:
-        """Yield the rounds after the deadline.  Skip a wait that would be far too costly at the pace of the previous one."""
-        pace = 0.0
+        """Yield the rounds after the deadline that the limit on work allows."""
         for factor in _OVERTIME:
-            start, now, work = factor * self._terms.deadline, caller.world.now, caller.work
-            seconds = began + start - now
-            if pace * seconds > 2 * _OPTIONAL_WORK or not caller.wait(seconds, _OPTIONAL_WORK):
-                return
-            pace = (caller.work - work) / self._terms.deadline  # a shorter wait is mostly the aftermath of a round
-            yield self._rounds.call_long(caller, Round(start))
+            start = factor * self._terms.deadline
+            if caller.wait(began + start - caller.world.now, _OPTIONAL_WORK):
+                yield self._rounds.call_long(caller, Round(start))
 
     def _check_stall(self, stall: _Stall) -> Verdict | Doubt | None:
         """Compare a stall with the control run."""
