@@ -172,7 +172,7 @@ class Calibration:
     """A weak reference, so that a cache of calibrations does not keep scenarios alive."""
     _draw_runs: Callable[[Calibration], Sequence[Schedule]]
     _survey_threads: Callable[[Calibration, str | None], tuple[Target, ...]]
-    _draw_usual: Callable[[Calibration], Schedule]
+    _draw_sample: Callable[[Calibration, bool], Schedule]
     _observations: dict[int, RunObservation] = field(default_factory=dict)
     _targets: dict[str | None, tuple[Target, ...]] = field(default_factory=dict)
     _caches: dict[str | None, MeasurementCache] = field(default_factory=dict)
@@ -229,13 +229,24 @@ class Calibration:
         return self._recall("jobs", tuple[str, ...], partial(_measure_jobs, scenario))
 
     @cached_property
-    def usual_work(self) -> int:
-        """The mean work of an ordinary run, as `EventLog.work` counts it.  Cost: up to three runs."""
-        return self._recall("work", int, self._measure_usual_work)
+    def ordinary_work(self) -> int:
+        """The work of an opening schedule of medium length, as `EventLog.work` counts it.  Cost: one run."""
+        return self._recall_work("ordinary", lambda: self._schedules[RUNS // 2])
 
-    def _measure_usual_work(self) -> int:
-        schedules = [self._schedules[RUNS // 2], self._draw_usual(self)]
-        return sum(_measure_work(schedule, self.scenario) for schedule in schedules) // len(schedules)
+    @cached_property
+    def directed_work(self) -> int:
+        """The work of a schedule of the director.  Cost: two runs."""
+        return self._recall_work("directed", partial(self._draw_sample, self, True))
+
+    @cached_property
+    def usual_work(self) -> int:
+        """The mean work of two runs, one of which is the director's in a protocol.  It scales long runs."""
+        if is_protocol(self.scenario) and self.scenario.faults and self.scenario._kp_draws_calls():
+            return (self.ordinary_work + self.directed_work) // 2
+        return (self.ordinary_work + self._recall_work("second", partial(self._draw_sample, self, False))) // 2
+
+    def _recall_work(self, name: str, draw: Callable[[], Schedule]) -> int:
+        return self._recall(f"{name} work", int, lambda: max(_measure_work(draw(), self.scenario), 1))
 
     @property
     def most_work(self) -> float:

@@ -24,7 +24,8 @@ opening's numbers.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
+from functools import cache
 from itertools import islice
 from random import Random
 from typing import NamedTuple
@@ -38,17 +39,20 @@ from ..sim.noise import keyed_integer
 from ..sim.record import Record, SingleFault
 from ..sim.scenario import Scenario
 from ..sim.scenario.unique_values import number_in_order
+from ..sim.scenario.validation import first_scenario_problem
 from ..sim.schedule import UNLIMITED, Action, Inject, Schedule
 from .calibration import RUNS, Calibration, InjectionPoint, Target
 from .inspection.arguments import argument_drawer, draw_argument
-from .nemeses.base import MAIN, Nemesis, NemesisLike
+from .nemeses.base import Nemesis, NemesisLike
 from .nemeses.calls import Arguments, drop_placeholders
 from .nemeses.context import MAX_ACTIONS, Context, fault_mix, find_contract
-from .nemeses.default import DEFAULT, DIRECTED, SHARES, is_directed, is_single
+from .nemeses.default import DEFAULT, DIRECTED, LIVE, SHARES, find_share, reserve_numbers
+from .nemeses.lasting_fault import lasting_fault
 from .nemeses.long_runs.nemesis import can_run_long, long_runs
+from .nemeses.poisson import poisson
 from .nemeses.selection import is_built_in, requested, select
-from .nemeses.shares import Share
-from .nemeses.single_faults.nemesis import extend_list
+from .nemeses.shares import Allocator, Share, Turn
+from .nemeses.single_faults.nemesis import extend_list, single_faults
 from .nemeses.starts import limit_starts
 from .nemeses.window import await_return, fit_to_duration, fit_to_programs
 from .support.errors import NemesisRefusedError
@@ -64,6 +68,7 @@ __all__ = [
     "draw_argument",
     "draw_schedule",
     "fault_mix",
+    "find_turn",
     "generate",
     "generate_named",
     "list_single_faults",
@@ -80,8 +85,15 @@ One is too few, because a nemesis may decline a schedule whose swarm configurati
 that accepts one schedule in five is wrongly refused for about one scenario in 70,000.  Only a refusal costs all the trials.
 """
 
+_LIVE_NAMES = tuple(each.name for each in LIVE)
+
+_OWN = Share(poisson, 84, bool)
+"""The row that stands for a scenario's own nemesis, which leaves one schedule in eight to `lasting-fault`."""
+
 # The keys are weak, and so is each calibration's reference to its scenario, so that classes which tests create can be freed.
 _calibrations: WeakKeyDictionary[type[Scenario], Calibration] = WeakKeyDictionary()
+_allocators: WeakKeyDictionary[type[Scenario], tuple[object, dict[object, Allocator]]] = WeakKeyDictionary()
+"""The options of each scenario's latest search, and its allocators by their rows."""
 
 
 class Generated(NamedTuple):
@@ -113,7 +125,7 @@ def calibrate(scenario: type[Scenario]) -> Calibration:
     `Calibration` is given the functions that draw its schedules.  It cannot import them, because they depend on it.
     """
     if scenario not in _calibrations:
-        _calibrations[scenario] = Calibration(ref(scenario), _draw_calibration_runs, _survey_threads, _draw_usual)
+        _calibrations[scenario] = Calibration(ref(scenario), _draw_calibration_runs, _survey_threads, _draw_sample)
     return _calibrations[scenario]
 
 
@@ -158,25 +170,28 @@ def generate_named(
     nemesis: str | NemesisLike | None = None,
     arguments: Arguments | None = None,
     may_direct: bool = True,
+    without: Collection[str] = (),
 ) -> Generated:
     """Return the same schedule as `generate`, with the names of its nemeses.
 
     `arguments` replaces the pools of argument values.  Without `may_direct`, the default mix leaves out the nemeses that need a run.
+    It also leaves out the main nemeses named in `without`.
     """
     scenario._kp_private_hooks().check_nemesis(nemesis)
     calibration = calibrate(scenario)
     has_default_nemeses = nemesis is None and scenario.mutant(mutant).nemesis is None
     has_default_inputs = where is None and arguments is None
-    is_live = may_direct and (is_directed(scenario, number) or is_single(scenario, number))
-    is_opening = 0 <= number < RUNS and not is_live
-    if is_opening and has_default_nemeses and has_default_inputs:
+    if has_default_nemeses and has_default_inputs and 0 <= number < RUNS:
         own = scenario._kp_private_hooks().own_schedule(seed, number, budget)
         if own is not None:
             return Generated(own, ())
-        # The opening is sorted by length, so one of its schedules cannot be drawn without the others.
-        return _draw_opening(calibration, seed, mutant, budget)[number]
+        is_live = may_direct and first_scenario_problem(scenario) is None
+        if not is_live or not find_turn(scenario, seed, number, mutant=mutant, budget=budget, without=without).name:
+            # The opening is sorted by length, so one of its schedules cannot be drawn without the others.
+            return _draw_opening(calibration, seed, mutant, budget)[number]
+    without = without if may_direct else (*without, *_LIVE_NAMES)
     return draw_schedule(
-        calibration, seed, number, mutant=mutant, budget=budget, where=where, nemesis=nemesis, arguments=arguments, may_run=may_direct
+        calibration, seed, number, mutant=mutant, budget=budget, where=where, nemesis=nemesis, arguments=arguments, without=without
     )
 
 
@@ -190,17 +205,18 @@ def draw_schedule(
     where: Sequence[InjectionPoint] | None = None,
     nemesis: str | NemesisLike | None = None,
     arguments: Arguments | None = None,
-    may_run: bool = False,
+    without: Collection[str] = _LIVE_NAMES,
 ) -> Generated:
-    """Draw one schedule like `generate_named`, but never of an opening.  Only with `may_run` does the default mix use live nemeses."""
+    """Draw one schedule like `generate_named`, but never of an opening.  Live nemeses are left out by default."""
     scenario = calibration.scenario
     if (own := scenario._kp_private_hooks().own_schedule(seed, number, budget)) is not None:
         return Generated(own, ())
-    ctx = _make_context(calibration, seed, number, mutant, budget, where, may_run=may_run)
+    ctx = _make_context(calibration, seed, number, mutant, budget, where)
     ctx.calls.arguments = arguments or ctx.calls.arguments
-    # A requested nemesis gets every schedule, so its count is the number itself.
-    ctx.earlier = _count_earlier_turns(scenario, mutant, number) if nemesis is None else number
-    ctx.turn = seed + ctx.earlier  # short searches with different seeds try different plans
+    _count_turns(ctx, seed, number)  # a requested nemesis gets every schedule
+    if not ctx.calibrating and number >= 0:
+        ctx.number = number
+        _offer_turn(ctx, seed, budget, nemesis, without)
     # Another nemesis could ask for the measurements that these schedules are drawn to provide.  So could the plan of preemptions.
     selected = DEFAULT if ctx.calibrating else select(scenario.mutant(mutant), nemesis)
     schedule = apply_nemesis(ctx, selected)
@@ -224,23 +240,64 @@ def survey_single_faults(
 ) -> tuple[list[str], dict[str, int]]:
     """Return the names of more than `reached` single faults, if there are more, and the counts of omissions.  See `extend_list`."""
     ctx = _make_context(calibrate(scenario), seed, 0, mutant, budget, None)
-    ctx.turn, ctx.earlier = seed, 0
+    _count_turns(ctx, seed, 0)
     cases, omissions = extend_list(ctx, reached)
     return [case.name for case in cases], dict(+omissions)
 
 
-def _count_earlier_turns(scenario: type[Scenario], mutant: str | None, number: int) -> int:
-    """Return how many earlier schedules went to the counted row of `SHARES` that gets schedule `number`, or `number` if none does."""
-    for share in SHARES:
-        if _may_be_main(share, scenario.mutant(mutant)):
-            earlier = share.count_earlier(scenario, number)
-            if earlier is not None:
-                return earlier
-    return number
+def find_turn(
+    scenario: type[Scenario], seed: int, number: int, *, mutant: str | None = None, budget: str | None = None, without: Collection[str] = ()
+) -> Turn:
+    """Return the turn that schedule `number` is in the default search.  This may calibrate the scenario, and survey its single faults."""
+    rows = [row for row in SHARES if row.nemesis.name not in without]
+    return _find_allocator(scenario, seed, mutant, budget, rows).find_turn(number)
 
 
-def _may_be_main(share: Share, scenario: type[Scenario]) -> bool:
-    return share.nemesis.part == MAIN and (share.always or scenario.nemesis is None)
+def _offer_turn(ctx: Context, seed: int, budget: str | None, nemesis: str | NemesisLike | None, without: Collection[str]) -> None:
+    """Set `ctx.takes_turn`.  The turn is found only if a default nemesis asks, so a user's nemesis pays for no measurement."""
+    scenario, mutant, number = ctx.scenario, ctx.header.mutant, ctx.number
+    has_own = scenario.mutant(mutant).nemesis is not None
+    left_out = set(without) - {lasting_fault.name}  # a machine plays its reserved numbers itself
+    if has_own or nemesis is not None:
+        left_out.add(lasting_fault.name)
+    if has_own or isinstance(nemesis, str):
+        left_out.add(single_faults.name)
+    find = cache(lambda: find_turn(scenario, seed, number, mutant=mutant, budget=budget, without=left_out))
+
+    def takes_turn(ctx: Context, name: str) -> bool:
+        if name in without:
+            return False
+        if has_own and name == lasting_fault.name:
+            turn = _find_allocator(scenario, seed, mutant, budget, (find_share(name), _OWN)).find_turn(number)
+        else:
+            turn = find()
+        if turn.name == name:
+            _count_turns(ctx, seed, turn.earlier)
+        return turn.name == name
+
+    ctx.takes_turn = takes_turn
+
+
+def _find_allocator(scenario: type[Scenario], seed: int, mutant: str | None, budget: str | None, rows: Sequence[Share]) -> Allocator:
+    calibration, options = calibrate(scenario), (seed, mutant, budget)
+    if scenario not in _allocators or _allocators[scenario][0] != options:
+        _allocators[scenario] = options, {}
+
+    def make_context(earlier: int) -> Context:
+        ctx = _make_context(calibration, seed, 0, mutant, budget, None)
+        _count_turns(ctx, seed, earlier)
+        return ctx
+
+    rows = [row for row in rows if row.share]
+    known, key = _allocators[scenario][1], tuple((row, row.share) for row in rows)
+    if key not in known:
+        known[key] = Allocator(rows, reserve_numbers(scenario, [row.nemesis.name for row in rows]), make_context)
+    return known[key]
+
+
+def _count_turns(ctx: Context, seed: int, earlier: int) -> None:
+    ctx.earlier = earlier
+    ctx.turn = seed + earlier  # short searches with different seeds try different plans
 
 
 def check_nemesis(scenario: type[Scenario], nemesis: str | None, *, mutant: str | None = None) -> None:
@@ -273,8 +330,6 @@ def _make_context(
     mutant: str | None,
     budget: str | None,
     where: Sequence[InjectionPoint] | None,
-    *,
-    may_run: bool = False,
 ) -> Context:
     """Return the context from which the nemeses draw schedule `number`."""
 
@@ -282,13 +337,6 @@ def _make_context(
         """Return True if this schedule is among the one in `count` that the nemesis `key` gets."""
         if where is not None or not count:
             return False
-        share = next((each for each in SHARES if each.key == key), None)
-        if share is not None:
-            needs_run = share.live and share.nemesis.part == MAIN
-            if needs_run and not may_run:
-                return False
-            if share.start is not None:  # a hash could not promise the row these particular numbers
-                return share.count_earlier(calibration.scenario, number) is not None
         # Unlike a draw, a hash uses up no randomness.  So changing one share leaves the other schedules alone.
         return keyed_integer(seed, key, number) % count == 0
 
@@ -394,9 +442,9 @@ def _draw_calibration_runs(calibration: Calibration) -> list[Schedule]:
     return [generated.schedule for generated in _draw_opening(calibration, _CALIBRATION_SEED)]
 
 
-def _draw_usual(calibration: Calibration) -> Schedule:
-    """Return a schedule like the second one of a search, which is the director's if half of them are."""
-    if is_directed(calibration.scenario, 1):
+def _draw_sample(calibration: Calibration, is_directed: bool) -> Schedule:
+    """Return a schedule whose work the calibration measures."""
+    if is_directed:
         return draw_schedule(calibration, _CALIBRATION_SEED, 1, nemesis=DIRECTED).schedule
     return draw_schedule(calibration, _CALIBRATION_SEED, 1, where=()).schedule
 

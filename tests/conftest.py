@@ -120,10 +120,11 @@ def short_reports(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.fixture
 def without_director(monkeypatch: pytest.MonkeyPatch) -> None:
     """Leave all schedules of the default mix to the nemeses that place faults by time.  Drawing a schedule then costs no run."""
-    from killpoint.explore.nemeses.default import DIRECTED, LONG, find_share
+    from killpoint.explore.nemeses.default import LIVE, SHARES
 
-    for name in (DIRECTED, LONG, "recovery-faults", "late-writes", "unsynced-writes", "single-faults"):
-        monkeypatch.setattr(find_share(name), "share", 0)
+    for row in SHARES:
+        if row.nemesis in LIVE:
+            monkeypatch.setattr(row, "share", 0)
 
 
 @pytest.fixture(autouse=True)

@@ -24,8 +24,8 @@ from unittest.mock import patch
 from benchmarks.search._systems import HELD_OUT, load
 from benchmarks.support.command import Parser, Table
 from killpoint import Scenario, Schedule
-from killpoint.explore.generate import calibrate, generate, generate_named
-from killpoint.explore.nemeses.default import is_directed
+from killpoint.explore.generate import calibrate, find_turn, generate, generate_named
+from killpoint.explore.nemeses.default import DIRECTED
 from killpoint.sim.record import Record
 from killpoint.sim.session import run
 
@@ -428,7 +428,7 @@ def observe(schedule: Schedule, scenario: type[Scenario], probe: Probe) -> Recor
 
 def observe_numbered(scenario: type[Scenario], seed: int, number: int, mutant: str | None, probe: Probe) -> Record:
     """Draw a schedule and run it with a probe.  The director's own run is observed, which spares a second one."""
-    if not is_directed(scenario, number):
+    if find_turn(scenario, seed, number, mutant=mutant).name != DIRECTED:
         return observe(generate(scenario, seed, number, mutant=mutant), scenario, probe)
     _ = calibrate(scenario).election_seconds  # the probe must not see the calibration runs
     with attach(probe, scenario.mutant(mutant)):

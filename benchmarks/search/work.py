@@ -36,10 +36,19 @@ from killpoint.explore.campaign import search
 from killpoint.explore.nemeses.selection import available
 from killpoint.sim.record import Record
 from killpoint.sim.recording.event_log import EventLog
+from killpoint.sim.scenario import Scenario
 
 
 def measure(job: Search) -> Result:
     """Search until the first failure or the cap.  Call it in a new process, because a process calibrates a scenario only once."""
+    _, system, planted = job.bug.split("/")
+    # A stored calibration would make a second search cheaper.
+    with tempfile.TemporaryDirectory() as folder, mock.patch.object(Calibration, "_open_cache", return_value=None):
+        return measure_search(job, *load_bug(system, planted, Path(folder)))
+
+
+def measure_search(job: Search, scenario: type[Scenario], mutant: str | None) -> Result:
+    """Search a loaded scenario.  Measurements that its calibration already has cost nothing."""
     logs: list[EventLog] = []
     works: list[int] = []
     initialize = EventLog.__init__
@@ -53,13 +62,7 @@ def measure(job: Search) -> Result:
         works.append(sum(log.work for log in logs))
         logs.clear()
 
-    _, system, planted = job.bug.split("/")
-    with (
-        tempfile.TemporaryDirectory() as folder,
-        mock.patch.object(EventLog, "__init__", watch_log),
-        mock.patch.object(Calibration, "_open_cache", return_value=None),  # a stored calibration would make a second search cheaper
-    ):
-        scenario, mutant = load_bug(system, planted, Path(folder))
+    with mock.patch.object(EventLog, "__init__", watch_log):
         record = search(
             scenario,
             seed=job.seed,

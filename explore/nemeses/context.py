@@ -138,10 +138,14 @@ class Context:
         self.calls = CallDrawer(scenario, operations, self.swarm.weights, arguments, KeyDrawer(self._operations, self.stream("keys")))
         self.backgrounds: list[Callable[[Context], Iterable[Action] | None]] = []
         """The background nemeses that have not drawn their faults yet."""
+        self.number = 0
+        """The schedule's number in its search.  A calibration run has 0."""
+        self.takes_turn: Callable[[Context, str], bool] = lambda _ctx, _name: False
+        """Return True if this schedule is a turn of the named main nemesis, and then set `turn` and `earlier`."""
         self.turn = seed
         """Selects among plans that are taken in turn.  It is the search's seed plus `earlier`."""
         self.earlier = seed
-        """The number of schedules that this one's main nemesis has had before, if its row is counted."""
+        """The number of schedules that this one's main nemesis has had before."""
         self.record: Record | None = None
         """The run that the director has made to draw this schedule."""
         self.is_long = False

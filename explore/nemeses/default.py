@@ -2,117 +2,170 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from ...sim.recovery import list_promises
 from ...sim.scenario import Scenario
-from ...sim.scenario.validation import first_scenario_problem
 from ..calibration import RUNS
-from ..inspection.cost import is_expensive, is_replicated
-from .base import first_of
+from ..inspection.cost import is_expensive, is_protocol, is_replicated
+from .base import Nemesis, NemesisLike, chance, first_of, when, with_background, with_rewrites
 from .bridge_restart import bridge_restart
 from .bursts import bursts
+from .context import Context
 from .director.nemesis import hand_overs
 from .double_crash import double_crash
 from .fault_pairs import fault_pairs
 from .key_theft import key_theft
-from .lasting_fault import lasting_fault
+from .lasting_fault import can_keep_fault, lasting_fault
 from .late_messages import late_messages
 from .leader_churn import leader_churn
-from .long_runs.nemesis import long_runs
-from .long_runs.plans import FIRST_PLANS
+from .long_runs.nemesis import can_run_long, estimate_long_run, long_runs
 from .pause_race import pause_race
 from .poisson import poisson, targeted
 from .quorum_contention import partial_broadcasts
+from .rehearsed.late_write import can_hold_back
 from .rehearsed.nemesis import late_writes, recovery_faults, unsynced_writes
-from .shares import ROUND, Share, combine, combine_mains
+from .rehearsed.recovery import can_crash
+from .rehearsed.unsynced import can_lose_writes
+from .shares import UNMEASURED, Share
 from .single_faults.cases import list_timed_cases
-from .single_faults.nemesis import single_faults
-from .single_faults.turns import select_case
+from .single_faults.nemesis import estimate_case, list_cases, single_faults
 from .slow_disk import slow_disk
 from .spared_host import has_independent_faults, spared_host
 from .transaction_races import transaction_races
 
-__all__ = ["DEFAULT", "DEFAULT_MAIN", "DIRECTED", "LONG", "SHARES", "find_share", "is_directed", "is_single"]
+__all__ = [
+    "ADDITIONS",
+    "DEFAULT",
+    "DEFAULT_MAIN",
+    "DIRECTED",
+    "LIVE",
+    "LONG",
+    "SHARES",
+    "UNALLOTTED",
+    "add_backgrounds",
+    "find_share",
+    "is_directed",
+    "reserve_numbers",
+    "surround",
+]
 
-_FIRST_CASES, _SINGLE_END = 12, 20_000
-"""The most single faults that come ahead of their share, and the number up to which they get turns."""
+
+def _can_direct(ctx: Context) -> bool:
+    return ctx.has_calls and bool(ctx.kinds)
 
 
-class _DirectorShare(Share):
-    def count_earlier(self, scenario: type[Scenario], number: int) -> int | None:
-        """Count the last number of each period.  Without faults or calls there is nothing to direct."""
-        if not scenario.faults or not scenario._kp_draws_calls():
-            return None
-        return super().count_earlier(scenario, number + 1 - self.find_period(scenario))
-
-
-class _ListShare(Share):
-    def count_earlier(self, scenario: type[Scenario], number: int) -> int | None:
-        """Count the turns of single faults.  An app begins with the kinds and outages.  A protocol alternates them with the director."""
-        if not self.share or not 0 <= number < _SINGLE_END or not scenario.faults:
-            return None
-        share = self.share if is_directed(scenario, 1) else self.app_share or self.share
-        places = (2, 1, 0, 3)[: round(share * ROUND)]  # the other rows need the last two most
-        if number >= 2 * _FIRST_CASES and number % ROUND not in places:  # most schedules are spared the listing below
-            return None
-        if first_scenario_problem(scenario) is not None:
-            return None
-        step = 2 if is_replicated(scenario) and not is_expensive(scenario) else 1
-        end = step * min(len(list_timed_cases(scenario, None, 0)), _FIRST_CASES)
-        # A missing sync in a protocol often takes two faults to show, so it must not wait for the list.
-        numbers = [each for each in range(0, end, step) if each != find_share(unsynced_writes.name).start]
-        numbers += [each for each in range(end, number + 1) if each % ROUND in places]
-        if list_promises(scenario):
-            lasting = find_share(lasting_fault.name)
-            numbers = [each for each in numbers if lasting.count_earlier(scenario, each) is None]
-        return numbers.index(number) if number in numbers else None
+def _estimate_directed(ctx: Context) -> float:
+    return ctx.calibration.directed_work / ctx.calibration.ordinary_work
 
 
 SHARES = (
-    # Main nemeses with a share of the whole search.  A turn that one declines goes to the rows below.
-    _ListShare(single_faults, 1 / 4, app_share=1 / 2, start=0, only_if=select_case, live=True, alone=True),
-    Share(lasting_fault, 1 / 8, start=RUNS, plans=3, always=True),
-    # Shallow bugs show before the first long run, in runs that shrink faster.
-    Share(long_runs, 0.06, cost=12, start=32, plans=len(FIRST_PLANS), live=True),
-    _DirectorShare(hand_overs, 1 / 2, app_share=1 / 8, start=0, live=True),
-    Share(unsynced_writes, 1 / 16, start=12, live=True),
-    # Main nemeses with a share of the work that the rows above have left.
-    Share(recovery_faults, 1 / 8, live=True),
-    Share(late_writes, 1 / 16, live=True),
-    Share(transaction_races, 1 / 3),
-    Share(bridge_restart, 1 / 10),
-    Share(double_crash, 1 / 16),
-    # Kill points give `targeted` much to choose from, so more is left for it when there are any.
-    Share(fault_pairs, 1 / 4, drawn=True, only_if=lambda ctx: ctx.scenario.killpoints),
-    Share(fault_pairs, 1 / 2, drawn=True, only_if=lambda ctx: not ctx.scenario.killpoints),
-    Share(first_of(leader_churn, pause_race), 0.45, drawn=True, only_if=lambda ctx: not ctx.calibrating),
-    Share(targeted, 0.8, drawn=True, only_if=lambda ctx: ctx.swarm.points),
-    Share(poisson),
-    # Backgrounds.  Each is selected independently.
-    Share(slow_disk, 1 / 2, only_if=lambda ctx: ctx.adds_faults),
-    Share(late_messages, 1 / 6, only_if=lambda ctx: ctx.adds_faults, live=True),
-    Share(partial_broadcasts, 1 / 6, only_if=lambda ctx: ctx.adds_faults, live=True),
-    # Rewrites, in order.  `step_time` interleaves the file operations of process hosts, which matters only if their calls overlap.
-    Share(bursts, 1 / 8, also_if=lambda ctx: ctx.header.noise.step_time and ctx.swarm.uses_disk),
-    Share(spared_host, 1 / 5, only_if=has_independent_faults),
-    Share(key_theft, 1 / 3, start=2, only_if=lambda ctx: ctx.record is None, always=True),
+    Share(single_faults, 30, lambda ctx: ctx.kinds, estimate_case, is_list=True),
+    Share(hand_overs, 80, lambda ctx: _can_direct(ctx) and is_protocol(ctx.scenario), _estimate_directed),
+    Share(hand_overs, 12, lambda ctx: _can_direct(ctx) and not is_protocol(ctx.scenario), _estimate_directed),
+    Share(long_runs, 20, can_run_long, estimate_long_run),
+    Share(lasting_fault, 12, can_keep_fault),
+    Share(unsynced_writes, 5, lambda ctx: ctx.has_calls and can_lose_writes(ctx)),
+    Share(transaction_races, 12),
+    Share(fault_pairs, 8),
+    Share(recovery_faults, 4, lambda ctx: ctx.has_calls and can_crash(ctx)),
+    Share(late_writes, 2, lambda ctx: ctx.has_calls and can_hold_back(ctx)),
+    Share(targeted, 8),
+    Share(double_crash, 3),
+    Share(leader_churn, 8),
+    Share(pause_race, 4),
+    Share(bridge_restart, 3),
+    Share(poisson, 3),
 )
+"""The main nemeses.  The rows that apply to a scenario divide the work of its search in the ratio of their shares."""
 
-DEFAULT = combine([share for share in SHARES if not share.always])
-DEFAULT_MAIN = combine_mains([share for share in SHARES if not share.always and not share.alone])
-
+LIVE = (single_faults, hand_overs, long_runs, unsynced_writes, recovery_faults, late_writes)
+"""The nemeses that draw a schedule by running it.  They get no rewrites, which would undo their aim."""
 DIRECTED, LONG = hand_overs.name, long_runs.name
+
+ADDITIONS = {
+    "limp": Share(slow_disk, 1 / 2, lambda ctx: ctx.adds_faults),
+    "straggle": Share(late_messages, 1 / 6, lambda ctx: ctx.adds_faults),
+    "partial": Share(partial_broadcasts, 1 / 6, lambda ctx: ctx.adds_faults),
+    "burst": Share(bursts, 1 / 8),
+    "spared-host": Share(spared_host, 1 / 5, has_independent_faults),
+}
+"""The backgrounds and rewrites, with the fractions of the schedules that they join.  The keys are hashed, and must not change."""
+
+UNALLOTTED = (
+    when(lambda ctx: ctx.random.random() < (0.25 if ctx.scenario.killpoints else 0.5), fault_pairs),
+    when(lambda ctx: not ctx.calibrating, chance(0.45, first_of(leader_churn, pause_race))),
+    when(lambda ctx: ctx.swarm.points, chance(0.8, targeted)),
+    poisson,
+)
+"""The nemeses of a schedule without a turn: a calibration run, a restart of the shrinker, or a schedule that its nemesis has declined."""
+
+
+def reserve_numbers(scenario: type[Scenario], names: Collection[str]) -> dict[int, str]:
+    """Return the first turns of the named nemeses.  They are fixed, so that a short search has them whatever they cost."""
+    step = 2 if is_replicated(scenario) and not is_expensive(scenario) else 1  # a protocol alternates single faults with the director
+    timed = list_timed_cases(scenario, None, 0) if single_faults.name in names else []
+    first = range(0, step * min(len(timed), UNMEASURED // 2), step)
+    claims = (
+        (lasting_fault.name, (6, 10, 14, 22) if list_promises(scenario) else ()),
+        (unsynced_writes.name, (12, 28, 60)),
+        (LONG, (32,)),  # shallow bugs show before it, in runs that shrink faster
+        (single_faults.name, first),
+        (DIRECTED, [number for number in range(UNMEASURED) if is_directed(scenario, number)]),
+        (single_faults.name, [number for number in range(first.stop, UNMEASURED) if timed and number % 4 in (1, 2)]),
+        ("", range(RUNS)),  # the opening needs no calibration
+    )
+    return {number: name for name, numbers in reversed(claims) if name in ("", *names) for number in numbers}
 
 
 def find_share(name: str) -> Share:
-    """Return the first row of `SHARES` that has the nemesis with this name."""
-    return next(share for share in SHARES if name in share.nemesis.named())
-
-
-def is_single(scenario: type[Scenario], number: int) -> bool:
-    """Return True if schedule `number` is a turn of the single faults, which may decline it."""
-    return find_share(single_faults.name).count_earlier(scenario, number) is not None
+    """Return the first row of the nemesis with this name."""
+    return next(row for row in (*SHARES, *ADDITIONS.values()) if row.nemesis.name == name)
 
 
 def is_directed(scenario: type[Scenario], number: int) -> bool:
-    """Return True if schedule `number` is one of the director's, unless a single fault takes it."""
-    return find_share(DIRECTED).count_earlier(scenario, number) is not None
+    """Return True if the director claims a number.  Its claims count only for the `UNMEASURED` schedules."""
+    if not find_share(DIRECTED).share or not scenario.faults or not scenario._kp_draws_calls():
+        return False
+    return (number + 1) % (2 if is_protocol(scenario) else 8) == 0
+
+
+def _take_turns(*nemeses: Nemesis) -> Nemesis:
+    def take_turn(nemesis: Nemesis) -> Nemesis:
+        return when(lambda ctx: ctx.takes_turn(ctx, nemesis.name), nemesis)
+
+    return first_of(*map(take_turn, nemeses))
+
+
+def _has_case(ctx: Context) -> bool:
+    return ctx.takes_turn(ctx, single_faults.name) and ctx.earlier < len(list_cases(ctx, ctx.earlier))
+
+
+def _add_sometimes(key: str) -> Nemesis:
+    row = ADDITIONS[key]
+    return when(lambda ctx: row.share and ctx.selects(key, round(1 / row.share)) and (row.applies or bool)(ctx), row.nemesis)
+
+
+def add_backgrounds(*mains: Nemesis) -> Nemesis:
+    """Return the first of the nemeses that applies, with the default backgrounds."""
+    return with_background(first_of(*mains), *map(_add_sometimes, ("limp", "straggle", "partial")))
+
+
+def surround(nemesis: NemesisLike) -> Nemesis:
+    """Add the nemeses that apply beside a scenario's own too, because no other does their work."""
+    theft = when(lambda ctx: ctx.number % 3 == 2 and ctx.record is None, key_theft)
+    return with_rewrites(first_of(_take_turns(lasting_fault), nemesis), theft)
+
+
+_TIMED = first_of(_take_turns(*(row.nemesis for row in SHARES if row.nemesis not in (*LIVE, lasting_fault))), *UNALLOTTED)
+DEFAULT_MAIN = first_of(_take_turns(*LIVE[1:]), _TIMED)
+DEFAULT = first_of(
+    when(_has_case, single_faults),
+    with_background(_take_turns(*LIVE[1:]), _add_sometimes("straggle"), _add_sometimes("partial")),
+    with_rewrites(
+        add_backgrounds(_TIMED),
+        # `step_time` interleaves the file operations of process hosts, which matters only if their calls overlap.
+        when(lambda ctx: ctx.header.noise.step_time and ctx.swarm.uses_disk, bursts, otherwise=_add_sometimes("burst")),
+        _add_sometimes("spared-host"),
+    ),
+)

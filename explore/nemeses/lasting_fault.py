@@ -21,7 +21,7 @@ from .context import Context
 from .director.allowed_faults import AllowedFaults
 from .kinds import aim
 
-__all__ = ["lasting_fault"]
+__all__ = ["can_keep_fault", "lasting_fault"]
 
 _TAGS = ("crash", "halt")
 
@@ -52,15 +52,19 @@ _MISSED_CALLS = 40
 """The calls that those hosts miss.  That passes the low thresholds for a snapshot that tests set."""
 
 
+def can_keep_fault(ctx: Context) -> bool:
+    """Return True if the scenario promises availability, and the budget lets a run check that."""
+    return bool(list_promises(ctx.scenario.mutant(ctx.header.mutant))) and (ctx.budget_is_free or ctx.header.budget == QUORUM_SAFE)
+
+
 @built_in("`Available()` in `liveness`, and kills, pauses or partitions")
 def lasting_fault(ctx: Context) -> list[Action] | None:
     """Keep one kill, pause or partition for good, and demand that the other hosts serve."""
     scenario = ctx.scenario.mutant(ctx.header.mutant)
-    promises = list_promises(scenario)
-    if not promises or not (ctx.budget_is_free or ctx.header.budget == QUORUM_SAFE):
+    if not can_keep_fault(ctx):
         return None
     random = ctx.stream("lasting fault")
-    patience = find_patience(promises[0], scenario)
+    patience = find_patience(list_promises(scenario)[0], scenario)
     # A short search has few of these runs, so the first two are the decisive ones: a deaf leader, and then followers that lag.
     is_lagging = ctx.earlier == 1 or (ctx.earlier > 1 and random.random() < _LAGGING)
     lagging = ctx.hosts[len(ctx.hosts) - scenario.survives() :] if is_lagging and ctx.has_calls else ()

@@ -14,10 +14,9 @@ from random import Random
 from ...sim.faults import Duplicate, PartialBroadcast
 from ...sim.schedule import Action, Inject
 from ..calibration import log_uniform
-from .base import BACKGROUND, built_in
+from .base import BACKGROUND, built_in, chance, when
 from .context import Context
 from .plans import Intent, Plan
-from .shares import Share
 
 __all__ = [
     "CONTENTION",
@@ -92,5 +91,5 @@ def plan_contention(start: float, clients: Sequence[str], late: float, calm: flo
     return plan
 
 
-CONTENTION = Share(quorum_contention, 0.7, drawn=True, only_if=lambda ctx: ctx.adds_faults and can_contend(ctx))
-"""A row to put before the default mix when contention is wanted.  It leaves some schedules to the other main nemeses, for variety."""
+CONTENTION = when(lambda ctx: ctx.adds_faults and can_contend(ctx), chance(0.7, quorum_contention))
+"""A nemesis to put before the default mix when contention is wanted.  It leaves some schedules to the other main nemeses, for variety."""

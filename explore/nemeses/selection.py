@@ -7,14 +7,13 @@ from difflib import get_close_matches
 from ...sim.scenario import Scenario, ScenarioError
 from .base import BACKGROUND, MAIN, REWRITE, Nemesis, NemesisLike, any_of, as_nemesis, first_of, with_background, with_rewrites
 from .catalog import BUILT_IN
-from .default import DEFAULT, DEFAULT_MAIN, SHARES
+from .default import DEFAULT, DEFAULT_MAIN, surround
 from .installed import INSTALLED, installed_nemeses
 from .poisson import poisson
-from .shares import surround
 
 __all__ = ["available", "is_built_in", "requested", "select"]
 
-_STANDARD = surround(DEFAULT, SHARES)
+_STANDARD = surround(DEFAULT)
 
 
 def available(scenario: type[Scenario] | None = None) -> dict[str, Nemesis]:
@@ -40,7 +39,7 @@ def select(scenario: type[Scenario], nemesis: str | NemesisLike | None = None) -
         ScenarioError: a name is unknown.
     """
     if nemesis is None:
-        return _STANDARD if scenario.nemesis is None else surround(first_of(scenario.nemesis, poisson), SHARES)
+        return _STANDARD if scenario.nemesis is None else surround(first_of(scenario.nemesis, poisson))
     if not isinstance(nemesis, str):
         return first_of(nemesis, poisson)
     named = _look_up(scenario, nemesis)

@@ -1,132 +1,118 @@
-"""Turn a table of nemeses and their shares into one nemesis.  `default.py` has the table."""
+"""Give each schedule number to a main nemesis by stride scheduling (Waldspurger and Weihl 1995).  `default.py` has the table.
+
+The next number goes to the row that has spent the least work in relation to its share.  Costs are estimates from the calibration, not
+the work of earlier schedules, so a worker can draw schedule n without running the others.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from fractions import Fraction
+from functools import cache
 from math import ceil
+from typing import NamedTuple
 
-from ...sim.scenario import Scenario
-from ..inspection.cost import is_protocol
-from .base import BACKGROUND, MAIN, REWRITE, Nemesis, NemesisLike, first_of, when, with_background, with_rewrites
+from .base import Nemesis
 from .context import Context
 
-__all__ = ["ROUND", "Share", "combine", "combine_mains", "combine_timed", "surround"]
+__all__ = ["UNMEASURED", "Allocator", "Share", "Turn"]
 
-_FROZEN_KEYS = {
-    "bridge-restart": "bridge",
-    "bursts": "burst",
-    "double-crash": "relapse rounds",
-    "late-messages": "straggle",
-    "partial-broadcasts": "partial",
-    "slow-disk": "limp",
-}
-"""The strings that are hashed in place of these names.  Changing one would change the schedules of every seed.  New nemeses need none."""
-
-ROUND = 4
-"""Rows that take turns avoid each other by keeping their place in each round of this many numbers."""
-_PLAN_FACTOR = 5
-"""The factor by which a share grows until each plan has had a turn.  Repeating a plan gains less."""
+UNMEASURED = 24
+"""The schedules before the first estimate of a cost, which takes runs of its own.  Reserved turns among them are free."""
 
 
-@dataclass
+@dataclass(eq=False)
 class Share:
-    """A nemesis and its share of the work.  The unit of cost is an ordinary run (`Calibration.usual_work`).
+    """A nemesis and its share.  A share of 0 disables it.
 
     Attributes:
-        share: A fraction of the whole search for a row with a `start`, and otherwise of the schedules that reach the row.  0 disables it.
-        app_share: The share in a scenario that is not a protocol, if it differs.
-        cost: The cost of one schedule.
-        start: If given, the row takes turns from this number on, so that a short search has its share.  Other rows hash the number.
-        plans: The number of plans that the nemesis takes in turn.
-        drawn: Whether the schedule's own randomness selects the row, as in the opening.  Adding such a row changes all schedules.
-        always: Whether the row applies beside a scenario's own nemesis too, because no other nemesis does its work.
-        only_if: A further condition.
-        also_if: Selects a schedule whatever the other conditions are.
-        live: For a main nemesis, whether it draws a schedule by running it.  It then comes first, and gets no rewrites, which would undo
-            its aim.  For a background, whether it joins those schedules too.
-        alone: Whether a live main nemesis gets no backgrounds.
+        applies: Returns a true value if the row suits a scenario.  Without it, a trial draw decides.
+        cost: Estimates the work of the turn after `ctx.earlier` others, in ordinary runs.  It returns 0 at the end of a list.
+        is_list: Whether the turns differ in cost and come to an end.
     """
 
     nemesis: Nemesis
-    share: float = 1.0
-    app_share: float | None = None
-    cost: float = 1.0
-    start: int | None = None
-    plans: int = 1
-    drawn: bool = False
-    always: bool = False
-    only_if: Callable[[Context], object] | None = None
-    also_if: Callable[[Context], object] | None = None
-    live: bool = False
-    alone: bool = False
-
-    @property
-    def key(self) -> str:
-        """The string that `Context.selects` hashes for this row."""
-        return _FROZEN_KEYS.get(self.nemesis.name, self.nemesis.name)
-
-    def find_period(self, scenario: type[Scenario]) -> int:
-        """Return the N for which one schedule in N spends the share, or 0 if the row is disabled."""
-        if not self.share:
-            return 0
-        share = self.share if self.app_share is None or is_protocol(scenario) else self.app_share
-        return round(self.cost / share)
-
-    def count_earlier(self, scenario: type[Scenario], number: int) -> int | None:
-        """Return how many turns the row has before schedule `number`, or None if that schedule is not its turn."""
-        period = self.find_period(scenario)
-        if self.start is None or not period:
-            return None
-        gap = ROUND * ceil(period / _PLAN_FACTOR / ROUND)
-        planned = range(self.start, self.start + gap * self.plans, gap)
-        if number in planned:
-            return planned.index(number)
-        later, rest = divmod(number - planned[-1], period)
-        return self.plans + later - 1 if later > 0 and not rest else None
-
-    def selects(self, ctx: Context) -> bool:
-        """Return True if the nemesis should be tried for this schedule."""
-        if self._meets_conditions(ctx):
-            return True
-        return self.also_if is not None and bool(self.also_if(ctx))
-
-    def _meets_conditions(self, ctx: Context) -> bool:
-        # The hash comes first, because `only_if` may cost a calibration.
-        is_by_number = self.share < 1 and not self.drawn
-        if is_by_number and not ctx.selects(self.key, self.find_period(ctx.scenario)):
-            return False
-        if self.only_if is not None and not self.only_if(ctx):
-            return False
-        return not self.drawn or ctx.random.random() < self.share
+    share: float
+    applies: Callable[[Context], object] | None = None
+    cost: Callable[[Context], float] = lambda _ctx: 1.0
+    is_list: bool = False
 
 
-def combine(shares: Sequence[Share]) -> Nemesis:
-    """Return the nemesis of a whole table."""
-    live = [share for share in shares if share.live and not share.alone]
-    return first_of(
-        combine_mains([share for share in shares if share.alone]),
-        with_background(combine_mains(live), *_list_part(live, BACKGROUND)),
-        with_rewrites(combine_timed(shares), *_list_part(shares, REWRITE)),
-    )
+class Turn(NamedTuple):
+    """The name of a schedule's main nemesis, and the number of turns that it has had before."""
+
+    name: str
+    earlier: int
 
 
-def surround(nemesis: NemesisLike, shares: Sequence[Share]) -> Nemesis:
-    """Return a nemesis with the rows that always apply."""
-    always = [share for share in shares if share.always]
-    return with_rewrites(first_of(*_list_part(always, MAIN), nemesis), *_list_part(always, REWRITE))
+class Allocator:
+    """The turns of one search.
 
+    Args:
+        rows: The main nemeses.  The earlier row wins a tie.
+        reserved: The numbers that are promised to a nemesis, by its name.
+        make_context: Returns a new context of the search, for a nemesis that has had this many turns.
+    """
 
-def combine_mains(shares: Sequence[Share]) -> Nemesis:
-    """Return the main nemeses alone.  The first that is selected and applies draws the schedule."""
-    return first_of(*_list_part(shares, MAIN))
+    def __init__(self, rows: Sequence[Share], reserved: Mapping[int, str], make_context: Callable[[int], Context]) -> None:
+        self._reserved = reserved
+        self._spent = dict.fromkeys(rows, Fraction())
+        """The work of each row, divided by its share."""
+        self._counts: Counter[str] = Counter()
+        self._turns: list[Turn] = []
+        self._applies = cache(lambda row: bool((row.applies or row.nemesis)(make_context(0))))
+        self._find_cost = cache(lambda row, earlier: row.cost(make_context(earlier)))
 
+    def find_turn(self, number: int) -> Turn:
+        """Return the turn of a schedule.  Once the lists have ended, the cost does not grow with the number."""
+        if number < UNMEASURED and number in self._reserved:  # the turns before it could cost a calibration
+            name = self._reserved[number]
+            return Turn(name, sum(self._reserved.get(each) == name for each in range(number)))
+        while len(self._turns) <= number:
+            if len(self._turns) > max(UNMEASURED, *self._reserved) and not any(row.is_list for row in self._spent):
+                return self._skip(number - len(self._turns))
+            name = self._charge_next(len(self._turns))
+            self._turns.append(Turn(name, self._counts[name]))
+            self._counts[name] += 1
+        return self._turns[number]
 
-def combine_timed(shares: Sequence[Share]) -> Nemesis:
-    """Return the main nemeses that need no run, with the backgrounds and without the rewrites."""
-    timed = [share for share in shares if not share.live and not share.always]
-    return with_background(combine_mains(timed), *_list_part(shares, BACKGROUND))
+    def _charge_next(self, number: int) -> str:
+        """Choose the row of the next number, charge it and return its name."""
+        name = self._reserved.get(number)
+        if name is not None and number < UNMEASURED:
+            return name
+        for row in sorted(self._spent, key=self._spent.__getitem__):
+            if not self._may_take(row.nemesis.name, number):
+                continue
+            if self._applies(row) and (stride := self._find_stride(row)):
+                self._spent[row] += stride
+                return row.nemesis.name
+            del self._spent[row]
+        return ""
 
+    def _may_take(self, name: str, number: int) -> bool:
+        if number in self._reserved:
+            return name == self._reserved[number]
+        return name not in self._reserved.values() or (number >= UNMEASURED and name in self._counts)
 
-def _list_part(shares: Sequence[Share], part: str) -> list[Nemesis]:
-    return [when(share.selects, share.nemesis) for share in shares if share.nemesis.part == part]
+    def _find_stride(self, row: Share) -> Fraction:
+        earlier = self._counts[row.nemesis.name] if row.is_list else 0
+        return Fraction(self._find_cost(row, earlier) / row.share)
+
+    def _skip(self, count: int) -> Turn:
+        """Return the turn after `count` further ones.  The strides are constant, so all but the last few turns need only be counted."""
+        strides = {row: self._find_stride(row) for row in self._spent if self._applies(row)}
+        spent, counts = {row: self._spent[row] for row in strides}, self._counts.copy()
+        level = min(spent.values()) + (count - len(spent)) / sum(1 / stride for stride in strides.values())
+        steps = {row: max(ceil((level - spent[row]) / strides[row]), 0) for row in spent}
+        while True:
+            for row, turns in steps.items():
+                spent[row] += turns * strides[row]
+                counts[row.nemesis.name] += turns
+                count -= turns
+            row = min(spent, key=spent.__getitem__)
+            if not count:
+                return Turn(row.nemesis.name, counts[row.nemesis.name])
+            steps = {row: 1}

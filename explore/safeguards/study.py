@@ -22,7 +22,7 @@ from ...sim.scenario import Scenario
 from ..campaign.batch import Campaign
 from ..campaign.executors import Pool
 from ..campaign.results import ResultsError
-from ..nemeses.default import find_share
+from ..nemeses.default import reserve_numbers
 from ..nemeses.rehearsed.nemesis import unsynced_writes
 from ..storage.schedule_files import sanitize_name
 from ..support.sources import killpoint_digest
@@ -264,8 +264,8 @@ class Study:
             return (new,)
         # A replay cannot aim at data that was synced when its schedule was drawn.  Choosing numbers, and not a nemesis, keeps to the
         # schedules of the user's own search.
-        share = find_share(unsynced_writes.name)
-        aimed = [number for number in range(self._numbers.start, new.stop) if share.count_earlier(self._scenario, number) is not None]
+        reserved = reserve_numbers(self._scenario, [unsynced_writes.name])  # its other turns move when a safeguard is removed
+        aimed = [number for number in range(self._numbers.start, new.stop) if reserved.get(number)]
         return *(range(number, number + 1) for number in aimed), new
 
     def _save_progress(self) -> None:

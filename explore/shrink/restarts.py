@@ -21,13 +21,13 @@ from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Boundary, Call, Inject, Schedule
 from ..calibration import InjectionPoint, log_uniform
 from ..generate import apply_nemesis, calibrate, draw_argument, draw_schedule, fault_mix
+from ..nemeses.bridge_restart import bridge_restart
 from ..nemeses.context import Context
-from ..nemeses.default import SHARES, find_share
+from ..nemeses.default import UNALLOTTED, add_backgrounds
 from ..nemeses.double_crash import CRASHES
 from ..nemeses.kinds import with_tag
 from ..nemeses.leader_churn import prefer_killpoints
 from ..nemeses.quorum_contention import CONTENTION
-from ..nemeses.shares import combine_timed
 from .denoise import without_noise
 from .idle_actions import without_idle
 from .mutations import mutate_schedule
@@ -65,13 +65,12 @@ def generate_contention(scenario: type[Scenario], seed: int, *, mutant: str | No
     random = Random(keyed_integer(seed, "contended"))
     mix = fault_mix(scenario, mutant)
     bridged = bridged and "partition" in mix.names() and bool(with_tag(mix, scenario.cast(), "crash")) and has_quorum_contention(scenario)
-    chosen = find_share("bridge-restart" if bridged else "partial-broadcasts")
 
     def selects(key: str, _count: int) -> bool:
-        return key == chosen.key
+        return key == "partial" and not bridged
 
     ctx = Context(calibrate(scenario), random, seed=seed, mutant=mutant, budget=None, where=None, selects=selects, arguments=draw_argument)
-    return apply_nemesis(ctx, combine_timed(SHARES if bridged else (CONTENTION, *SHARES)))
+    return apply_nemesis(ctx, add_backgrounds(bridge_restart if bridged else CONTENTION, *UNALLOTTED))
 
 
 def generate_contention_prefix(record: Record, scenario: type[Scenario], _points: Sequence[InjectionPoint], random: Random) -> Schedule:

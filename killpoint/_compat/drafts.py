@@ -9,13 +9,15 @@ from typing import NamedTuple
 from ..explore.calibration import FailoverMeasurement, InjectionPoint, merge_points
 from ..explore.generate import apply_nemesis, calibrate
 from ..explore.inspection.arguments import draw_argument
+from ..explore.nemeses.base import Nemesis
+from ..explore.nemeses.bridge_restart import bridge_restart
 from ..explore.nemeses.calls import Arguments
 from ..explore.nemeses.context import Context
-from ..explore.nemeses.default import SHARES, find_share
+from ..explore.nemeses.default import UNALLOTTED, add_backgrounds
+from ..explore.nemeses.double_crash import double_crash
 from ..explore.nemeses.leader_churn import single_failover
 from ..explore.nemeses.leader_pause import leader_pause
 from ..explore.nemeses.quorum_contention import CONTENTION
-from ..explore.nemeses.shares import Share, combine_timed
 from ..sim.noise import keyed_integer
 from ..sim.scenario import Scenario
 from ..sim.schedule import Action
@@ -46,35 +48,33 @@ class Traits(NamedTuple):
 
     @classmethod
     def of(cls, seed: int, number: int) -> Traits:
-        """Return the traits of a numbered schedule."""
-        flags = {}
-        for trait, share in _SHARES_OF_TRAITS.items():
-            if share.share:
-                flags[trait] = keyed_integer(seed, share.key, number) % round(1 / share.share) == 0
-        return cls(**flags)
+        """Return the traits that a seed and a number select for a `Draft`."""
+        return cls(**{trait: keyed_integer(seed, key, number) % count == 0 for trait, (key, count) in _RATES.items()})
 
 
-_SHARES_OF_TRAITS = {
-    "limping": find_share("slow-disk"),
-    "straggling": find_share("late-messages"),
-    "relapses": find_share("double-crash"),
-    "partial": find_share("partial-broadcasts"),
-    "bridged": find_share("bridge-restart"),
+_RATES = {
+    "limping": ("limp", 2),
+    "straggling": ("straggle", 6),
+    "relapses": ("relapse rounds", 16),
+    "partial": ("partial", 6),
+    "bridged": ("bridge", 10),
 }
+"""The hashed key of each trait, and the N for which one number in N has it."""
 
 
-def _list_shares(traits: Traits) -> list[Share]:
-    """Return the default mix, with the nemeses that only a trait enables in their released order."""
-    shares = list(SHARES)
-    for is_enabled, share, before in (
-        (traits.partial, CONTENTION, "bridge-restart"),
-        (traits.rivals, Share(stale_leader), "double-crash"),
-        (traits.sleepy, Share(leader_pause), "fault-pairs"),
-        (traits.once, Share(single_failover, only_if=lambda ctx: not ctx.calibrating), "targeted"),
-    ):
-        if is_enabled:
-            shares.insert(shares.index(find_share(before)), share)
-    return shares
+def _list_mains(traits: Traits) -> list[Nemesis]:
+    """Return the main nemeses of the traits in their released order."""
+    optional = (
+        (traits.partial, CONTENTION),
+        (traits.bridged, bridge_restart),
+        (traits.rivals, stale_leader),
+        (traits.relapses, double_crash),
+        (traits.sleepy, leader_pause),
+    )
+    mains = [nemesis for is_enabled, nemesis in optional if is_enabled] + list(UNALLOTTED)
+    if traits.once:
+        mains.insert(-2, single_failover)  # before `targeted` and `poisson`
+    return mains
 
 
 class Draft:
@@ -91,8 +91,8 @@ class Draft:
         where: Sequence[InjectionPoint] | None = None,
         traits: Traits = Traits(),  # noqa: B008  # immutable
     ) -> None:
-        selected = {share.key for trait, share in _SHARES_OF_TRAITS.items() if getattr(traits, trait)}
-        nemesis = combine_timed(_list_shares(traits))
+        selected = {key for trait, (key, _) in _RATES.items() if getattr(traits, trait)}
+        nemesis = add_backgrounds(*_list_mains(traits))
 
         def selects(key: str, _count: int) -> bool:
             return key in selected

@@ -49,6 +49,7 @@ from .run_plans import (
     find_shares,
     hands_over,
     is_long,
+    list_unfollowed,
     make_lasting_context,
     plan_run,
 )
@@ -119,7 +120,7 @@ class ClusterMachine(BaseMachine):
             measure(self.scenario)
 
     def _kp_find_shares(self) -> tuple[float, float, float, float]:
-        return find_shares(self.scenario, self._kp_number, self._kp_follower)
+        return find_shares(self._kp_number, self._kp_follower)
 
     @staticmethod
     def _kp_get_base() -> type[ClusterMachine]:
@@ -192,7 +193,7 @@ class ClusterMachine(BaseMachine):
         if noisy and noise_variant is not None:
             raise ScenarioError("start() takes `noisy` for fixed noise or `noise_variant` for drawn noise; leave out one of them")
         self._kp_number = variant % NUMBERS
-        if is_long(self.scenario, self._kp_number) and is_generated(self.run_long):
+        if is_long(self._kp_number) and is_generated(self.run_long):
             calibration = calibrate(self.scenario)
             _ = calibration.election_seconds, calibration.usual_work  # they run the scenario, so take them before the cluster starts
         if noise_variant is None:
@@ -206,7 +207,8 @@ class ClusterMachine(BaseMachine):
         self._kp_open(cluster)
 
     def _kp_start_following(self, seed: int, number: int, *, interleaves: bool) -> None:
-        drawn = draw_followed(self._kp_followed_scenario, self.mutant, self.budget, seed, number)  # type: ignore[arg-type]  # hashable
+        without = list_unfollowed(type(self))
+        drawn = draw_followed(self._kp_followed_scenario, self.mutant, self.budget, seed, number, without)  # type: ignore[arg-type]  # hashable
         self._kp_nemeses = drawn.nemeses
         self._kp_open(Cluster.from_schedule(self.scenario, drawn.schedule.replace(actions=())))
         contract = find_contract(self.scenario, self.mutant)
@@ -374,7 +376,7 @@ class ClusterMachine(BaseMachine):
         return self._kp_follower is not None and bool(self._kp_follower.remaining)
 
     def _kp_may_run_long(self) -> bool:
-        return is_long(self.scenario, self._kp_number) and long_runs.name not in self._kp_nemeses
+        return is_long(self._kp_number) and long_runs.name not in self._kp_nemeses
 
     def _kp_may_hand_over(self) -> bool:
         if self._kp_plans_runs() and not hands_over(self._kp_number):  # a user's `start` may give every run the same number

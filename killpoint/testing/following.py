@@ -92,9 +92,11 @@ class Follower:
 
 
 @lru_cache(maxsize=1)  # Hypothesis asks for the same schedule in each attempt to shrink, and drawing it can cost a run
-def draw_followed(scenario: Any, mutant: str | None, budget: str | None, seed: int, number: int) -> Generated:
+def draw_followed(
+    scenario: Any, mutant: str | None, budget: str | None, seed: int, number: int, without: tuple[str, ...] = ()
+) -> Generated:
     """Return schedule `number` of a seed, without its run."""
-    schedule, nemeses, _, is_long, single_fault = generate_named(scenario, seed, number, mutant=mutant, budget=budget)
+    schedule, nemeses, _, is_long, single_fault = generate_named(scenario, seed, number, mutant=mutant, budget=budget, without=without)
     if is_long:  # only the drawn run is known to need no time to catch up
         schedule = schedule.replace(catch_up=True)
     return Generated(schedule, nemeses, single_fault=single_fault)

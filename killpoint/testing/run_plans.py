@@ -13,7 +13,7 @@ from ..explore.nemeses.lasting_fault import lasting_fault
 from ..explore.nemeses.long_runs.nemesis import long_runs
 from ..explore.nemeses.rehearsed.nemesis import REHEARSED, play_rounds
 from ..sim.recovery import list_promises
-from ..sim.scenario import Scenario, ScenarioError
+from ..sim.scenario import ScenarioError
 from ..sim.schedule import QUORUM_SAFE, Schedule
 from .cluster_strategies import (
     NUMBERS,
@@ -37,6 +37,7 @@ __all__ = [
     "hands_over",
     "is_long",
     "list_rehearsed",
+    "list_unfollowed",
     "make_lasting_context",
     "may_follow",
     "plan_header",
@@ -44,6 +45,10 @@ __all__ = [
 ]
 
 __tracebackhide__ = True  # pytest shows the user's frames only
+
+_LASTING_RUNS = (6, 10, *range(14, NUMBERS, 8))
+_LONG_RUNS = (*range(32, 272, 40), *range(272, NUMBERS, 200))
+"""The free runs that end with a lasting fault, and the long ones.  The user's rules decide their work, so they are counted."""
 
 _LASTING_PLANS = 4
 """The runs that end with a lasting fault repeat this many first plans of a search, because the rules before a plan can spoil it."""
@@ -79,18 +84,18 @@ def _limit_steps(cls: type[ClusterMachine], number: int) -> int | None:
     """Return the steps of a free run, if it should have fewer than Hypothesis's default."""
     if hands_over(number) and is_generated(cls.hand_over):
         return _NEMESIS_STEPS
-    if is_long(cls.scenario, number % NUMBERS) and is_generated(cls.run_long):
+    if is_long(number % NUMBERS) and is_generated(cls.run_long):
         return _NEMESIS_STEPS
     return None if plan_header(cls, number) is None else _NEMESIS_STEPS
 
 
-def find_shares(scenario: type[Scenario], number: int, follower: Follower | None) -> tuple[float, float, float, float]:
+def find_shares(number: int, follower: Follower | None) -> tuple[float, float, float, float]:
     """Return the shares of the next step for `run_long`, for `hand_over`, for the user's rules and for `follow_schedule`."""
     if follower is not None:
         if not follower.remaining:
             return 0.0, 0.0, 1.0, 0.0
         return 0.0, 0.0, _BETWEEN_SHARE if follower.interleaves else 0.0, 1.0
-    long = _LONG_SHARE if is_long(scenario, number) else 0.0
+    long = _LONG_SHARE if is_long(number) else 0.0
     directed = _HAND_OVER_SHARE if hands_over(number) else 0.0
     own = _OWN_SHARE if (number + 1) % _SWARM_ONE_IN else 0.0
     return long, directed, own, 0.0
@@ -98,12 +103,18 @@ def find_shares(scenario: type[Scenario], number: int, follower: Follower | None
 
 def may_follow(cls: type[ClusterMachine], number: int) -> bool:
     """Return True if the machine can follow the schedule with this number without bypassing the user's rules."""
-    if is_long(cls.scenario, number) and not is_generated(cls.run_long):
+    if is_long(number) and not is_generated(cls.run_long):
         return False
-    is_lasting = find_share(lasting_fault.name).count_earlier(cls.scenario, number) is not None
+    is_lasting = number in _LASTING_RUNS
     if is_lasting and list_promises(cls.scenario.mutant(cls.mutant)) and not has_all_calls(cls):  # `Available` calls every operation
         return False
     return is_generated(cls.follow_schedule)
+
+
+def list_unfollowed(cls: type[ClusterMachine]) -> tuple[str, ...]:
+    """Return the names of the nemeses whose schedules would bypass the user's rules."""
+    names = () if is_generated(cls.run_long) else (long_runs.name,)
+    return names if has_all_calls(cls) else (*names, lasting_fault.name)
 
 
 def hands_over(number: int) -> bool:
@@ -111,22 +122,21 @@ def hands_over(number: int) -> bool:
     return number % 2 == 1
 
 
-def is_long(scenario: type[Scenario], number: int) -> bool:
-    """Return True if the run with this number is a long run."""
-    return find_share(long_runs.name).count_earlier(scenario, number) is not None
+def is_long(number: int) -> bool:
+    """Return True if the free run with this number is a long run."""
+    return bool(find_share(long_runs.name).share) and number in _LONG_RUNS
 
 
 def make_lasting_context(cls: type[ClusterMachine], variant: int) -> Context | None:
     """Return the context that draws the lasting fault of a run, or None if the run ends without one."""
     scenario = cls.scenario.mutant(cls.mutant)
-    earlier = find_share(lasting_fault.name).count_earlier(cls.scenario, variant % NUMBERS)
-    if earlier is None or not list_promises(scenario):
+    if variant % NUMBERS not in _LASTING_RUNS or not list_promises(scenario):
         return None
     drawer = create_drawer(cls)
     if not drawer.kinds or not has_all_calls(cls):  # the check would bypass the user's rules
         return None
     ctx = drawer.make_context(variant)
-    ctx.earlier = earlier % _LASTING_PLANS
+    ctx.earlier = _LASTING_RUNS.index(variant % NUMBERS) % _LASTING_PLANS
     return ctx
 
 

@@ -14,7 +14,6 @@ from replicated_register import ReplicatedRegister
 from killpoint import faults
 from killpoint.explore.generate import MAX_ACTIONS, Draft, generate
 from killpoint.explore.inspection.arguments import argument_pool
-from killpoint.explore.nemeses.default import is_single
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.sim.scenario import Scenario, ScenarioError
 from killpoint.sim.scenario.schedule_validation import find_unknown_names
@@ -60,9 +59,8 @@ def test_every_kind_of_fault_is_used_by_some_schedules_and_switched_off_in_other
 
 @pytest.mark.medium
 def test_a_good_part_of_schedules_has_no_noise_at_all() -> None:
-    drawn = [number for number in range(MANY) if not is_single(Rough, number)]  # single faults never have noise
-    quiet = sum(not generate(Rough, 4, number).noise for number in drawn)
-    assert MANY * 0.1 < quiet < len(drawn) * 0.5
+    quiet = sum(not generate(Rough, 4, number).noise for number in range(MANY))
+    assert MANY * 0.1 < quiet < MANY * 0.5
 
 
 @pytest.mark.medium

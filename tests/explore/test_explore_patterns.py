@@ -9,7 +9,7 @@ import pytest
 from explore_scenarios import OneServer
 
 from killpoint import faults, operation, unique
-from killpoint.explore.generate import Traits, generate
+from killpoint.explore.generate import Traits, find_turn, generate
 from killpoint.explore.nemeses.bursts import add_burst_noise, group_calls
 from killpoint.explore.nemeses.double_crash import pair_crashes
 from killpoint.sim.fault import AT_ONCE
@@ -74,8 +74,9 @@ ROUNDS = [number for number in range(500) if Traits.of(1, number).relapses]
 
 @pytest.mark.medium
 def test_double_crashes_often_expose_a_recovery_that_does_not_sync() -> None:
-    failures = [run(generate(Trusting, 1, number), Trusting).failure for number in ROUNDS]
-    assert sum(failure is not None and failure.name == "Linearizable(Register)" for failure in failures) > len(ROUNDS) / 10
+    rounds = [number for number in range(500) if find_turn(Trusting, 1, number).name == "double-crash"]
+    failures = [run(generate(Trusting, 1, number), Trusting).failure for number in rounds]
+    assert sum(failure is not None and failure.name == "Linearizable(Register)" for failure in failures) > len(rounds) / 10
 
 
 @pytest.mark.medium

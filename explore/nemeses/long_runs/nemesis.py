@@ -25,13 +25,10 @@ from .plans import FIRST_PLANS, Exposure, draw_plans
 from .rounds import LongRun
 from .traffic import Traffic
 
-__all__ = ["can_run_long", "confirm_long_run", "long_runs", "play_long_run"]
+__all__ = ["can_run_long", "confirm_long_run", "estimate_long_run", "long_runs", "play_long_run"]
 
 _SIZES = (12, 16, 12, 12, 16, 12, 48)
-"""The budgets, in ordinary runs.  With one long run in 40, what they spend is about a quarter of a search.
-
-The largest lets a system with costly calls pass its thresholds now and then.
-"""
+"""The budgets, in units of `usual_work`.  The largest lets a system with costly calls pass its thresholds now and then."""
 _EXPENSIVE_SHARE = 0.7
 """The share of the budget that a scenario with apps or servers gets."""
 _LEAST_WORK = 16_000
@@ -112,6 +109,12 @@ def play_long_run(ctx: Context, session: Session, operations: Mapping[str, Opera
     long_run = LongRun(ctx, live, Traffic(ctx, live, operations), _choose_budget(ctx), until)
     with session.world.drive:  # `LiveRun` processes events without entering it
         long_run.play(draw_plans(ctx.random, ctx.turn))
+
+
+def estimate_long_run(ctx: Context) -> float:
+    """Return the cost of a long run in ordinary runs.  Many end below their budget, so the mean is close to the smallest one."""
+    ctx.turn = 0
+    return max(_choose_budget(ctx) / ctx.calibration.ordinary_work, 1.0)
 
 
 def _choose_budget(ctx: Context) -> float:

@@ -27,7 +27,7 @@ from .cases import Case, list_timed_cases, widen_partition
 from .player import Player, measure_unit
 from .survey import Survey
 
-__all__ = ["Listing", "extend_list", "first_start", "list_cases", "single_faults"]
+__all__ = ["Listing", "estimate_case", "extend_list", "first_start", "list_cases", "single_faults"]
 
 _T = TypeVar("_T")
 
@@ -78,6 +78,12 @@ def first_start(ctx: Context) -> list[Action] | None:
     if len(ctx.hosts) < 3:  # no minority can be impaired
         ctx.unlimited()
     return [ctx.stream("first start").choice(crashes)]
+
+
+def estimate_case(ctx: Context) -> float:
+    """Return the cost of the next case in ordinary runs, or 0 at the end of the list."""
+    cases = extend_list(ctx, ctx.earlier).cases
+    return cases[ctx.earlier].work / ctx.calibration.ordinary_work if ctx.earlier < len(cases) else 0.0
 
 
 def list_cases(ctx: Context, place: int | None = None) -> list[Case]:

@@ -61,7 +61,8 @@ class Requests:
             return None
         drawn = self._rehearsal.list_faults(site.peer) + self._rehearsal.list_faults(site.host)
         stalls: list[Delay | ConnectionDrop] = []
-        stalls += [vary_fault(each, seconds=seconds, jitter=0.0, duration=LATENCY / 10) for each in drawn if isinstance(each, Delay)]
+        if seconds <= self._ctx.contract.find_longest_delay():
+            stalls += [vary_fault(each, seconds=seconds, jitter=0.0, duration=LATENCY / 10) for each in drawn if isinstance(each, Delay)]
         stalls += [vary_fault(each, segment=1) for each in drawn if isinstance(each, ConnectionDrop) and each.segment]
         return next(filter(self._ctx.contract.allows, stalls), None)
 

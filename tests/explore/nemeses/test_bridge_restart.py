@@ -10,7 +10,7 @@ from explore_scenarios import OneServer
 
 from killpoint import Scenario, Unknown, faults, operation, unique
 from killpoint.explore.catalog import with_faults
-from killpoint.explore.generate import Traits, generate
+from killpoint.explore.generate import find_turn, generate
 from killpoint.explore.nemeses.bridge_restart import plan_bridge_restarts
 from killpoint.explore.nemeses.default import find_share
 from killpoint.explore.nemeses.plans import Intent
@@ -114,7 +114,7 @@ def faults_of(steps):
 
 def bridged(scenario, examples):
     """Return the schedules with a bridge partition among the first `examples`.  `faults.partitions` never draws one."""
-    schedules = (generate(scenario, 0, number) for number in range(examples) if Traits.of(0, number).bridged)
+    schedules = (generate(scenario, 0, number) for number in range(examples) if find_turn(scenario, 0, number).name == "bridge-restart")
     return [schedule for schedule in schedules if has_bridge(schedule)]
 
 

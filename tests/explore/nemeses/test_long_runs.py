@@ -14,7 +14,6 @@ from killpoint.explore.campaign import fault_free
 from killpoint.explore.campaign.fault_free import find_fault_free_failure
 from killpoint.explore.campaign.loop import search
 from killpoint.explore.generate import check_nemesis, generate_named
-from killpoint.explore.nemeses.default import LONG, find_share
 from killpoint.explore.nemeses.long_runs import nemesis, plans
 from killpoint.properties import Compose, Converges, Durable, NoCrash, Status, Verdict, graph_property
 from killpoint.properties.batch_monitor import BatchMonitor
@@ -374,8 +373,6 @@ def test_a_long_run_of_the_default_search_replays():
 
 @pytest.mark.slow
 def test_the_default_search_passes_a_thousand_entries():
-    numbers = [number for number in range(700) if find_share(LONG).count_earlier(Log, number) is not None]
-    assert numbers == [32, 72, 112, 152, 192, 232, 272, 472, 672]
     record = search(BoundedLog, seed=1, examples=150)
     assert record.nemeses[0] == "long-runs"
 

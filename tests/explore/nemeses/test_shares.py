@@ -1,13 +1,16 @@
 """The default nemeses keep to their shares of the work, and a rewrite keeps their aim."""
 
-from types import SimpleNamespace
+from collections import Counter
+from itertools import accumulate
 
 import pytest
 
 from killpoint import Inject, Noise, Scenario, faults, operation
-from killpoint.explore.generate import generate_named
-from killpoint.explore.nemeses.single_faults import turns
-from killpoint.explore.nemeses.single_faults.cases import Case
+from killpoint.explore.generate import find_turn, generate_named
+from killpoint.explore.nemeses.base import Nemesis
+from killpoint.explore.nemeses.default import SHARES
+from killpoint.explore.nemeses.shares import UNMEASURED, Allocator, Share
+from killpoint.sim.session import Session
 
 pytestmark = pytest.mark.medium
 
@@ -33,25 +36,57 @@ def list_injections(schedule):
     return [action for action in schedule.actions if isinstance(action, Inject)]
 
 
-@pytest.mark.parametrize(
-    ("works", "expected"),
-    [
-        ([500, 500, 500], [0, 1, 2, 3]),
-        ([20_000, 20_000, 20_000], [0, 1, 10, 20]),
-        ([20_000, 500, 500], [0, 1, 10, 11]),
-    ],
-)
-def test_each_case_has_one_turn_and_a_costly_one_delays_the_next(monkeypatch, works, expected):
-    cases = [Case("timed", None, work=50_000), *(Case("point", None, 0, work=work) for work in works)]
-    monkeypatch.setattr(turns, "list_cases", lambda _ctx, place: cases if place > 0 else cases[:1])
-    header, calibration = SimpleNamespace(mutant=None), SimpleNamespace(usual_work=2_000)
-    taken = []
-    for turn in range(40):
-        ctx = SimpleNamespace(kinds=["kill"], scenario=Service, header=header, calibration=calibration, earlier=turn, turn=7 + turn)
-        if turns.select_case(ctx):
-            taken.append((ctx.earlier, turn))
-        assert ctx.turn - ctx.earlier == 7
-    assert taken == list(enumerate(expected))
+def make_row(name, share, cost, *, applies=True, is_list=False):
+    return Share(Nemesis(list, name), share, lambda _earlier: applies, cost, is_list)
+
+
+def make_allocator(*rows):
+    return Allocator(rows, {0: ""}, lambda earlier: earlier)
+
+
+def test_each_case_has_one_turn_and_a_costly_one_delays_the_next():
+    costs = [1, 20, 1, 1, 30, 1, 0]
+    allocator = make_allocator(make_row("list", 1, costs.__getitem__, is_list=True), make_row("other", 1, lambda _: 1))
+    turns = {number: turn.earlier for number in range(200) if (turn := allocator.find_turn(number)).name == "list"}
+    assert list(turns.values()) == list(range(6))
+    assert list(turns) == list(accumulate((cost + 1 for cost in costs[:5]), initial=1))
+
+
+def test_skipping_gives_the_same_turns_as_stepping_and_reaches_any_number():
+    def make_rows(is_list):
+        rows = [make_row("a", 3, lambda _: 0.7, is_list=is_list), make_row("b", 5, lambda _: 12), make_row("c", 1, lambda _: 1)]
+        return [*rows, make_row("unsuited", 9, lambda _: 1, applies=False)]
+
+    stepping, skipping = make_allocator(*make_rows(True)), make_allocator(*make_rows(False))
+    assert skipping.find_turn(10**30).earlier > 10**28
+    assert [skipping.find_turn(number) for number in range(500)] == [stepping.find_turn(number) for number in range(500)]
+
+
+def test_a_turn_does_not_depend_on_the_turns_that_were_asked_for_before():
+    one, other = type("Fresh", (Service,), {}), type("Fresh", (Service,), {})
+    backwards = [find_turn(one, 1, number) for number in reversed(range(400))]
+    assert [find_turn(other, 1, number) for number in range(400)] == backwards[::-1]
+
+
+def measure_work(schedule):
+    session = Session.under(schedule, Service, judge=False)
+    for action in schedule.actions:
+        session.apply(action)
+    session.finish()
+    return session.world.event_log.work
+
+
+def test_the_measured_work_follows_the_shares():
+    works = Counter()
+    for number in range(UNMEASURED, 120):
+        generated = generate_named(Service, 1, number)
+        works[generated.nemeses[0]] += measure_work(generated.schedule)
+    del works["single-faults"]  # the list ends on the way
+    shares = {name: max(row.share for row in SHARES if row.nemesis.name == name) for name in works}
+    ratios = {name: works[name] / works.total() / (shares[name] / sum(shares.values())) for name in works}
+    assert len(ratios) > 5
+    assert 0.7 < ratios["hand-overs"] < 1.3
+    assert all(1 / 3 < ratio < 3 for ratio in ratios.values()), ratios
 
 
 @pytest.mark.parametrize("seed", range(3))

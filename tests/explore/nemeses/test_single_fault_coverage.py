@@ -78,7 +78,9 @@ def test_a_repeated_fault_drains_a_leaking_pool(leaks):
     assert list(list_failing(scenario)) == ["kill db repeatedly at send 1 of db in put"] * leaks
 
 
-@pytest.mark.parametrize(("is_fenced", "max_delay", "fails"), [(False, None, True), (True, None, False), (False, 0.1, False)])
+@pytest.mark.parametrize(
+    ("is_fenced", "max_delay", "fails"), [(False, 60, True), (True, 60, False), (False, None, False), (False, 0.1, False)]
+)
 def test_a_stalled_client_commits_after_its_lease_has_passed_to_another(is_fenced, max_delay, fails):
     async def serve(host):
         holder, expiry, granted = None, 0.0, set()

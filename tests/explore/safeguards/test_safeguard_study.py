@@ -13,7 +13,7 @@ from killpoint.explore.safeguards.study import Study
 @pytest.mark.parametrize(
     ("need", "searched", "expected"),
     [
-        (Need.POWER_LOSS, range(20, 50), [28, 44, 60, *range(50, 65)]),
+        (Need.POWER_LOSS, range(20, 50), [28, 60, *range(50, 65)]),
         (Need.POWER_LOSS, range(4), [4, 5]),
         (Need.NOTHING, range(20, 50), [*range(50, 65)]),
     ],
