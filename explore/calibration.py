@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, closing, nullcontext
 from dataclasses import dataclass, field
 from functools import cached_property, partial
+from itertools import islice
 from math import inf
 from random import Random
 from typing import NamedTuple, TypeVar, cast
@@ -190,6 +191,11 @@ class Calibration:
         return merge_points(self.scenario, self.observe())
 
     @cached_property
+    def uses_disk(self) -> bool:
+        """True if `points` has a disk operation.  Cost: the calibration runs up to the first that has one."""
+        return any(point.sort == "disk" for observation in self.observe() for point in observation.points)
+
+    @cached_property
     def failover(self) -> FailoverMeasurement | None:
         """How the scenario replaces its leader, or None if it has no single leader."""
         if not self.scenario.roles:
@@ -251,9 +257,13 @@ class Calibration:
     @property
     def most_work(self) -> float:
         """The events and wake-ups after its first fault for which an ordinary schedule takes actions.  Cost: that of `points`."""
+        return self.limit_work(RUNS)
+
+    def limit_work(self, runs: int) -> float:
+        """Return `most_work` as estimated from the first calibration runs, for a nemesis that needs no injection points."""
         if is_expensive(self.scenario):  # its calibration runs are cut short
             return choose_most_work(self.scenario)
-        works = [observation.work for observation in self.observe()]
+        works = [observation.work for observation in islice(self.observe(), runs)]
         return max(_WORK_FACTOR * sum(works) // len(works), _LEAST_WORK)
 
     @property

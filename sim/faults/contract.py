@@ -95,10 +95,12 @@ class Contract:
         action = Inject(0.0, fault)
         return self.fit(action) == action
 
-    def find_longest_delay(self) -> float:
-        """Return the most seconds by which the mix declares that a `Delay` holds a message: its `max_delay`, or else its longest draw."""
-        delays = [(each.stated.max_delay, fault) for each in self._allowances for fault in each.samples if isinstance(fault, Delay)]
-        return max((fault.seconds if stated is None else stated for stated, fault in delays), default=0.0)
+    def declares_delay(self, seconds: float) -> bool:
+        """Return True if a `max_delay` of the mix, or a draw function of the user's, allows a `Delay` of this many seconds."""
+        delays = [each for each in self._allowances if issubclass(each.kind, Delay)]
+        declared = [each.stated.max_delay or 0.0 for each in delays]
+        declared += [fault.seconds for each in delays for fault in each.samples if isinstance(fault, Delay)]
+        return seconds <= max(declared, default=0.0)
 
     def allows_target(self, action: Inject) -> bool:
         """Return True if a fault of this kind may hit the action's target."""

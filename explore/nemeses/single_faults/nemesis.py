@@ -31,6 +31,8 @@ __all__ = ["Listing", "estimate_case", "extend_list", "first_start", "list_cases
 
 _T = TypeVar("_T")
 
+_LEAST_WORK = 1_000
+"""Runs with less work count as equal, because they differ only by milliseconds."""
 _MOST_VARIANTS = 16
 """The most values of one setting that are surveyed."""
 
@@ -83,7 +85,9 @@ def first_start(ctx: Context) -> list[Action] | None:
 def estimate_case(ctx: Context) -> float:
     """Return the cost of the next case in ordinary runs, or 0 at the end of the list."""
     cases = extend_list(ctx, ctx.earlier).cases
-    return cases[ctx.earlier].work / ctx.calibration.ordinary_work if ctx.earlier < len(cases) else 0.0
+    if ctx.earlier >= len(cases):
+        return 0.0
+    return max(cases[ctx.earlier].work, _LEAST_WORK) / max(ctx.calibration.ordinary_work, _LEAST_WORK)
 
 
 def list_cases(ctx: Context, place: int | None = None) -> list[Case]:

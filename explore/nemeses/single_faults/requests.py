@@ -61,7 +61,7 @@ class Requests:
             return None
         drawn = self._rehearsal.list_faults(site.peer) + self._rehearsal.list_faults(site.host)
         stalls: list[Delay | ConnectionDrop] = []
-        if seconds <= self._ctx.contract.find_longest_delay():
+        if self._ctx.contract.declares_delay(seconds):  # `delays()` alone stands for half a second
             stalls += [vary_fault(each, seconds=seconds, jitter=0.0, duration=LATENCY / 10) for each in drawn if isinstance(each, Delay)]
         stalls += [vary_fault(each, segment=1) for each in drawn if isinstance(each, ConnectionDrop) and each.segment]
         return next(filter(self._ctx.contract.allows, stalls), None)
