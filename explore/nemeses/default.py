@@ -105,11 +105,11 @@ def reserve_numbers(scenario: type[Scenario], names: Collection[str]) -> dict[in
     """Return the first turns of the named nemeses.  They are fixed, so that a short search has them whatever they cost."""
     step = 2 if is_replicated(scenario) and not is_expensive(scenario) else 1  # a protocol alternates single faults with the director
     timed = list_timed_cases(scenario, None, 0) if single_faults.name in names else []
-    first = range(0, step * min(len(timed), UNMEASURED // 2), step)
+    first = range(0, step * min(len(timed), 12), step)
     claims = (
-        (lasting_fault.name, (6, 10, 14, 22) if list_promises(scenario) else ()),
+        (lasting_fault.name, (6, 10, 14, 22, 30) if list_promises(scenario) else ()),
         (unsynced_writes.name, (12, 28, 60)),
-        (LONG, (32,)),  # shallow bugs show before it, in runs that shrink faster
+        (LONG, (UNMEASURED,)),  # shallow bugs show before it, in runs that shrink faster
         (single_faults.name, first),
         (DIRECTED, [number for number in range(UNMEASURED) if is_directed(scenario, number)]),
         (single_faults.name, [number for number in range(first.stop, UNMEASURED) if timed and number % 4 in (1, 2)]),

@@ -19,7 +19,7 @@ from .context import Context
 
 __all__ = ["UNMEASURED", "Allocator", "Share", "Turn"]
 
-UNMEASURED = 24
+UNMEASURED = 32
 """The schedules before the first estimate of a cost, which takes runs of its own.  Reserved turns among them are free."""
 
 
