@@ -72,10 +72,10 @@ SHARES = (
     Share(recovery_faults, 4, lambda ctx: ctx.has_calls and can_crash(ctx)),
     Share(late_writes, 2, lambda ctx: ctx.has_calls and can_hold_back(ctx)),
     Share(targeted, 5, cost=lambda _: 0.5),
-    Share(leader_churn, 5, cost=lambda _: 0.5),
+    Share(leader_churn, 10, cost=lambda _: 0.5),
     Share(pause_race, 5, cost=lambda _: 2),
     Share(bridge_restart, 3),
-    Share(poisson, 3),
+    Share(poisson, 6),
 )
 """The main nemeses.  The rows that apply to a scenario divide the work of its search in the ratio of their shares."""
 

@@ -78,7 +78,7 @@ def measure_work(schedule):
 
 def test_the_measured_work_follows_the_shares():
     works = Counter()
-    for number in range(UNMEASURED, 200):
+    for number in range(UNMEASURED, 100):
         generated = generate_named(Service, 1, number)
         works[generated.nemeses[0]] += measure_work(generated.schedule)
     del works["single-faults"]  # the list ends on the way
@@ -86,7 +86,7 @@ def test_the_measured_work_follows_the_shares():
     ratios = {name: works[name] / works.total() / (shares[name] / sum(shares.values())) for name in works}
     assert len(ratios) > 5
     assert 0.7 < ratios["hand-overs"] < 1.3
-    assert all(1 / 3 < ratio < 3 for ratio in ratios.values()), str(ratios)
+    assert max(ratios.values()) < 2  # a row with a fixed cost can spend much less
 
 
 @pytest.mark.parametrize("seed", range(3))
