@@ -1,4 +1,4 @@
-"""The share of the work that each nemesis gets.  `benchmarks/search/work.py` measures what the rows earn."""
+"""The share of the work that each nemesis gets.  `benchmarks/search/work_alone.py` measures what the rows earn."""
 
 from __future__ import annotations
 
@@ -20,7 +20,6 @@ from .lasting_fault import can_keep_fault, lasting_fault
 from .late_messages import late_messages
 from .leader_churn import leader_churn
 from .long_runs.nemesis import can_run_long, estimate_long_run, long_runs
-from .pause_race import pause_race
 from .poisson import poisson, targeted
 from .quorum_contention import partial_broadcasts
 from .rehearsed.late_write import can_hold_back
@@ -73,7 +72,6 @@ SHARES = (
     Share(late_writes, 2, lambda ctx: ctx.has_calls and can_hold_back(ctx)),
     Share(targeted, 5, cost=lambda _: 0.5),
     Share(leader_churn, 10, cost=lambda _: 0.5),
-    Share(pause_race, 5, cost=lambda _: 2),
     Share(bridge_restart, 3),
     Share(poisson, 6),
 )
@@ -94,7 +92,7 @@ ADDITIONS = {
 
 UNALLOTTED = (
     when(lambda ctx: ctx.random.random() < (0.25 if ctx.scenario.killpoints else 0.5), fault_pairs),
-    when(lambda ctx: not ctx.calibrating, chance(0.45, first_of(leader_churn, pause_race))),
+    when(lambda ctx: not ctx.calibrating, chance(0.45, leader_churn)),
     when(lambda ctx: ctx.swarm.points, chance(0.8, targeted)),
     poisson,
 )
