@@ -18,7 +18,6 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, closing, nullcontext
 from dataclasses import dataclass, field
 from functools import cached_property, partial
-from itertools import islice
 from math import inf
 from random import Random
 from typing import NamedTuple, TypeVar, cast
@@ -78,6 +77,9 @@ EVENTS, EXPENSIVE_EVENTS = 200_000, 3_000
 
 _WORK_FACTOR, _LEAST_WORK = 5, 15_000
 """The limit on work as a multiple of a calibration run's, and its least value.  Below that value, a cut would save under two CPU seconds."""
+
+_SMALL_RUN = 1_000
+"""Runs with less work count as equal, because they differ only by milliseconds."""
 
 STARTED, FAILOVER_TIMEOUT = SETTLED, USUAL
 
@@ -191,11 +193,6 @@ class Calibration:
         return merge_points(self.scenario, self.observe())
 
     @cached_property
-    def uses_disk(self) -> bool:
-        """True if `points` has a disk operation.  Cost: the calibration runs up to the first that has one."""
-        return any(point.sort == "disk" for observation in self.observe() for point in observation.points)
-
-    @cached_property
     def failover(self) -> FailoverMeasurement | None:
         """How the scenario replaces its leader, or None if it has no single leader."""
         if not self.scenario.roles:
@@ -251,19 +248,19 @@ class Calibration:
             return (self.ordinary_work + self.directed_work) // 2
         return (self.ordinary_work + self._recall_work("second", partial(self._draw_sample, self, False))) // 2
 
+    def count_runs(self, work: float) -> float:
+        """Return the number of ordinary runs that cost as much as one run with this work."""
+        return max(work, _SMALL_RUN) / max(self.ordinary_work, _SMALL_RUN)
+
     def _recall_work(self, name: str, draw: Callable[[], Schedule]) -> int:
         return self._recall(f"{name} work", int, lambda: max(_measure_work(draw(), self.scenario), 1))
 
     @property
     def most_work(self) -> float:
         """The events and wake-ups after its first fault for which an ordinary schedule takes actions.  Cost: that of `points`."""
-        return self.limit_work(RUNS)
-
-    def limit_work(self, runs: int) -> float:
-        """Return `most_work` as estimated from the first calibration runs, for a nemesis that needs no injection points."""
         if is_expensive(self.scenario):  # its calibration runs are cut short
             return choose_most_work(self.scenario)
-        works = [observation.work for observation in islice(self.observe(), runs)]
+        works = [observation.work for observation in self.observe()]
         return max(_WORK_FACTOR * sum(works) // len(works), _LEAST_WORK)
 
     @property

@@ -12,7 +12,7 @@ from explore_schedules import draw_many
 from replicated_register import ReplicatedRegister
 
 from killpoint import faults
-from killpoint.explore.generate import MAX_ACTIONS, Draft, generate
+from killpoint.explore.generate import MAX_ACTIONS, Draft, find_turn, generate
 from killpoint.explore.inspection.arguments import argument_pool
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.sim.scenario import Scenario, ScenarioError
@@ -59,8 +59,9 @@ def test_every_kind_of_fault_is_used_by_some_schedules_and_switched_off_in_other
 
 @pytest.mark.medium
 def test_a_good_part_of_schedules_has_no_noise_at_all() -> None:
-    quiet = sum(not generate(Rough, 4, number).noise for number in range(MANY))
-    assert MANY * 0.1 < quiet < MANY * 0.5
+    drawn = [number for number in range(MANY) if find_turn(Rough, 4, number).name != "single-faults"]  # those never have noise
+    quiet = sum(not generate(Rough, 4, number).noise for number in drawn)
+    assert MANY * 0.1 < quiet < len(drawn) * 0.5
 
 
 @pytest.mark.medium

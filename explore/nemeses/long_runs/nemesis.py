@@ -114,7 +114,7 @@ def play_long_run(ctx: Context, session: Session, operations: Mapping[str, Opera
 def estimate_long_run(ctx: Context) -> float:
     """Return the cost of a long run in ordinary runs.  Many end below their budget, so the mean is close to the smallest one."""
     ctx.turn = 0
-    return max(_choose_budget(ctx) / ctx.calibration.ordinary_work, 1.0)
+    return ctx.calibration.count_runs(_choose_budget(ctx))
 
 
 def _choose_budget(ctx: Context) -> float:

@@ -78,7 +78,7 @@ def _run_schedule(ctx: Context, player: _Player) -> Sequence[Action] | None:
     ctx.set_noise(latency=0.0, loss=0.0, duplicate=0.0, reorder=0.0, tcp=0.0, threads=0.0)
     has_leader = ctx.election_seconds is not None  # the measurement is a run of its own, so it must come first
     rounds = _EXPENSIVE_ROUNDS if has_leader or is_expensive(scenario) else _ROUNDS
-    most_work = ctx.calibration.limit_work(runs=1)
+    most_work = ctx.calibration.most_work
     background = ctx.draw_backgrounds()
     ctx.calls.collect_examples()
 

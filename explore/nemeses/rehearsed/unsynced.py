@@ -47,7 +47,7 @@ _SLOWNESS, _SLOW_STEPS = (0.002, 0.03), 4
 
 def can_lose_writes(ctx: Context) -> bool:
     """Return True if the mix crashes single hosts, and hosts use their disks."""
-    return can_crash(ctx) and ctx.calibration.uses_disk
+    return can_crash(ctx) and ctx.swarm.uses_disk
 
 
 def play_unsynced(rehearsal: Rehearsal, rounds: int) -> None:

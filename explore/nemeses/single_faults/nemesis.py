@@ -31,8 +31,6 @@ __all__ = ["Listing", "estimate_case", "extend_list", "first_start", "list_cases
 
 _T = TypeVar("_T")
 
-_LEAST_WORK = 1_000
-"""Runs with less work count as equal, because they differ only by milliseconds."""
 _MOST_VARIANTS = 16
 """The most values of one setting that are surveyed."""
 
@@ -87,7 +85,7 @@ def estimate_case(ctx: Context) -> float:
     cases = extend_list(ctx, ctx.earlier).cases
     if ctx.earlier >= len(cases):
         return 0.0
-    return max(cases[ctx.earlier].work, _LEAST_WORK) / max(ctx.calibration.ordinary_work, _LEAST_WORK)
+    return ctx.calibration.count_runs(cases[ctx.earlier].work)
 
 
 def list_cases(ctx: Context, place: int | None = None) -> list[Case]:

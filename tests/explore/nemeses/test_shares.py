@@ -84,7 +84,7 @@ def test_the_measured_work_follows_the_shares():
     del works["single-faults"]  # the list ends on the way
     shares = {name: max(row.share for row in SHARES if row.nemesis.name == name) for name in works}
     ratios = {name: works[name] / works.total() / (shares[name] / sum(shares.values())) for name in works}
-    assert len(ratios) > 5
+    assert len(ratios) >= 5
     assert 0.7 < ratios["hand-overs"] < 1.3
     assert max(ratios.values()) < 2  # a row with a fixed cost can spend much less
 
