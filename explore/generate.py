@@ -87,7 +87,7 @@ that accepts one schedule in five is wrongly refused for about one scenario in 7
 
 _LIVE_NAMES = tuple(each.name for each in LIVE)
 
-_OWN = Share(poisson, 84, bool)
+_OWN = Share(poisson, 7 * find_share(lasting_fault.name).share, applies=lambda _ctx: True)
 """The row that stands for a scenario's own nemesis, which leaves one schedule in eight to `lasting-fault`."""
 
 # The keys are weak, and so is each calibration's reference to its scenario, so that classes which tests create can be freed.

@@ -20,11 +20,22 @@ from .base import built_in
 from .context import Context
 from .plans import Intent, Plan, sort_plan
 from .quorum_contention import can_contend
+from .rehearsed.rehearsal import sample_entry
 
-__all__ = ["bridge_restart", "plan_bridge_restarts"]
+__all__ = ["bridge_restart", "can_bridge", "plan_bridge_restarts"]
 
 LEAST, MOST = 0.005, 0.04
 """The range of message delays in seconds: long compared to a host's work, short compared to its timeouts."""
+
+
+def can_bridge(ctx: Context) -> bool:
+    """Return True if `bridge_restart` accepts some schedules.  It declines one whose crashes are drawn for an outsider."""
+    crashes = (fault for kind in ctx.with_tag("crash") for fault in sample_entry(kind, ctx.cast))
+    return any(map(ctx.place.can_retarget, crashes)) and _can_split_quorums(ctx)
+
+
+def _can_split_quorums(ctx: Context) -> bool:
+    return "partition" in dict(ctx.kinds) and can_contend(ctx)
 
 
 @built_in("three hosts without a single leader, two clients, partitions, and a fault tagged crash")
@@ -32,7 +43,7 @@ def bridge_restart(ctx: Context) -> Iterator[Action] | None:
     """Restart the only host that two quorums share while clients call about one key."""
     apart = Random(ctx.header.seed)  # leaves the schedule unchanged if this nemesis does not apply
     crashes = [crash for kind in ctx.with_tag("crash") if ctx.place.can_retarget(crash := draw_from_mix(kind, apart, ctx.cast))]
-    if not crashes or all(name != "partition" for name, _ in ctx.kinds) or not can_contend(ctx):
+    if not crashes or not _can_split_quorums(ctx):
         return None
     bridge, crash = ctx.random.choice(ctx.hosts), ctx.random.choice(crashes)
     return ctx.follow(

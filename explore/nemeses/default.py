@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 
 from ...sim.recovery import list_promises
 from ...sim.scenario import Scenario
 from ..calibration import RUNS
 from ..inspection.cost import is_expensive, is_protocol, is_replicated
 from .base import Nemesis, NemesisLike, chance, first_of, when, with_background, with_rewrites
-from .bridge_restart import bridge_restart
+from .bridge_restart import bridge_restart, can_bridge
 from .bursts import bursts
 from .context import Context
 from .director.nemesis import hand_overs
-from .double_crash import double_crash
+from .double_crash import can_crash_twice, double_crash
 from .fault_pairs import fault_pairs
 from .key_theft import key_theft
 from .lasting_fault import can_keep_fault, lasting_fault
@@ -66,18 +66,19 @@ SHARES = (
     Share(lasting_fault, 12, can_keep_fault),
     Share(unsynced_writes, 5, lambda ctx: ctx.has_calls and can_lose_writes(ctx)),
     Share(transaction_races, 12),
-    Share(double_crash, 5),
+    Share(double_crash, 5, can_crash_twice),
     Share(fault_pairs, 12, cost=lambda _: 1.5),
     Share(recovery_faults, 4, lambda ctx: ctx.has_calls and can_crash(ctx)),
     Share(late_writes, 2, lambda ctx: ctx.has_calls and can_hold_back(ctx)),
     Share(targeted, 5, cost=lambda _: 0.5),
     Share(leader_churn, 10, cost=lambda _: 0.5),
-    Share(bridge_restart, 3),
+    Share(bridge_restart, 3, can_bridge),
     Share(poisson, 6),
 )
 """The main nemeses.  The rows that apply to a scenario divide the work of its search in the ratio of their shares."""
 
-LIVE = (single_faults, hand_overs, long_runs, unsynced_writes, recovery_faults, late_writes)
+_ENDLESS_LIVE = (hand_overs, long_runs, unsynced_writes, recovery_faults, late_writes)
+LIVE = (single_faults, *_ENDLESS_LIVE)
 """The nemeses that draw a schedule by running it.  They get no rewrites, which would undo their aim."""
 DIRECTED, LONG = hand_overs.name, long_runs.name
 
@@ -98,22 +99,39 @@ UNALLOTTED = (
 )
 """The nemeses of a schedule without a turn: a calibration run, a restart of the shrinker, or a schedule that its nemesis has declined."""
 
+_FIRST_LASTING, _FIRST_UNSYNCED = (6, 10, 14, 22, 30), (12, 28, 60)
+"""The numbers that are reserved for `lasting-fault` and for `unsynced-writes`."""
+_MOST_FIRST_CASES = 12
+"""The most single faults that begin a search."""
+
 
 def reserve_numbers(scenario: type[Scenario], names: Collection[str]) -> dict[int, str]:
     """Return the first turns of the named nemeses.  They are fixed, so that a short search has them whatever they cost."""
-    step = 2 if is_replicated(scenario) and not is_expensive(scenario) else 1  # a protocol alternates single faults with the director
-    timed = list_timed_cases(scenario, None, 0) if single_faults.name in names else []
-    first = range(0, step * min(len(timed), 12), step)
+    first_cases, later_cases = _claim_single_faults(scenario) if single_faults.name in names else ((), ())
     claims = (
-        (lasting_fault.name, (6, 10, 14, 22, 30) if list_promises(scenario) else ()),
-        (unsynced_writes.name, (12, 28, 60)),
+        (lasting_fault.name, _FIRST_LASTING if list_promises(scenario) else ()),
+        (unsynced_writes.name, _FIRST_UNSYNCED),
         (LONG, (UNMEASURED,)),  # shallow bugs show before it, in runs that shrink faster
-        (single_faults.name, first),
+        (single_faults.name, first_cases),
         (DIRECTED, [number for number in range(UNMEASURED) if is_directed(scenario, number)]),
-        (single_faults.name, [number for number in range(first.stop, UNMEASURED) if timed and number % 4 in (1, 2)]),
-        ("", range(RUNS)),  # the opening needs no calibration
+        (single_faults.name, later_cases),
     )
-    return {number: name for name, numbers in reversed(claims) if name in ("", *names) for number in numbers}
+    reserved = dict.fromkeys(range(RUNS), "")  # the opening needs no calibration
+    for name, numbers in reversed(claims):  # the earlier claim wins
+        if name in names:
+            reserved.update(dict.fromkeys(numbers, name))
+    return reserved
+
+
+def _claim_single_faults(scenario: type[Scenario]) -> tuple[Sequence[int], Sequence[int]]:
+    """Return the numbers of the first single faults, and half of the other `UNMEASURED` numbers."""
+    count = min(len(list_timed_cases(scenario, None, 0)), _MOST_FIRST_CASES)
+    if not count:
+        return (), ()
+    alternates = is_replicated(scenario) and not is_expensive(scenario)  # with the director
+    step = 2 if alternates else 1
+    first = range(0, step * count, step)
+    return first, [number for number in range(first.stop, UNMEASURED) if number % 4 in (1, 2)]
 
 
 def find_share(name: str) -> Share:
@@ -141,7 +159,13 @@ def _has_case(ctx: Context) -> bool:
 
 def _add_sometimes(key: str) -> Nemesis:
     row = ADDITIONS[key]
-    return when(lambda ctx: row.share and ctx.selects(key, round(1 / row.share)) and (row.applies or bool)(ctx), row.nemesis)
+
+    def is_selected(ctx: Context) -> bool:
+        if not row.share or not ctx.selects(key, round(1 / row.share)):
+            return False
+        return row.applies is None or bool(row.applies(ctx))
+
+    return when(is_selected, row.nemesis)
 
 
 def add_backgrounds(*mains: Nemesis) -> Nemesis:
@@ -156,10 +180,10 @@ def surround(nemesis: NemesisLike) -> Nemesis:
 
 
 _TIMED = first_of(_take_turns(*(row.nemesis for row in SHARES if row.nemesis not in (*LIVE, lasting_fault))), *UNALLOTTED)
-DEFAULT_MAIN = first_of(_take_turns(*LIVE[1:]), _TIMED)
+DEFAULT_MAIN = first_of(_take_turns(*_ENDLESS_LIVE), _TIMED)
 DEFAULT = first_of(
     when(_has_case, single_faults),
-    with_background(_take_turns(*LIVE[1:]), _add_sometimes("straggle"), _add_sometimes("partial")),
+    with_background(_take_turns(*_ENDLESS_LIVE), _add_sometimes("straggle"), _add_sometimes("partial")),
     with_rewrites(
         add_backgrounds(_TIMED),
         # `step_time` interleaves the file operations of process hosts, which matters only if their calls overlap.

@@ -19,13 +19,20 @@ from ...sim.schedule import UNSYNCED, Action, Boundary, Call, Inject
 from ..calibration import log_uniform
 from .base import REWRITE, built_in
 from .context import Context
+from .rehearsed.rehearsal import sample_entry
 
-__all__ = ["CRASHES", "DoubleCrash", "crash_pairs", "double_crash", "pair_crashes"]
+__all__ = ["CRASHES", "DoubleCrash", "can_crash_twice", "crash_pairs", "double_crash", "pair_crashes"]
 
 CRASHES = ("kill", "power-loss")
 """A scenario must allow both kinds, because the pairs depend on the difference between them."""
 
 NEEDS = "hosts that use their disks, and both kills and power losses"
+
+
+def can_crash_twice(ctx: Context) -> bool:
+    """Return True if `double_crash` accepts some schedules.  It declines one whose crashes are drawn for an outsider."""
+    names = {kind[0] for kind in ctx.kinds if any(map(ctx.place.can_retarget, sample_entry(kind, ctx.cast)))}
+    return names.issuperset(CRASHES) and ctx.swarm.uses_disk
 
 
 @built_in(NEEDS)

@@ -28,7 +28,8 @@ class Share:
     """A nemesis and its share.  A share of 0 disables it.
 
     Attributes:
-        applies: Returns a true value if the row suits a scenario.  Without it, a trial draw decides.
+        applies: Returns a true value if the row suits a scenario.  Without it, one trial draw decides for the whole search,
+            so a nemesis that declines only some schedules needs it.
         cost: Estimates the work of the turn after `ctx.earlier` others, in ordinary runs.  It returns 0 at the end of a list.
         is_list: Whether the turns differ in cost and come to an end.
     """
@@ -71,7 +72,7 @@ class Allocator:
             name = self._reserved[number]
             return Turn(name, sum(self._reserved.get(each) == name for each in range(number)))
         while len(self._turns) <= number:
-            if len(self._turns) > max(UNMEASURED, *self._reserved) and not any(row.is_list for row in self._spent):
+            if self._has_constant_strides():
                 return self._skip(number - len(self._turns))
             name = self._charge_next(len(self._turns))
             self._turns.append(Turn(name, self._counts[name]))
@@ -95,7 +96,14 @@ class Allocator:
     def _may_take(self, name: str, number: int) -> bool:
         if number in self._reserved:
             return name == self._reserved[number]
-        return name not in self._reserved.values() or (number >= UNMEASURED and name in self._counts)
+        if name not in self._reserved.values():
+            return True
+        return number >= UNMEASURED and name in self._counts  # its share begins after its first reserved turn
+
+    def _has_constant_strides(self) -> bool:
+        if len(self._turns) <= max(UNMEASURED, *self._reserved):
+            return False
+        return not any(row.is_list for row in self._spent)
 
     def _find_stride(self, row: Share) -> Fraction:
         earlier = self._counts[row.nemesis.name] if row.is_list else 0
@@ -105,7 +113,9 @@ class Allocator:
         """Return the turn after `count` further ones.  The strides are constant, so all but the last few turns need only be counted."""
         strides = {row: self._find_stride(row) for row in self._spent if self._applies(row)}
         spent, counts = {row: self._spent[row] for row in strides}, self._counts.copy()
-        level = min(spent.values()) + (count - len(spent)) / sum(1 / stride for stride in strides.values())
+        rate = sum(1 / stride for stride in strides.values())
+        # Raise every row to one level.  Rounding up adds at most one turn for each row, so this never takes more than `count` turns.
+        level = min(spent.values()) + (count - len(spent)) / rate
         steps = {row: max(ceil((level - spent[row]) / strides[row]), 0) for row in spent}
         while True:
             for row, turns in steps.items():

@@ -25,6 +25,7 @@ class Requests:
     def __init__(self, player: Player) -> None:
         self.stalls: list[Case] = []
         self.repeats: list[Case] = []
+        self.forbidden_stalls = 0
         self._player = player
         self._rehearsal = player.rehearsal
         self._ctx = player.rehearsal.ctx
@@ -44,8 +45,13 @@ class Requests:
         ordinal, hits = self._sends[spec.name, host], self._hits[spec.name, site]
         request = Request(number, spec.name, site, Boundary(host, "send", ordinal))
         place = f"send {ordinal} of {host} in {spec.name}"
-        if hits <= 2 and (stall := self._choose_stall(site, spec)) is not None:  # a second part of a request may look like the first
-            self.stalls.append(Case(f"{stall.kind()} {stall.target} to stall {place}", stall, request=request))
+        is_request = site.peer != CLIENT and site.host not in self._rehearsal.servers
+        if is_request and hits <= 2:  # a second part of a request may look like the first
+            stall = self._choose_stall(site, spec)
+            if stall is None:
+                self.forbidden_stalls += 1
+            else:
+                self.stalls.append(Case(f"{stall.kind()} {stall.target} to stall {place}", stall, request=request))
         if hits == 1 and self._ctx.scenario._kp_has_long_cases:
             for fault in filter(self._ctx.contract.allows, self._list_repeated(site, spec, ordinal)):
                 action = Inject(0.0, fault, request.boundary)
@@ -57,7 +63,7 @@ class Requests:
     def _choose_stall(self, site: Site, spec: OperationSpec) -> Delay | ConnectionDrop | None:
         """Return a fault of the mix that holds back only this send and the rest of its connection."""
         seconds = self._player.measure_stall(spec)
-        if site.peer == CLIENT or site.host in self._rehearsal.servers or self._player.run.world.now + seconds > self._rehearsal.duration:
+        if self._player.run.world.now + seconds > self._rehearsal.duration:
             return None
         drawn = self._rehearsal.list_faults(site.peer) + self._rehearsal.list_faults(site.host)
         stalls: list[Delay | ConnectionDrop] = []

@@ -125,6 +125,7 @@ class Survey:
             "later hits of listed points": self._merged,
             "points with more disk states": sum(chooser.coverage.sampled for chooser in self._choosers.values()),
             "operations that did not succeed": len(self._player.rehearsal.operations) - len(served),
+            "stalls that the scenario does not allow": self._requests.forbidden_stalls,
         }
 
     def _arrange(self, rows: list[list[Case]]) -> list[Case]:

@@ -109,3 +109,18 @@ def test_sparing_a_host_moves_no_aimed_fault(main):
         assert all(action in before for action in aimed)
         kept += len(aimed)
     assert kept
+
+
+def test_no_seed_loses_a_nemesis_because_the_mix_also_crashes_an_outsider():
+    async def store(host):
+        await host.disk.append("log", b"started")
+        await serve(host)
+
+    class WithOutsiders(Service):
+        hosts = dict.fromkeys("abc", store)
+        outsiders = dict.fromkeys("xyz", serve)
+        faults = (faults.kills() | faults.power_losses()).limit(hosts=list("abcxyz")) | faults.partitions()
+
+    for seed in range(12):
+        names = {find_turn(WithOutsiders, seed, number, without=["single-faults"]).name for number in range(100)}
+        assert names >= {"double-crash", "bridge-restart"}, seed

@@ -113,3 +113,13 @@ def test_a_repeated_fault_that_misses_most_rounds_is_not_counted_as_tried():
     number = list_single_faults(scenario, 1).index("kill a repeatedly at send 1 of a in put")
     drawn = generate_named(scenario, 1, number, nemesis="single-faults")
     assert drawn.single_fault.shortfall == "it was injected in only 3 of 20 rounds"
+
+
+@pytest.mark.parametrize(
+    ("mix", "listed"), [(faults.delays(max_delay=60), 2), (faults.delays(), 0), (faults.pauses() | faults.partitions(), 0)]
+)
+def test_each_stall_is_listed_or_counted_as_left_out(mix, listed):
+    scenario = declare(answer, mix, put=make_operation("lock", "commit"))
+    names, omissions = survey_single_faults(scenario, 1, 1000, mutant=None, budget=None)
+    assert sum(" to stall " in name for name in names) == listed
+    assert omissions.get("stalls that the scenario does not allow", 0) == 2 - listed
