@@ -43,7 +43,7 @@ if TYPE_CHECKING:
     from .testing.machine import machine
     from .visualize import Picture, draw
 
-__version__ = "0.7.0"
+__version__ = "0.8.0"
 
 __all__ = [
     "Boundary",
