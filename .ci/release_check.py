@@ -77,7 +77,7 @@ def declare_entry_points(tree: Path) -> None:
 
 
 def replace_source(tree: Path) -> str:
-    """Replace the source in a tree by that of the checkout, and return its hash."""
+    """Replace the source in a tree with the checkout's source, and return its hash."""
     for name in SOURCE:
         shutil.rmtree(tree / name, ignore_errors=True)
     digest = hashlib.sha256()

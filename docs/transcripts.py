@@ -112,7 +112,7 @@ def rewrite_rows(shown: str, output: str, kept: tuple[str, ...] = ()) -> str:
 
 
 def _align(rows: dict[int, str], lines: list[str]) -> dict[int, int]:
-    """Map the indexes of rows to those of lines, in order and with the highest total similarity, as for a longest common subsequence."""
+    """Map row indexes to line indexes, in order and with the highest total similarity, as for a longest common subsequence."""
     best: list[tuple[float, dict[int, int]]] = [(0.0, {})] * (len(lines) + 1)
     for index, row in rows.items():
         before, best = best, [(0.0, {})]

@@ -332,7 +332,7 @@ def _list_rows(
 
 
 def _insert_steps(rows: list[ScheduleRow], schedule: Schedule) -> list[ScheduleRow]:
-    """Return the rows of the actions together with those of a machine's steps."""
+    """Return the rows for both the actions and a machine's steps."""
     merged = list(rows)
     for step in reversed(schedule.steps):
         place = sum(action.at < step.at for action in schedule.actions)

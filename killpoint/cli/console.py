@@ -82,7 +82,7 @@ def is_foreign(path: Path, signature: bytes) -> bool:
 
 
 def refuse_foreign(path: Path, signature: bytes = rb'"killpoint\.schedule/') -> None:
-    """Raise UsageError if another file has a name that Killpoint chose.  The default signature is that of a schedule."""
+    """Raise UsageError if another file has a name that Killpoint chose.  The default signature identifies a schedule."""
     if is_foreign(path, signature):
         raise UsageError(f"{path} is not an earlier output, and would be overwritten: move it, or choose another folder")
 

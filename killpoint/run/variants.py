@@ -69,7 +69,7 @@ class Variant(NamedTuple):
         return record.schedule.actions[position].at > self.schedule.actions[self.changed].at
 
     def _find_position(self, record: Record) -> int | None:
-        """Return the position of the changed fault in the run.  Rules make their actions anew, which shifts the others."""
+        """Return the position of the changed fault in the run.  Rules recreate their actions, which shifts the other actions."""
         if self.changed is None or self.schedule.machine is None:
             return self.changed
         positions = dict(zip(_list_own_positions(self.schedule), _list_own_positions(record.schedule), strict=False))

@@ -218,7 +218,7 @@ class ClusterMachine(BaseMachine):
         """Apply actions of the schedule that `start` has named, and check the invariants after each.
 
         Overriding or removing `start`, `inject_at`, `inject_chain` or `hand_over` also removes this rule.  A fault is weakened or left out
-        if, together with those of other rules, it would exceed the limits of the mix.
+        if, together with the faults of other rules, it would exceed the limits of the mix.
 
         Args:
             actions: Their times count from the start of the run.  Time that other rules have taken delays them.

@@ -33,7 +33,7 @@ _PARTS = 4
 class Follower:
     """Applies the actions of a schedule to a cluster.  Time that rules take in between delays the remaining actions.
 
-    With a `contract`, the schedule's faults are weakened or left out where they would add to those of rules beyond its limits.
+    With a `contract`, the schedule's faults are weakened or left out if they and the rules' faults together would exceed its limits.
     """
 
     def __init__(self, cluster: Cluster, generated: Generated, *, interleaves: bool = False, contract: Contract | None = None) -> None:

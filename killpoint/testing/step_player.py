@@ -1,4 +1,4 @@
-"""Play a state machine inside any run of a schedule, so that its failure is a verdict like that of a property.
+"""Play a state machine inside any run of a schedule, so that its failure is a verdict, like a property's failure.
 
 The standard rules have become the schedule's actions.  The user's rules run again, and repeat their own actions.
 """

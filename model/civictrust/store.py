@@ -132,7 +132,7 @@ class ContentStore:
         return whole, damaged
 
     async def scan(self, is_signed: Callable[[str, bytes], bool]) -> tuple[tuple[str, ...], tuple[str, ...]]:
-        """Read every file.  Return the digests of the intact documents, and those of the damaged or missing ones.
+        """Read every file.  Return the digests of the intact documents, and the digests of the damaged or missing documents.
 
         Cost: one disk read per file, and one file in memory.
         """

@@ -38,7 +38,7 @@ def shared_state_of(scenario: type[Scenario]) -> SharedState | None:
 
 
 def _find_reach(reference: ref[type[Scenario]], roots: Iterable[object]) -> tuple[Reach, Reach]:
-    """Return the reach of a scenario's hosts and clients together with `roots`, and that of its checks."""
+    """Return the reach of a scenario's hosts and clients together with `roots`, and the reach of its checks."""
     scenario = reference()
     assert scenario is not None
     properties = [vars(base).get(name) for base in scenario.__mro__ for name in ("properties", "liveness")]

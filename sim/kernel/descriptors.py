@@ -31,10 +31,10 @@ def check_room(used: int, limit: int = OPEN_FILES[0]) -> None:
 
 
 class DescriptorTable:
-    """The descriptors of the running process, other than those of files.
+    """The descriptors of the running process, except for its open files.
 
-    A new descriptor gets the lowest free number.  The numbers of a process begin above those of the host's earlier processes, whose
-    objects are still in the interpreter, and whose finalizers must not close a descriptor of this process.
+    A new descriptor gets the lowest free number.  A process starts above the numbers that the host's earlier processes used.  Their
+    objects are still in the interpreter, and their finalizers must not close a descriptor of this process.
 
     Attributes:
         open: The description of each open descriptor.

@@ -20,7 +20,7 @@ from .probes import Probes
 __all__ = ["Round", "Rounds", "Subject", "list_starts"]
 
 Subject = str | tuple[str, str]
-"""The name of an operation, the `identity` of one of its calls, or its name with that of a client."""
+"""The name of an operation, the `identity` of one of its calls, or its name paired with a client's name."""
 
 _MOST_REPEATS = 30
 """The distinct unsuccessful calls that a round repeats."""

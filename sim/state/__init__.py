@@ -3,7 +3,7 @@
 `holders.py` reads and writes mutable objects, `watch.py` finds them and reports their changes, and `caches.py` recognizes the harmless
 changes.  `packages.py` knows which installed packages can be executed again.  `resets.py` undoes known changes of a
 run to client libraries, and `shared.py` follows the modules that the hosts of a scenario share.  `reach.py` distinguishes
-their state from that of the checks.
+the hosts' state from the checks' state.
 """
 
 from .caches import is_lazy_import

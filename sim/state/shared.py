@@ -114,7 +114,7 @@ class SharedState:
     Args:
         roots: The scenario's classes and programs.
         has_apps: Returns True if the hosts of the current run may have their own copies of packages.
-        find_reach: Returns the reach of the hosts and that of the checks.  It gets further roots for the hosts.
+        find_reach: Returns the reach of the hosts and the reach of the checks.  It gets further roots for the hosts.
 
     Attributes:
         names: The attributes in which runs have changed something other than a cache, the user's first.

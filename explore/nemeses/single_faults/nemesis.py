@@ -89,7 +89,7 @@ def estimate_case(ctx: Context) -> float:
 
 
 def list_cases(ctx: Context, place: int | None = None) -> list[Case]:
-    """Return enough of the list to include `place`, or else its part for the drawn settings.  The cost is that of `extend_list`."""
+    """Return enough of the list to include `place`, or else its part for the drawn settings.  See `extend_list` for the cost."""
     if place is not None and place < len(timed := _list_timed(ctx)):
         return timed
     return extend_list(ctx, place or 0).cases

@@ -133,7 +133,7 @@ class ServedNode(CivicTrustNode):
     """A node in a cluster whose members an operator changes."""
 
     async def _run_maintenance(self) -> None:
-        """Also keep removed nodes out of the host's peers, which are asked for documents and compared with the clock."""
+        """Also keep removed nodes out of the host's peers, from which it fetches documents and with which it compares its clock."""
         host = self.host
         assert isinstance(host, ServiceHost)
         configured = host.peers
