@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import runpy
 import time
 from pathlib import Path
 
@@ -13,6 +14,7 @@ from cli_runs import Killpoint
 from killpoint.cli import cores, explore
 from killpoint.cli.cores import count_usable_cores, is_worth_workers
 from killpoint.explore.calibration import RUNS
+from killpoint.explore.generate import generate
 
 ONE_SERVER = "explore_scenarios.py:OneServer"
 
@@ -22,7 +24,7 @@ from killpoint import Scenario, faults, operation
 async def server(host):
     while True:
         message = await host.receive()
-        assert host.settings["size"] != 13  # first drawn after the move to workers
+        assert host.settings["size"] != BAD_SIZE
         message.reply(None)
 
 class Late(Scenario):
@@ -70,7 +72,12 @@ def test_moving_to_workers_changes_no_count(killpoint: Killpoint, handovers: lis
 
 @pytest.mark.slow
 def test_workers_find_the_same_first_failure(killpoint: Killpoint, handovers: list[int]) -> None:
-    Path("late.py").write_text(LATE_FAILURE)
+    Path("correct.py").write_text(LATE_FAILURE.replace("BAD_SIZE", "-1"))
+    correct = runpy.run_path("correct.py")["Late"]
+    sizes = (generate(correct, 0, number).settings["size"] for number in range(200))
+    before_the_move = {next(sizes) for _ in range(RUNS + 1)}
+    bad_size = next(size for size in sizes if size not in before_the_move)
+    Path("late.py").write_text(LATE_FAILURE.replace("BAD_SIZE", str(bad_size)))
     alone = killpoint("explore", "late.py:Late", "--examples", 200, "--json", "--jobs", 1)
     moved = killpoint("explore", "late.py:Late", "--examples", 200, "--json")
     assert handovers == [RUNS + 1]

@@ -59,9 +59,14 @@ def test_every_kind_of_fault_is_used_by_some_schedules_and_switched_off_in_other
 
 @pytest.mark.medium
 def test_a_good_part_of_schedules_has_no_noise_at_all() -> None:
-    drawn = [number for number in range(MANY) if find_turn(Rough, 4, number).name != "single-faults"]  # those never have noise
-    quiet = sum(not generate(Rough, 4, number).noise for number in drawn)
-    assert MANY * 0.1 < quiet < len(drawn) * 0.5
+    # Single faults have no noise.  They are a minority of the first schedules, and then they end.
+    singles = [number for number in range(MANY) if find_turn(Rough, 4, number).name == "single-faults"]
+    assert len(singles) < MANY * 0.5
+    end = singles[-1] + 1
+    between = [number for number in range(end) if number not in singles]
+    for numbers in (between, range(end, end + MANY)):
+        quiet = sum(not generate(Rough, 4, number).noise for number in numbers)
+        assert len(numbers) * 0.1 < quiet < len(numbers) * 0.5
 
 
 @pytest.mark.medium

@@ -121,9 +121,12 @@ async def write_and_count(host):
         message.reply(())
 
 
-def test_a_small_value_is_found_in_a_file_and_not_in_an_equal_counter():
+@pytest.mark.parametrize(("shows_all_effects", "counts"), [(True, 2), (False, 1)])
+def test_a_small_value_is_found_in_a_file_and_not_in_an_equal_counter(monkeypatch, shows_all_effects, counts):
+    if shows_all_effects:  # otherwise the row of the write has no room for the counter
+        monkeypatch.setattr("killpoint.explore.explain.story.reactions._DETAILS", 100)
     story = build_story(*fail(write_and_count))
-    assert any("count 0 -> 1" in row.text for row in story.rows)
+    assert sum("count 0 -> 1" in row.text for row in story.rows) == counts
     (row,) = (row for row in story.rows if row.kind == "item" and row.host == "n1")
     assert "writes [1] to file values" in row.text
     assert "disk.write" in read_line(row)

@@ -89,10 +89,10 @@ class Steps(ClusterMachine):
     scenario = Store
 
 
-def explore(kind, examples, *, steps=20, shrinks=False, seed=1):
+def explore(kind, examples, *, steps=20, shrinks=False):
     phases = [Phase.generate, Phase.shrink] if shrinks else [Phase.generate]
     kind.TestCase.settings = settings(settings.get_profile("default"), database=None, stateful_step_count=steps, phases=phases)
-    options = ExploreOptions(seed=seed, examples=examples)
+    options = ExploreOptions(seed=1, examples=examples)
     with use(options):
         kind.TestCase("runTest").runTest()
     return options.notes
@@ -117,7 +117,7 @@ def test_a_hand_over_finds_a_crash_during_recovery_and_is_shrunk_and_saved_as_or
         inject_at = inject_background = None
 
     with pytest.raises(PropertyFailedError, match="Linearizable") as caught:
-        explore(Planted, 500, steps=3, shrinks=True, seed=2)
+        explore(Planted, 500, steps=3, shrinks=True)
     assert {"hand-overs", "recovery-faults"} & set(records[-1].nemeses)
     replayed = killpoint.load(caught.value.path)
     assert replayed.identical
@@ -129,29 +129,56 @@ def test_a_hand_over_finds_a_crash_during_recovery_and_is_shrunk_and_saved_as_or
     assert "Shrunk from" in str(caught.value)
 
     with pytest.raises(PropertyFailedError) as again:
-        explore(Planted, 500, steps=3, shrinks=True, seed=2)
+        explore(Planted, 500, steps=3, shrinks=True)
     assert again.value.path.samefile(caught.value.path)
     assert again.value.record.digest == caught.value.record.digest
 
 
 @pytest.mark.slow
-def test_faults_between_steps_miss_the_crash_during_a_quick_recovery():
+def test_faults_between_steps_miss_the_crash_during_a_quick_recovery(records):
     class Planted(Steps):
         mutant = "in-place"
         inject_at = hand_over = None
-        inject_background = None  # on a slow disk, the recovery lasts until the next step
+
+        def _kp_inject_within_limits(self, fault, boundary=None):
+            if fault.kind() != "slow-disk":  # it exposes the bug, as the next test shows
+                super()._kp_inject_within_limits(fault, boundary)
 
     explore(Planted, 30)
+    assert {"kill", "duplicate", "reorder"} <= list_kinds(records)
+
+
+@pytest.mark.medium
+def test_faults_between_steps_find_the_crash_during_recovery_on_a_slow_disk():
+    class Planted(Steps):
+        mutant = "in-place"
+
+    def kill_twice(state, background):
+        state.start()
+        state.cluster.call("put", key="x")
+        state.inject_background(background)
+        for _ in range(2):
+            state.inject(faults.Kill(target="db", duration=0.01))
+            state.advance(0.46)  # a slow recovery is between its truncation and its last append
+        state.teardown()
+
+    slow_disk = {"slow-disk": faults.SlowDisk(target="db", seconds=0.1, duration=2.0)}
+    kill_twice(Planted(), {})
+    kill_twice(Steps(), slow_disk)
+    with pytest.raises(PropertyFailedError, match="Linearizable"):
+        kill_twice(Planted(), slow_disk)
 
 
 @pytest.mark.slow
-def test_the_correct_store_passes_with_hand_overs_and_both_kinds_of_keys_and_its_runs_replay(records):
-    explore(Steps, 60, seed=2)
+@pytest.mark.parametrize("follows", [False, True], ids=["free", "following"])
+def test_the_correct_store_passes_with_hand_overs_and_both_kinds_of_keys_and_its_runs_replay(records, follows):
+    explore(Steps if follows else type("Free", (Steps,), {"follow_schedule": None}), 30)
     injected = list_faults(*(record.schedule for record in records))
     background = {"duplicate", "reorder", "slow-disk", "delay"}  # `late-writes` adds the delay
     assert {action.fault.kind() for action in injected} == {"kill", *background}
     assert any("hand-overs" in record.nemeses for record in records)
-    assert any(map(follows_read_back, injected))
+    if not follows:  # only the rule `inject_at` draws such a fault, and a run that follows a schedule does not take it
+        assert any(map(follows_read_back, injected))
     written = [[call.arguments["key"] for call in record.schedule.actions if getattr(call, "operation", "") == "put"] for record in records]
     assert any(len(set(keys)) == len(keys) > 3 for keys in written)
     assert any(len(set(keys)) < len(keys) for keys in written)

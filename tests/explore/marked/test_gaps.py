@@ -12,11 +12,12 @@ import trio.lowlevel
 from marked_search import mark, run_together, search
 
 from killpoint.explore.generate import generate
+from killpoint.sim.schedule import PreemptNoise, TaskNoise
 from killpoint.sim.session import run
 
 
-def list_warnings(test, runs=25):
-    failed, gaps = search(mark(test, loop="trio" if test.__name__.endswith("trio") else "asyncio"), runs)
+def list_warnings(test):
+    failed, gaps = search(mark(test, loop="trio" if test.__name__.endswith("trio") else "asyncio"), 25)
     assert failed is None
     return [doubt.text for doubt in gaps.list_doubts()]
 
@@ -141,16 +142,30 @@ async def suspend_on_trio():
         nursery.start_soon(pause)
 
 
-CONCURRENT = [two_threads, a_thread_beside_the_main_thread, jobs_in_a_pool_that_stays_open, a_cancelled_timer, one_task_suspends]
+CONCURRENT = [two_threads, jobs_in_a_pool_that_stays_open, a_cancelled_timer, one_task_suspends]
 CONCURRENT += [tasks_wait_for_jobs, a_cancelled_task_beside_the_main_task, one_task_with_a_timeout, suspend_on_trio]
 
 
 @pytest.mark.medium
 @pytest.mark.parametrize("test", CONCURRENT)
 def test_a_pass_without_a_gap_has_no_warning(test):
-    # No plan stops a thread without Python code.  Noise does in one run of about 17, and its draws depend on this file's line numbers.
-    runs = 200 if test is a_thread_beside_the_main_thread else 25
-    assert list_warnings(test, runs) == []
+    assert list_warnings(test) == []
+
+
+@pytest.mark.medium
+def test_a_preempted_main_thread_overlaps_with_a_thread_without_python_code():
+    main_first = TaskNoise("test", incarnation=1, batch=1, order=(1, 0))
+    line = work.__code__.co_firstlineno + 1
+    preemption = PreemptNoise("test", incarnation=1, time=0.0, file="test_gaps.py", line=line, ordinal=0, seconds=0.0, thread=1)
+    scenario = mark(a_thread_beside_the_main_thread)
+    _, gaps = search(scenario, 1)
+    assert [doubt.code for doubt in gaps.list_doubts()] == ["no-overlap"]
+    record = gaps.run(generate(scenario, 0, 0).replace(overrides=(main_first, preemption)))
+    assert record.failure is None
+    assert gaps.list_doubts() == []
+    # No plan has these two decisions.  Noise has such a pair in one run of about 17, and its draws depend on this file's line numbers.
+    failed, gaps = search(scenario, 200)
+    assert (failed, gaps.list_doubts()) == (None, [])
 
 
 def sleep():
