@@ -9,5 +9,6 @@ list, and a failure among them needs little shrinking.
 | `player` | the calls before, during and after a fault |
 | `survey` | the distinct injection points, with the crashes that a crash sweep would try there |
 | `requests` | the calls to stall, and the faults to repeat |
+| `call_sites` | the send at which a fault is repeated |
 | `nemesis` | the entry point |
 """

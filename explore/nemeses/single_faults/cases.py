@@ -14,6 +14,7 @@ from ....sim.scenario import Scenario
 from ....sim.schedule import Boundary
 from ..context import fault_mix, find_contract
 from ..rehearsed.rehearsal import Site, sample_entry
+from .call_sites import CallSite
 
 __all__ = [
     "OUTAGE_SECONDS",
@@ -36,12 +37,14 @@ _OUTAGES = (Pause, Partition, Kill, PowerLoss)
 
 
 class Request(NamedTuple):
-    """A send within the survey's call `number`.  `boundary` counts from the start of that call."""
+    """A send within the survey's call `number`.  `boundary` and `call_site_hits` count from the start of that call."""
 
     number: int
     operation: str
     site: Site
     boundary: Boundary
+    call_site: CallSite
+    call_site_hits: int
 
 
 class Case(NamedTuple):

@@ -18,6 +18,7 @@ from ..context import MAX_ACTIONS, Context
 from ..director.calls import Attempt, divide_operations
 from ..director.live_run import LiveRun
 from ..rehearsed.rehearsal import Rehearsal
+from .call_sites import SendMatcher
 from .cases import OUTAGE_SECONDS, Case, Request, list_deployments
 
 __all__ = ["Player", "measure_unit"]
@@ -262,16 +263,21 @@ class Player:
         client, last_work = self._ctx.clients[0], run.world.event_log.work + self._most_work
         if fault.duration:
             fault = vary_fault(fault, duration=round(_FAULT_UNITS * self._unit, 4))
-        for number in range(_REPEATS):
+        matcher = SendMatcher(request.site, request.call_site, request.call_site_hits, rehearsal.sites)
+        number = 0
+        while number < _REPEATS:
             if run.is_over or run.world.event_log.work >= last_work:
                 self.shortfall = f"{'`run_for`' if run.is_over else 'the work limit'} ended it after {number} of {_REPEATS} rounds"
                 break
             if isinstance(fault, Cancellation):
                 run.inject(fault)
             else:
-                rehearsal.arm(fault, 1, lambda site: site == request.site)
+                rehearsal.arm(fault, 1, matcher.matches)
             rehearsal.finish(self._call(spec, client))
             rehearsal.aim(None)
+            if matcher.end_call():  # at most twice
+                continue
+            number += 1
             run.wait(fault.duration + _SEND_UNITS * self._unit)
             rehearsal.finish(self._call(spec, client))
         injected = sum(strike.struck for strike in run.session.strikes)

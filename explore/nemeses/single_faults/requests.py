@@ -13,6 +13,7 @@ from ....sim.scenario import OperationSpec
 from ....sim.schedule import Boundary, Inject
 from ...inspection.cost import is_replicated
 from ..rehearsed.rehearsal import CLIENT, Site
+from .call_sites import CallSite, find_call_site
 from .cases import Case, Request, choose_plainest
 from .player import Player
 
@@ -32,6 +33,7 @@ class Requests:
         self._is_replicated = is_replicated(self._ctx.scenario)
         self._sends: Counter[tuple[str, str]] = Counter()
         self._hits: Counter[tuple[str, Site]] = Counter()
+        self._call_site_hits: Counter[tuple[str, CallSite]] = Counter()
 
     def visit(self, site: Site, host: str) -> None:
         """List the cases of a hit by the host or the client with this name."""
@@ -43,7 +45,9 @@ class Requests:
         self._sends[spec.name, host] += 1
         self._hits[spec.name, site] += 1
         ordinal, hits = self._sends[spec.name, host], self._hits[spec.name, site]
-        request = Request(number, spec.name, site, Boundary(host, "send", ordinal))
+        call_site = find_call_site(site)
+        self._call_site_hits[spec.name, call_site] += 1
+        request = Request(number, spec.name, site, Boundary(host, "send", ordinal), call_site, self._call_site_hits[spec.name, call_site])
         place = f"send {ordinal} of {host} in {spec.name}"
         is_request = site.peer != CLIENT and site.host not in self._rehearsal.servers
         if is_request and hits <= 2:  # a second part of a request may look like the first

@@ -13,8 +13,6 @@ from collections.abc import Hashable
 from dataclasses import dataclass
 from random import Random
 
-from ....sim.base.frames import is_program
-from ....sim.engines.stacks import list_running_frames
 from ....sim.fault import AT_ONCE, Fault, vary_fault
 from ....sim.faults import Kill, Pause, PowerLoss
 from ....sim.machine import Machine
@@ -23,6 +21,7 @@ from ...crash_points.chooser import CrashChooser, DiskShape, measure_shape
 from ...crash_points.points import Point
 from ...inspection.cost import is_replicated, list_apps
 from ..rehearsed.rehearsal import CLIENT, Site
+from .call_sites import find_call_site
 from .cases import OUTAGE_SECONDS, Case, choose_plainest, interleave, spread_costly
 from .player import Player
 from .requests import Requests
@@ -87,7 +86,7 @@ class Survey:
         point = Point(site.host, site.event, self._ordinals[site.host, site.event], self._player.run.world.now, phase)
         shape, previous = self._find_shape(machine), self._previous.get(site.host, "")
         key = self._identify(site, machine), shape, self._player.has_served, previous if shape.units else ""
-        call_site = self._find_call_site(key, machine)
+        call_site = self._find_call_site(key, site, machine)
         if key not in self._points:
             self._add(key, point, self._list_faults(point, machine), self._choose_group(point, shape))
             self._points[key].cases += self._list_outages(point)
@@ -131,11 +130,10 @@ class Survey:
     def _arrange(self, rows: list[list[Case]]) -> list[Case]:
         return spread_costly([case._replace(work=self._player.estimate_work(case)) for case in interleave(rows)])
 
-    def _find_call_site(self, key: Hashable, machine: Machine) -> Hashable:
+    def _find_call_site(self, key: Hashable, site: Site, machine: Machine) -> Hashable:
         """Count a pass, and return the identity of its point among those that look alike."""
         player = self._player
-        frames = [frame for frame in list_running_frames() if is_program(frame.f_code.co_filename)]
-        stack = frozenset((frame.f_code.co_filename, frame.f_lineno) for frame in frames)  # the depth of a recursion does not count
+        stack = find_call_site(site).lines
         if self._is_replicated or machine.name in player.rehearsal.servers:  # most of their hits do not belong to the present call
             return key, stack
         if player.operation is None:

@@ -104,10 +104,35 @@ def test_a_repeated_value_of_a_setting_is_listed_once():
     assert len(names) == len(set(names))
 
 
+@pytest.mark.parametrize(("greets", "later"), [(False, "x" * 30), (True, "x" * 30), (False, "begun")])
+def test_a_repeated_fault_follows_its_call_site_when_the_message_changes(greets, later):
+    sent = {}
+
+    async def serve(host):
+        while True:
+            message = await host.receive()
+            result = "done" if host.incarnation < 4 else later[: host.incarnation + 1]
+            sent[host.incarnation] = message.body[0]
+            message.reply(result if message.body[0] == "commit" else "begun")
+
+    async def put(self, client, number):
+        for request in ["greet"] * (greets and number > 12) + ["begin", "commit"]:
+            await client.request("a", (request, number), timeout=1.0)
+
+    scenario = declare(serve, faults.kills(), put=operation(number=unique)(put))
+    number = list_single_faults(scenario, 1).index("kill a repeatedly at send 2 of a in put")
+    assert not generate_named(scenario, 1, number, nemesis="single-faults").single_fault.shortfall
+    assert [sent[incarnation] for incarnation in range(1, 21)] == ["commit"] * 20
+
+
 def test_a_repeated_fault_that_misses_most_rounds_is_not_counted_as_tried():
     async def serve(host):
         while True:
-            (await host.receive()).reply(None if host.incarnation < 4 else ("degraded", 1))
+            message = await host.receive()
+            if host.incarnation < 4:
+                message.reply(None)
+            else:
+                message.reply(("degraded", 1))
 
     scenario = declare(serve, faults.kills(), put=make_operation("put"))
     number = list_single_faults(scenario, 1).index("kill a repeatedly at send 1 of a in put")
