@@ -28,7 +28,7 @@ _ONLY_WAITS = re.compile(r"(?:^|[._])(?:read|recv|receive|wait(?!er|_for_)|poll|
 def choose_questions(
     record: Record, scenario: type[Scenario], story: Story | None, list_unwound: Callable[[str], _Stacks | None]
 ) -> tuple[tuple[str, ...], ...]:
-    """Return up to two questions: about the crashed or stuck function, the exceptions, or a host's calls from the first fault on.
+    """Return up to three questions: about the crashed or stuck function, the exceptions, or a host's calls from the first fault on.
 
     `list_unwound` returns the frames of a host's exceptions after the first fault.  It is called only if a resource may have leaked.
     """
@@ -64,7 +64,7 @@ def choose_questions(
             if own:
                 functions = _choose_functions(own, list_unwound)
                 lines = [("lines", function, "--host", name, *_format_since(time)) for function in functions]
-                return (*lines, first)[:2]
+                return (*lines, first)
     since = _format_since(time)
     if host in opaque:
         return first, ("traffic", host, *since)
@@ -91,20 +91,25 @@ def _decides_wait(frame: WaitFrame) -> bool:
 def _choose_functions(frames: Sequence[WaitFrame], list_unwound: Callable[[str], _Stacks | None]) -> list[str]:
     """Return a host's stuck function, after any function that may have leaked the awaited resource.
 
-    That is one in the same file which the first exception has passed.  It is either on the stuck stack too, or else the innermost.
+    That is one in the same file which an exception has passed, preferably another waiting method of the stuck function's class.
+    Otherwise only the first exception counts, and the function is either on the stuck stack too, or else the innermost.
     """
     stuck = next((frame for frame in frames if frame.awaits != "task"), frames[0])
     waiting = {frame.function.rpartition(".")[2] for frame in frames if frame.awaits != "task"}
+    owner, _, name = stuck.function.rpartition(".")
+    methods = {frame.function.removeprefix(f"{owner}.") for frame in frames if frame.function.startswith(f"{owner}.")}
     stacks = list_unwound(stuck.host) if stuck.awaits == "resource" else None
+    leaking = ""
     for stack in stacks or ():
         passed = [line.function for line in stack if line.file == stuck.file and line.function.isidentifier()]
-        if not passed:
-            continue
-        leaking = next((function for function in passed if function in waiting), passed[0])
-        if leaking == stuck.function.rpartition(".")[2]:
-            break
-        return [leaking, _name_function(stuck)]
-    return [_name_function(stuck)]
+        method = next((function for function in passed if function in methods), name)
+        if method != name:
+            return [method, _name_function(stuck)]
+        if passed and not leaking:
+            leaking = next((function for function in passed if function in waiting), passed[0])
+    if leaking in ("", name):
+        return [_name_function(stuck)]
+    return [leaking, _name_function(stuck)]
 
 
 def _choose_moment(record: Record, story: Story | None, hosts: Collection[str]) -> tuple[str, float]:

@@ -6,6 +6,7 @@ location is the call of `host.send`.
 
 from __future__ import annotations
 
+import gc
 import inspect
 import os
 import traceback
@@ -13,13 +14,14 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cache
 from itertools import takewhile
 from pathlib import Path
-from types import CodeType, FrameType
+from types import AsyncGeneratorType, CodeType, FrameType
 from typing import Any, TypeVar
 
 __all__ = ["ADVICE", "FOREIGN", "await_chain", "awaited_object", "defined_at", "innermost_location", "innermost_user_frame"]
 __all__ += ["is_checker", "is_installed", "is_program", "is_simulator", "list_frames", "locate_own_code", "locate_own_line"]
 __all__ += [
     "is_standard",
+    "list_stack",
     "locate_program",
     "name_package",
     "part_of_importlib",
@@ -45,6 +47,8 @@ _SIMULATOR = tuple(f"{top.as_posix()}/sim/" for top in _TOPS)
 _EXPLORE = tuple(f"{top.as_posix()}/explore/" for top in _TOPS)
 _CHECKERS = _HERE.parents[2].as_posix() + "/properties/"
 _PYTHON = Path(os.__file__).parent.as_posix() + "/"
+_AWAIT_WRAPPERS = ("async_generator_asend", "async_generator_athrow", "anext_awaitable", "coroutine_wrapper")
+"""The built-in awaitables that have no attribute for the object that they run.  It is their first referent."""
 
 
 @cache
@@ -181,14 +185,34 @@ def await_chain(coroutine: Any) -> list[Any]:
 
 
 def list_frames(coroutine: object) -> list[FrameType]:
-    """Return the frames of a suspended coroutine and of those that it awaits, the outermost first."""
+    """Return the frames of a suspended coroutine and of those that it awaits directly, the outermost first.
+
+    Stored schedules count their cancellations by these frames.  Reports use `list_stack`.
+    """
     frames = (getattr(part, "cr_frame", None) or getattr(part, "gi_frame", None) for part in await_chain(coroutine))
     return [frame for frame in frames if frame is not None]
 
 
+def list_stack(coroutine: object) -> list[FrameType]:
+    """Return the frames of `list_frames`, and continue through async generators and `__await__` methods."""
+    frames: list[FrameType] = []
+    while chain := await_chain(coroutine):
+        frames += list_frames(coroutine)
+        if type(chain[-1]).__name__ in _AWAIT_WRAPPERS:
+            coroutine = gc.get_referents(chain[-1])[0]
+        elif (frame := getattr(chain[-1], "gi_frame", None)) and is_simulator(frame.f_code.co_filename):
+            coroutine = frame.f_locals.get("coroutine")  # a cancellable operation is resumed by hand
+        else:
+            break
+        if isinstance(coroutine, AsyncGeneratorType):
+            frames += filter(None, [coroutine.ag_frame])
+            coroutine = coroutine.ag_await
+    return frames
+
+
 def innermost_location(coroutine: object) -> str:
     """Return `file:line in name` for the deepest user frame of a suspended coroutine."""
-    for frame in reversed(list_frames(coroutine)):
+    for frame in reversed(list_stack(coroutine)):
         if is_program(frame.f_code.co_filename):
             return f"{frame.f_code.co_filename}:{frame.f_lineno} in {frame.f_code.co_name}"
     return "nowhere"

@@ -15,7 +15,7 @@ from math import inf
 from typing import TYPE_CHECKING, Any
 from weakref import WeakSet, WeakValueDictionary
 
-from ..base.frames import is_program, list_frames
+from ..base.frames import is_program, list_stack
 from ..engines.coroutines import close_coroutine
 from ..engines.engine import AppState, LivelockError, TimeLimiter
 from ..engines.process_state import state_of
@@ -347,7 +347,7 @@ class ThreadEngine:
                 stacks.append(TaskStack(thread.name if named else entries[0].frame.f_code.co_qualname, entries, "thread"))
         for task in list(self.asyncio_tasks.values()):
             if not task.done() and not getattr(task.get_coro(), "cr_running", False):
-                frames = list_frames(task.get_coro())
+                frames = list_stack(task.get_coro())
                 if entries := list_program_entries(frames):
                     stacks.append(TaskStack(task.get_name(), entries))
         return stacks

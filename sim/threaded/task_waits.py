@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from types import FrameType
 from typing import TYPE_CHECKING, Any
 
-from ..base.frames import list_frames
+from ..base.frames import list_stack
 from ..engines.patches import Patch
 from ..engines.wait_cycles import calls_release
 from ..engines.waits import FUTURE, FUTURES, JOIN, RUNNABLE, Goal, Wait, find_call, identify_frame
@@ -62,7 +62,7 @@ def describe_tasks(tasks: Iterable[Any], stacks: Mapping[SimThread, Sequence[Fra
 def _list_frames(task: Any) -> list[FrameType]:
     if getattr(task.get_coro(), "cr_running", False):  # its frames are on the stack of its thread
         return []
-    return list_frames(task.get_coro())
+    return list_stack(task.get_coro())
 
 
 def _describe_task(task: Any, owners: FutureOwners) -> Wait:

@@ -13,7 +13,7 @@ from types import FrameType
 import trio
 from trio.lowlevel import ParkingLot, Task
 
-from ..base.frames import is_program
+from ..base.frames import is_program, list_stack
 from ..engines.host_threads import frames_awaited_by
 from ..engines.wait_cycles import find_deadlocked
 from ..engines.waits import JOIN, RUNNABLE, Goal, Wait, find_call, identify_frame
@@ -38,7 +38,7 @@ def list_task_waits(tasks: Sequence[Task]) -> list[Wait]:
 
 
 def _describe_task(task: Task) -> Wait:
-    frames = [frame for frame, _line in task.iter_await_frames()]
+    frames = list_stack(task.coro)
     in_thread = [inner for frame in frames for inner in frames_awaited_by(frame)]
     wait = Wait(task, _name_task(task, in_thread or frames, in_thread=bool(in_thread)), in_thread or frames)
     wait.is_timed = task._cancel_status.effective_deadline() < inf

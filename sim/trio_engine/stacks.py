@@ -7,6 +7,7 @@ from types import FrameType
 
 from trio._core._run import Task
 
+from ..base.frames import list_stack
 from ..engines.host_threads import frames_awaited_by
 from ..engines.stacks import TaskStack, list_program_entries, list_running_frames
 
@@ -38,6 +39,6 @@ def _list_task_frames(task: Task) -> Iterator[FrameType]:
     if getattr(task.coro, "cr_running", False):
         yield from list_running_frames()
         return
-    for frame, _line in task.iter_await_frames():
+    for frame in list_stack(task.coro):
         yield frame
         yield from frames_awaited_by(frame)

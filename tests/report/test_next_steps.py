@@ -5,6 +5,7 @@ import shlex
 import socket
 import subprocess
 import sys
+from contextlib import asynccontextmanager
 from pathlib import Path
 from wsgiref.simple_server import make_server
 
@@ -18,6 +19,7 @@ from killpoint.report.failures.fitting import fit_stacks
 from killpoint.report.failures.sections import fit_schedule
 from killpoint.run.views import Timeline
 from killpoint.sim.base.error_replies import ErrorReply
+from killpoint.sim.base.frames import list_stack
 from killpoint.sim.engines.watchdog import watchdog
 from killpoint.sim.processes.stacks import Frame, describe_wait
 from killpoint.sim.schedule import Call, Inject, Schedule
@@ -189,8 +191,73 @@ def test_a_leak_is_asked_about_where_the_first_fault_caused_it():
             await pool.use(client)
 
     found = explain(Leaking, (*ACTIONS[:2], Call(0.31, "c1", "order", {})))
-    assert found.questions == tuple(("lines", name, "--host", "c1", "--since", "0.3") for name in ("use", "Pool.borrow"))
+    assert found.questions == (*(("lines", name, "--host", "c1", "--since", "0.3") for name in ("use", "Pool.borrow")), ("errors",))
     assert {type(line) for line in found.record.failure.evidence.lines} == {str}
+
+
+async def limit_time(coroutine):
+    return await asyncio.wait_for(coroutine, 0.5)
+
+
+class ScopedPool:
+    def __init__(self):
+        self.slots = asyncio.Semaphore(1)
+
+    async def take(self):
+        await self.slots.acquire()
+
+    @asynccontextmanager
+    async def lend(self, has_task):
+        await (limit_time(asyncio.create_task(self.take())) if has_task else self.take())
+        yield
+        self.slots.release()
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize(("has_task", "cancels"), [(False, False), (True, False), (False, True)])
+def test_a_leak_in_an_async_context_manager_is_shown_and_asked_about(has_task, cancels):
+    async def reply(host):
+        while True:
+            (await host.receive()).reply(None)
+
+    class Leaking(Shop):
+        hosts = {"web": reply}  # noqa: RUF012
+        loop = "asyncio"
+        clients_under_test = True
+
+        @operation()
+        async def order(self, client):
+            async with client.memory.setdefault("pool", ScopedPool()).lend(has_task):
+                await limit_time(client.request("web", "order", timeout=0.2))
+
+    late = [Inject(0.0, faults.Cancellation(awaits=50))] * cancels
+    found = explain(Leaking, (*late, *ACTIONS[:2], Call(0.31, "c1", "order", {})))
+    assert {"ScopedPool.take", "ScopedPool.lend"} <= {frame.function for frame in found.record.failure.evidence.frames}
+    assert [question[:2] for question in found.questions] == [("lines", "lend"), ("lines", "ScopedPool.take"), ("errors",)]
+
+
+@pytest.mark.parametrize("resume", [anext, lambda rows: anext(rows, None), lambda rows: rows.aclose(), lambda rows: rows.athrow(OSError())])
+def test_a_stack_passes_through_async_generators_and_await_methods(resume):
+    class Delegating:
+        def __await__(self):
+            return asyncio.sleep(0).__await__()
+
+    async def produce():
+        try:
+            yield
+        finally:
+            await Delegating()
+
+    async def consume():
+        rows = produce()
+        await anext(rows)
+        await resume(rows)
+
+    coroutine = consume()
+    coroutine.send(None)
+    assert [frame.f_code.co_name for frame in list_stack(coroutine)][:3] == ["consume", "produce", "sleep"]
+    with pytest.raises((StopIteration, StopAsyncIteration, OSError)):
+        coroutine.send(None)
 
 
 PROGRAM = """
