@@ -1,6 +1,6 @@
 """Compare the throughput and failover time of real three-node CivicTrust and etcd clusters, on loopback with fsync.
 
-    python -m benchmarks.bundled.cluster --etcd PATH/TO/etcd
+    python -m benchmarks.bundled.cluster [--etcd PATH/TO/etcd]
     python -m benchmarks.bundled.cluster --entries 100000
 
 The first command alternates between the two systems, on the same disk and with the same number of Python client threads.  An etcd write has
@@ -30,6 +30,7 @@ from threading import Thread
 import trio
 
 from benchmarks.support.command import Parser
+from benchmarks.support.optional import has_program
 from killpoint.model.civictrust.command import main as civictrust
 from killpoint.model.civictrust.command.installation import CLUSTER, NODE, OPERATOR, Cluster, Node, Operator, parse_address, read
 from killpoint.model.civictrust.document import Document, issue_document
@@ -238,19 +239,27 @@ def until_it_works(system: System) -> None:
 
 
 def compare(etcd: Path, clients: int, seconds: float, rounds: int) -> None:
-    """Print the median results of both systems and their ratio."""
+    """Print the median results of both systems and their ratio, or CivicTrust's alone if etcd is missing."""
+    has_etcd = has_program(str(etcd), "etcd-server")
     rates: dict[str, list[float]] = {"civictrust": [], "etcd": []}
     gaps: dict[str, list[float]] = {"civictrust": [], "etcd": []}
     for _ in range(rounds):
         with tempfile.TemporaryDirectory() as folder:
-            for running in (running_civictrust(Path(folder, "civictrust")), running_etcd(etcd, Path(folder))):
+            systems = [running_civictrust(Path(folder, "civictrust"))]
+            if has_etcd:
+                systems.append(running_etcd(etcd, Path(folder)))
+            for running in systems:
                 with running as system:
                     until_it_works(system)
                     rates[system.name].append(throughput(system, clients, seconds))
                     gaps[system.name].append(failover(system))
     for what, unit, found in (("documents or values per second", "", rates), ("failover time", " s", gaps)):
-        ours, theirs = statistics.median(found["civictrust"]), statistics.median(found["etcd"])
-        print(f"{what}: civictrust {ours:,.2f}{unit}, etcd {theirs:,.2f}{unit}, ratio {ours / theirs:.2f}")
+        ours = statistics.median(found["civictrust"])
+        line = f"{what}: civictrust {ours:,.2f}{unit}"
+        if has_etcd:
+            theirs = statistics.median(found["etcd"])
+            line += f", etcd {theirs:,.2f}{unit}, ratio {ours / theirs:.2f}"
+        print(line)
 
 
 async def fill(folder: Path, entries: int) -> None:
@@ -300,7 +309,7 @@ def start(entries: int) -> None:
 def main() -> None:
     """Run the benchmark that the options select."""
     parser = Parser(__doc__)
-    parser.add_argument("--etcd", type=Path, metavar="FILE", help="the etcd executable")
+    parser.add_argument("--etcd", type=Path, default="etcd", metavar="FILE", help="the etcd executable (default: from the path)")
     parser.add_argument("--clients", type=int, default=32)
     parser.add_argument("--seconds", type=float, default=5.0)
     parser.add_argument("--rounds", type=int, default=3)
@@ -308,10 +317,8 @@ def main() -> None:
     options = parser.parse_args()
     if options.entries:
         start(options.entries)
-    elif options.etcd:
-        compare(options.etcd, options.clients, options.seconds, options.rounds)
     else:
-        parser.error("give --etcd FILE or --entries N")
+        compare(options.etcd, options.clients, options.seconds, options.rounds)
 
 
 if __name__ == "__main__":

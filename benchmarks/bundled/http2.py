@@ -8,13 +8,14 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 
-from h2.config import H2Configuration
-from h2.connection import H2Connection
-
 from benchmarks.support.command import Parser
-from killpoint.model.statehouse.grpc_channel import encode_request_headers
-from killpoint.model.statehouse.grpc_http2 import Http2, encode_header_block
+from benchmarks.support.optional import has_packages, require_extra
 
+with require_extra("statehouse"):
+    from killpoint.model.statehouse.grpc_channel import encode_request_headers
+    from killpoint.model.statehouse.grpc_http2 import Http2, encode_header_block
+
+CALLS = 20_000
 REQUEST, ANSWER = b"x" * 60, b"y" * 20
 PATH = "/statehouse.v1.StatehouseService/Write"
 HEADERS = [(b":status", b"200"), (b"content-type", b"application/grpc")]
@@ -43,6 +44,9 @@ def ours() -> Callable[[], None]:
 
 def library() -> Callable[[], None]:
     """Return a function that makes the same call over h2 connections."""
+    from h2.config import H2Configuration  # noqa: PLC0415  # optional
+    from h2.connection import H2Connection  # noqa: PLC0415
+
     # Header validation is turned off, which favours h2.
     checks = {f"{what}_{way}_headers": False for what in ("validate", "normalize") for way in ("inbound", "outbound")}
     client, server = (H2Connection(H2Configuration(client_side=side, header_encoding=None, **checks)) for side in (True, False))
@@ -77,10 +81,13 @@ def measure_call(call: Callable[[], None], number: int) -> float:
 
 
 def main() -> None:
-    """Measure, and print one line."""
+    """Measure, and print one line for each implementation."""
     Parser(__doc__).parse_args()
-    own, other = measure_call(ours(), 20_000), measure_call(library(), 2_000)
-    print(f"Killpoint {own:.0f} µs, h2 {other:.0f} µs: {other / own:.0f} times as long")
+    own = measure_call(ours(), CALLS)
+    print(f"Killpoint {own:.0f} µs")
+    if has_packages("h2"):
+        other = measure_call(library(), CALLS // 10)
+        print(f"h2 {other:.0f} µs: {other / own:.0f} times as long")
 
 
 if __name__ == "__main__":

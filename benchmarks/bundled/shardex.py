@@ -19,12 +19,15 @@ from collections.abc import Callable
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-import numpy as np
-
 from benchmarks.support.command import Parser, Table
-from killpoint.model.shardex import CrashRecovery, Shardex
-from killpoint.model.shardex.postings import Rows, Vectors, as_vectors
-from killpoint.model.shardex.settings import Config
+from benchmarks.support.optional import has_packages, require_extra
+
+with require_extra("shardex"):
+    import numpy as np
+
+    from killpoint.model.shardex import CrashRecovery, Shardex
+    from killpoint.model.shardex.postings import Rows, Vectors, as_vectors
+    from killpoint.model.shardex.settings import Config
 
 COUNT, SIZE, QUERIES, K = 100_000, 384, 200, 10
 Search = Callable[[Vectors], list[int]]
@@ -57,10 +60,10 @@ def searches(index: Shardex, vectors: Vectors) -> tuple[dict[str, Search], dict[
         "shardex, exact": lambda query: [hit.document for hit in index.search(query, K, exact=True)],
         "numpy": lambda query: np.argsort(-(vectors @ query))[:K].tolist(),
     }
-    try:
-        from usearch.index import Index  # noqa: PLC0415  # optional
-    except ImportError:
+    if not has_packages("usearch"):
         return found, took
+    from usearch.index import Index  # noqa: PLC0415  # optional
+
     began = time.perf_counter()
     graph = Index(ndim=vectors.shape[1], metric="cos", dtype="f32")
     graph.add(np.arange(len(vectors)), vectors)

@@ -18,9 +18,12 @@ from tempfile import TemporaryDirectory
 from typing import IO
 
 import msgspec
-import numpy as np
 
 from benchmarks.support.command import Parser
+from benchmarks.support.optional import require_extra
+
+with require_extra("shardex"):
+    import numpy as np
 
 STEP = 2000
 """Vectors that are drawn at once.  A child process starts with the peak of its parent, so the parent must stay small."""

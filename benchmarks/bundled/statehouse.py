@@ -14,15 +14,15 @@ The benchmark stops every server that it starts.
 from __future__ import annotations
 
 import os
-import shutil
 import socket
 import statistics
 import subprocess
 import sys
 import time
 from collections.abc import Awaitable, Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from itertools import count
+from operator import truediv
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
@@ -30,13 +30,16 @@ from typing import Any
 import trio
 
 from benchmarks.support.command import Parser, Table
+from benchmarks.support.optional import has_program, require_extra
 from killpoint import Host
-from killpoint.model.statehouse.client import Statehouse
-from killpoint.model.statehouse.daemon import live
-from killpoint.model.statehouse.engine import Engine, Settings
-from killpoint.model.statehouse.records import Operation, Transaction
-from killpoint.model.statehouse.storage_log import EventLog
 from killpoint.sim.world import World
+
+with require_extra("statehouse"):
+    from killpoint.model.statehouse.client import Statehouse
+    from killpoint.model.statehouse.daemon import live
+    from killpoint.model.statehouse.engine import Engine, Settings
+    from killpoint.model.statehouse.records import Operation, Transaction
+    from killpoint.model.statehouse.storage_log import EventLog
 
 ROUNDS = 3
 EVENTS = 100_000
@@ -162,21 +165,23 @@ def commits(client: Callable[..., Awaitable[None]], port: int, clients: int, sec
     return trio.run(main)
 
 
-def beside_redis(program: str, folder: Path, seconds: float) -> dict[int, tuple[float, float, float]]:
-    """Return the median commits per second of Statehouse and of Redis, and their median ratio, by number of clients."""
-    found: dict[int, list[tuple[float, float]]] = {1: [], 50: []}
-    with statehoused(folder / "statehouse") as own, redis(program, folder / "redis") as other:
-        for _ in range(ROUNDS):
-            for clients, rounds in found.items():
-                rounds.append((commits(of_statehouse, own, clients, seconds), commits(of_redis, other, clients, seconds)))
-    return {
-        clients: (
-            statistics.median(ours for ours, _ in rounds),
-            statistics.median(theirs for _, theirs in rounds),
-            statistics.median(ours / theirs for ours, theirs in rounds),
-        )
-        for clients, rounds in found.items()
-    }
+def measure_commits(program: str, folder: Path, seconds: float) -> Iterator[tuple[str, str]]:
+    """Yield a row for each number of clients: the median commits per second, and those of Redis if `program` is installed."""
+    ours: dict[int, list[float]] = {1: [], 50: []}
+    theirs: dict[int, list[float]] = {1: [], 50: []}
+    peer = redis(program, folder / "redis") if has_program(program, "redis-server") else nullcontext()
+    with statehoused(folder / "statehouse") as own, peer as other:
+        for clients in [*ours] * ROUNDS:
+            ours[clients].append(commits(of_statehouse, own, clients, seconds))
+            if other is not None:
+                theirs[clients].append(commits(of_redis, other, clients, seconds))
+    for clients, rates in ours.items():
+        result = f"{statistics.median(rates):,.0f} a second"
+        if theirs[clients]:
+            ratio = statistics.median(map(truediv, rates, theirs[clients]))
+            result += f"; Redis {statistics.median(theirs[clients]):,.0f}; ratio {ratio:.2f}"
+        who = "one client" if clients == 1 else f"{clients} clients"
+        yield f"durable commits, {who}", result
 
 
 # -- starting -----------------------------------------------------------------------------------------
@@ -254,15 +259,8 @@ def main() -> int:
     parser.add_argument("--seconds", type=float, default=2.0, help="the duration of each throughput measurement")
     parser.add_argument("--only-commits", action="store_true", help="measure only the durable commits")
     options = parser.parse_args()
-    program = shutil.which(options.redis)
-    if program is None:
-        print(f"there is no program {options.redis!r}: install Redis, or say where it is with --redis", file=sys.stderr)
-        return 3
-    rows = []
     with TemporaryDirectory(dir=options.folder) as name:
-        for clients, (ours, theirs, ratio) in beside_redis(program, Path(name), options.seconds).items():
-            who = "one client" if clients == 1 else f"{clients} clients"
-            rows.append((f"durable commits, {who}", f"{ours:,.0f} a second; Redis {theirs:,.0f}; ratio {ratio:.2f}"))
+        rows = list(measure_commits(options.redis, Path(name), options.seconds))
         if not options.only_commits:
             seconds = start(Path(name) / "long")
             rows.append((f"start with {EVENTS:,} events", f"{seconds:.2f} s"))

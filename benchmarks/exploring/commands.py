@@ -25,6 +25,7 @@ from typing import NamedTuple
 
 from benchmarks import ROOT
 from benchmarks.support.command import Parser, Table, parse_count
+from benchmarks.support.optional import can_run, has_packages
 from benchmarks.support.processes import Timing, time_module
 
 SHORT = 5
@@ -137,6 +138,23 @@ CASES = {
 }
 
 
+def is_installed(case: str) -> bool:
+    """Return True if the packages and the server of a case are installed."""
+    if case == "job-queue":
+        return can_run(f"{ROOT}/examples/redis_job_queue.py:JobQueue")
+    if case.startswith("pytest"):
+        return has_packages("pytest")
+    return has_packages("fastapi", "sqlalchemy", "uvicorn", "apsw")
+
+
+def warm_up(checkout: Path, cases: list[str]) -> None:
+    """Fill the bytecode caches.  Use the FastAPI example only if a case needs its packages anyway."""
+    if any(case.startswith("first") for case in cases):
+        measure_orders(checkout, 1)
+    else:
+        explore("civictrust", checkout, checkout, 1, 0)
+
+
 def main() -> None:
     """Measure, and print the table."""
     parser = Parser(__doc__)
@@ -147,13 +165,15 @@ def main() -> None:
     parser.add_argument("--examples", type=parse_count, help="instead of each case's number of schedules")
     options = parser.parse_args()
     overrides = {key: getattr(options, key) for key in ("seed", "examples") if getattr(options, key) is not None}
+    installed = list(filter(is_installed, options.cases))
     checkouts = [ROOT, *(path.resolve() for path in options.against)]
     for checkout in checkouts:
         if not (checkout / "killpoint").is_dir():
             parser.error(f"{checkout} is not a checkout of Killpoint")
-        measure_orders(checkout, 1)  # fills the bytecode caches
+        if installed:
+            warm_up(checkout, installed)
     table = Table("case", "checkout", "measure", "result", "ratio to this checkout", "outcome")
-    for name in options.cases:
+    for name in installed:
         rounds = [{checkout: CASES[name](checkout, **overrides) for checkout in checkouts} for _ in range(options.rounds)]
         for label in rounds[0][ROOT].figures:
             medians = {checkout: statistics.median(each[checkout].figures[label] for each in rounds) for checkout in checkouts}

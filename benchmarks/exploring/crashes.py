@@ -12,6 +12,7 @@ import time
 from multiprocessing import get_context
 
 from benchmarks.support.command import Parser
+from benchmarks.support.optional import can_run
 from benchmarks.support.processes import read_total_cpu
 from killpoint.explore.catalog import find_scenario
 from killpoint.explore.crash_points.points import CrashOutcome
@@ -32,7 +33,7 @@ def main() -> None:
     parser.add_argument("--jobs", type=int, default=2)
     options = parser.parse_args()
     print(f"{'system':12} {'boundaries':>10} {'crashes':>8} {'seconds':>8} {'CPU s':>10}")
-    for name in options.scenarios:  # one process each, because leftover memory slows down forking
+    for name in filter(can_run, options.scenarios):  # one process each, because leftover memory slows down forking
         settings = dict(workload(find_scenario(name), options.operations).settings)
         process = get_context("spawn").Process(target=measure, args=(name, settings, options.operations, options.every, options.jobs))
         process.start()

@@ -12,6 +12,7 @@ import tempfile
 from pathlib import Path
 
 from benchmarks import ROOT
+from benchmarks.search.services import is_installed
 from benchmarks.support.command import Parser, Table
 from benchmarks.support.processes import time_module
 
@@ -56,7 +57,7 @@ def main() -> None:
     options = parser.parse_args()
     checkouts = [ROOT, options.against.resolve()] if options.against else [ROOT]
     table = Table("service", "command", *(checkout.name for checkout in checkouts))
-    for service in options.cases:
+    for service in filter(is_installed, options.cases):
         for command in [options.only] if options.only else COMMANDS:
             table.add_row(service, command, *(f"{measure(service, command, checkout):.1f}" for checkout in checkouts))
 

@@ -16,6 +16,7 @@ from unittest.mock import patch
 
 from benchmarks import ROOT
 from benchmarks.support.command import Parser, Table
+from benchmarks.support.optional import INCOMPLETE, can_run
 from killpoint.explore.campaign import search
 from killpoint.explore.catalog import find_scenario
 from killpoint.sim.record import Record
@@ -65,8 +66,10 @@ def main() -> int:
     parser.add_argument("--schedules", type=int, default=100)
     options = parser.parse_args()
     table = Table("scenario", "CPU seconds", "share of the check", "alarms")
-    passed = [measure(table, reference, options.schedules) for reference in options.scenarios]
-    return int(not all(passed))
+    passed = [measure(table, reference, options.schedules) for reference in filter(can_run, options.scenarios)]
+    if not all(passed):
+        return 1
+    return 0 if len(passed) == len(options.scenarios) else INCOMPLETE
 
 
 if __name__ == "__main__":

@@ -17,6 +17,7 @@ from typing import NamedTuple
 
 from benchmarks.histories.cases import consistency, hard, isolation, objects, search, workloads
 from benchmarks.support.command import Parser, Table, parse_count
+from benchmarks.support.optional import has_packages
 from benchmarks.support.processes import call_in_new_process, read_peak_megabytes
 from benchmarks.support.timing import measure_cpu, measure_growth
 
@@ -66,6 +67,9 @@ def main() -> int:
         help="use the compiled search in `objects` (default: no), and `twenty` and `peers` (default: yes)",
     )
     options = parser.parse_args()
+    is_compiled = any(CASES[name].fast for name in options.cases) if options.fast is None else options.fast
+    if is_compiled and not has_packages("numba"):
+        options.fast = False
     table = Table("case", "operations", "seconds", "peak MB", "added MB", "growth", "verdict", "detail")
     wrong = unknown = 0
     for name in options.cases:

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import random
 import shlex
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -97,6 +98,9 @@ def main() -> int:
     parser.add_argument("command", metavar="COMMAND")
     parser.add_argument("count", nargs="?", type=parse_count, default=1000, metavar="COUNT")
     options = parser.parse_args()
+    words = shlex.split(options.command)
+    if not words or shutil.which(words[0]) is None:
+        parser.error(f"the program of {options.command!r} is missing: install Java and elle-cli")
     table = Table("workload", "level", *COLUMNS)
     only_elle = 0
     for workload in WORKLOADS:

@@ -1,10 +1,12 @@
 """List and load the planted bugs of all benchmark sets.  A bug is named `SET/SYSTEM/MUTANT`."""
 
+from collections.abc import Iterable
 from pathlib import Path
 
 from benchmarks.search._guide_mutants import EXAMPLES
 from benchmarks.search._systems import HELD_OUT, PRODUCTION, PROTOCOLS, load
-from benchmarks.search.services import FOLDER, SERVICES
+from benchmarks.search.services import FOLDER, SERVICES, is_installed
+from benchmarks.support.optional import can_run
 from killpoint.explore.catalog import find_scenario
 from killpoint.sim.scenario import Scenario
 
@@ -47,8 +49,8 @@ TUNED = {
 
 
 def list_bundled() -> dict[str, list[str]]:
-    """Return the mutants of the bundled systems and of the manual's examples, by system."""
-    bundled = {name: sorted(find_scenario(name).mutants) for name in BUNDLED}
+    """Return the mutants of the installed bundled systems and of the manual's examples, by system."""
+    bundled = {name: sorted(find_scenario(name).mutants) for name in filter(can_run, BUNDLED)}
     return bundled | {name: sorted(example.mutants) for name, example in EXAMPLES.items()}
 
 
@@ -70,6 +72,18 @@ def _choose_set(system: str, mutant: str) -> str:
 def get_set(bug: str) -> str:
     """Return the name of the bug's set."""
     return bug.partition("/")[0]
+
+
+def can_load(system: str) -> bool:
+    """Return True if a system's packages and servers are installed."""
+    if system in SERVICES:
+        return is_installed(system)
+    return system not in BUNDLED or can_run(system)
+
+
+def select_installed(bugs: Iterable[str]) -> list[str]:
+    """Return the bugs whose systems can be loaded."""
+    return [bug for bug in bugs if can_load(bug.split("/")[1])]
 
 
 def load_bug(system: str, mutant: str | None, folder: Path) -> tuple[type[Scenario], str | None]:

@@ -19,6 +19,7 @@ from typing import NamedTuple
 
 from benchmarks.process_bugs import scenarios
 from benchmarks.support.command import Parser, Table
+from benchmarks.support.optional import INCOMPLETE, has_packages
 from benchmarks.support.processes import read_total_cpu
 from killpoint.explore.campaign import search
 from killpoint.properties import Status
@@ -98,9 +99,12 @@ def parse_options() -> argparse.Namespace:
 def main() -> int:
     """Run the searches, and print each pair's row when it is known."""
     options = parse_options()
+    installed = [name for name in options.cases if not scenarios.PAIRS[name].gunicorn]
+    if installed != options.cases and has_packages("gunicorn"):
+        installed = options.cases
     bugs, corrections = [], []
     table = Table("pair", "bug", "seconds", "correction", "seconds")
-    for name in options.cases:
+    for name in installed:
         bugs.append(run_in_new_process(f"{name}_bug", options.seed, options.schedules))
         corrections.append(run_in_new_process(f"{name}_correction", options.seed, options.clean))
         bug = format_cells(bugs[-1], invalid="found", valid="missed")
@@ -112,7 +116,7 @@ def main() -> int:
         return 1
     if any(each.status is Status.UNKNOWN for each in bugs + corrections):
         return 2
-    return 0
+    return 0 if installed == options.cases else INCOMPLETE
 
 
 if __name__ == "__main__":

@@ -3,16 +3,19 @@
     python -m benchmarks.search.replays [--seed N] [--scale N] [CASE ...]
 
 One process searches a system and saves each schedule.  Another replays the files in reverse order, so that a run meets other caches
-than in the search.  The default is 1,000 runs, of which cheap systems get the most.  The exit code is 1 if a replay differs.
+than in the search.  The default is 1,000 runs, of which cheap systems get the most.  The exit code is 1 if a replay differs,
+or else 2 if a package or a server is missing.
 """
 
 import sys
 import tempfile
 from pathlib import Path
 
+from benchmarks.search._bugs import can_load
 from benchmarks.search._systems import PROTOCOLS, load
 from benchmarks.search.services import FOLDER, SERVICES
 from benchmarks.support.command import Parser, Table, parse_count
+from benchmarks.support.optional import INCOMPLETE
 from benchmarks.support.processes import call_in_new_process, read_children_cpu
 from killpoint import Scenario
 from killpoint.explore.campaign import search
@@ -61,9 +64,10 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=0, metavar="N", help="seed of each search (default: %(default)s)")
     parser.add_argument("--scale", type=parse_count, default=1, metavar="N", help="make N times as many runs")
     options = parser.parse_args()
+    installed = list(filter(can_load, options.cases))
     table = Table("system", "runs", "CPU seconds", "schedules that differ")
     runs = differences = 0
-    for name in options.cases:
+    for name in installed:
         began = read_children_cpu()
         with tempfile.TemporaryDirectory() as folder:
             digests = call_in_new_process(save_searched_runs, name, options.seed, RUNS[name] * options.scale, folder)
@@ -72,7 +76,9 @@ def main() -> int:
         runs += len(digests)
         differences += len(differing)
     print(f"\n{runs - differences} of {runs} runs have the digest of their replay.")
-    return int(differences > 0)
+    if differences:
+        return 1
+    return 0 if installed == options.cases else INCOMPLETE
 
 
 if __name__ == "__main__":

@@ -4,7 +4,7 @@
 
 Each file in `services/` has the scenarios `Broken` and `Corrected`. They use little more than the README teaches,
 so the table shows what a new user would see. The exit code is 1 if a broken service passes, a correction does not pass,
-or a search has no verdict.
+or a search has no verdict.  Otherwise it is 2 if a package or a server is missing.
 """
 
 import json
@@ -14,12 +14,18 @@ import tempfile
 
 from benchmarks import ROOT
 from benchmarks.support.command import Parser, Table, parse_count
+from benchmarks.support.optional import INCOMPLETE, can_run
 from benchmarks.support.processes import Timing, time_module
 
 FOLDER = ROOT / "benchmarks" / "services"
 SERVICES = sorted(path.stem for path in FOLDER.glob("[!_]*.py"))
 VALID, INVALID, UNKNOWN = range(3)
 EXPECTED_EXIT_CODES = {"Broken": {INVALID, UNKNOWN}, "Corrected": {VALID}}
+
+
+def is_installed(system: str) -> bool:
+    """Return True if a service's packages and server are installed."""
+    return can_run(f"{FOLDER / system}.py:Broken")
 
 
 def explore(scenario: str, schedules: int, seed: int) -> Timing:
@@ -48,9 +54,10 @@ def main() -> int:
     parser.add_argument("--schedules", type=parse_count, default=20, metavar="N", help="schedules for each scenario (default: %(default)s)")
     parser.add_argument("--seed", type=int, default=0, metavar="N", help="seed of each search (default: %(default)s)")
     options = parser.parse_args()
+    installed = list(filter(is_installed, options.cases))
     table = Table("service", "scenario", "exit code", "CPU seconds", "failed property or doubts")
-    exit_code = 0
-    for name in options.cases:
+    exit_code = 0 if installed == options.cases else INCOMPLETE
+    for name in installed:
         for scenario, expected in EXPECTED_EXIT_CODES.items():
             search, _wall, seconds = explore(f"{FOLDER / name}.py:{scenario}", options.schedules, options.seed)
             table.add_row(name, scenario, search.returncode, f"{seconds:.1f}", describe(search))

@@ -30,6 +30,7 @@ from benchmarks import ROOT
 from benchmarks.search._bugs import list_bundled, load_bug
 from benchmarks.search._shrinker_cases import CASES
 from benchmarks.support.command import Parser
+from benchmarks.support.optional import has_packages
 from killpoint.explore.campaign import search
 from killpoint.explore.shrink import Shrinker, runner
 from killpoint.explore.shrink.ordering import Size, load, size
@@ -155,7 +156,8 @@ def list_failures(keep: Path, schedules: int) -> dict[str, Callable[[], Failure]
     for system, mutants in list_bundled().items():
         jobs += [(turn, system, planted) for turn, planted in enumerate(mutants)]
     jobs.sort(key=lambda job: job[0])
-    return CASES | {f"{system}-{planted}": partial(find_planted_bug, system, planted, keep, schedules) for _, system, planted in jobs}
+    from_tests = CASES if has_packages("pytest") else {}
+    return from_tests | {f"{system}-{planted}": partial(find_planted_bug, system, planted, keep, schedules) for _, system, planted in jobs}
 
 
 def measure(name: str, scenario: type[Scenario], schedule: Schedule, budget: int, passes: Sequence[str]) -> Result:

@@ -6,7 +6,9 @@ Work is `EventLog.work`, summed over all runs of a search, including calibration
 has not found its bug within the cap is a miss, and counts as the cap.  With `--nemesis`, `poisson` draws if that nemesis does not apply.
 
 `--against` repeats the recorded searches of the selected cases, with their own seeds and caps.  The exit code is 1 if the work has clearly
-risen.  Each result is saved in `--keep` under a digest of the source, so the same command resumes after an interruption.
+risen, or else 2 if a selected service is not installed.
+
+Each result is saved in `--keep` under a digest of the source, so the same command resumes after an interruption.
 
 To measure an older commit, copy this folder over the one in its checkout.  Never tune the search on `held-out` or `untuned`.
 """
@@ -27,10 +29,11 @@ from msgspec.structs import replace
 
 import killpoint
 from benchmarks import ROOT
-from benchmarks.search._bugs import get_set, list_bugs, load_bug
+from benchmarks.search._bugs import get_set, list_bugs, load_bug, select_installed
 from benchmarks.search._guide_mutants import EXAMPLES
 from benchmarks.search._work_results import CLEAR_RISE, Result, Search, has_risen, print_results, read_results, write_results
 from benchmarks.support.command import Parser, parse_count
+from benchmarks.support.optional import INCOMPLETE
 from killpoint.explore.calibration import Calibration
 from killpoint.explore.campaign import search
 from killpoint.explore.nemeses.selection import available
@@ -145,6 +148,12 @@ def main() -> int:
         jobs, old = plan_searches(options)
     except ValueError as error:
         parser.error(str(error))
+    bugs = sorted({job.bug for job in jobs})
+    installed = select_installed(bugs)
+    if not installed:
+        return INCOMPLETE
+    jobs = [job for job in jobs if job.bug in installed]
+    old = [each for each in old if each.search.bug in installed]
     new = run_searches(jobs, options.keep / f"{digest_source()}.json", options.jobs)
     print_results(new, old)
     if options.record:
@@ -152,7 +161,7 @@ def main() -> int:
     if old and has_risen(old, new):
         print(f"The search needs at least {CLEAR_RISE} times the work in {options.against}. If that is intended, use --record.")
         return 1
-    return 0
+    return 0 if installed == bugs else INCOMPLETE
 
 
 if __name__ == "__main__":

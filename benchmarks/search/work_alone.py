@@ -10,7 +10,7 @@ import tempfile
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from benchmarks.search._bugs import get_set, list_bugs, load_bug
+from benchmarks.search._bugs import get_set, list_bugs, load_bug, select_installed
 from benchmarks.search._work_results import Result, Search
 from benchmarks.search.work import measure_search, sample_bugs
 from benchmarks.support.command import Parser, Table, parse_count
@@ -59,7 +59,7 @@ def main() -> None:
     parser.add_argument("--every", type=parse_count, default=1, metavar="N", help="take every Nth selected bug of each set")
     parser.add_argument("--seed", type=parse_count, default=1, metavar="N", help="the seed of each search (default: %(default)s)")
     options = parser.parse_args()
-    bugs = sample_bugs(options.cases, options.every)
+    bugs = select_installed(sample_bugs(options.cases, options.every))
     print_nemeses([result for bug in bugs for result in measure_alone(bug, options.seed, options.cap)])
 
 

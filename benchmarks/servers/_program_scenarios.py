@@ -4,17 +4,13 @@
 
 import socket
 import sys
+from importlib.util import find_spec
 from pathlib import Path
-
-import amqp
 
 from killpoint import Client, Scenario, Unknown, app, faults, operation, unique
 from killpoint.properties import Durable, Progress
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "examples"))
-
-import mosquitto_consumer
-import zookeeper_lock
 
 NGINX_CONFIG = """\
 daemon off;
@@ -132,53 +128,63 @@ class Node(Killed):
         return tuple(int(item) for item in client.http.get("http://web/").text.split())
 
 
-class Mosquitto(Killed):
-    """Mosquitto acknowledges messages."""
+# A missing client library must not keep the other scenarios from loading.
+if find_spec("paho"):
+    import mosquitto_consumer
 
-    hosts = {"broker": mosquitto_consumer.broker}
+    class Mosquitto(Killed):
+        """Mosquitto acknowledges messages."""
 
-    @operation(final=True, weight=1)
-    def publish(self, client: Client) -> None:
-        """Publish a message with QoS 1."""
-        mosquitto_consumer.send(client.random.randrange(1000))
+        hosts = {"broker": mosquitto_consumer.broker}
 
-
-class RabbitMQ(Killed):
-    """RabbitMQ delivers a persistent message that it has confirmed."""
-
-    hosts = {"broker": rabbitmq}
-
-    @operation(final=True, weight=1, timeout=5)
-    def publish(self, client: Client) -> None:
-        """Publish a message to the client's own queue, and receive one."""
-        name = client.name
-        try:
-            with amqp.Connection("broker", confirm_publish=True) as connection:
-                channel = connection.channel()
-                channel.queue_declare(name, durable=True, auto_delete=False)
-                channel.basic_publish(amqp.Message(name, delivery_mode=2), routing_key=name)
-                message = channel.basic_get(name, no_ack=True)
-        except (OSError, amqp.ConnectionError) as error:
-            raise Unknown(type(error).__name__) from error
-        assert message.body == name
+        @operation(final=True, weight=1)
+        def publish(self, client: Client) -> None:
+            """Publish a message with QoS 1."""
+            mosquitto_consumer.send(client.random.randrange(1000))
 
 
-class ZooKeeper(Killed):
-    """An ensemble of three keeps the nodes that it has acknowledged."""
+if find_spec("amqp"):
+    import amqp
 
-    hosts = zookeeper_lock.ENSEMBLE
-    tolerated_refusals = zookeeper_lock.Tickets.tolerated_refusals
-    properties = [Durable("add", "read"), Progress()]
+    class RabbitMQ(Killed):
+        """RabbitMQ delivers a persistent message that it has confirmed."""
 
-    @operation(item=unique, timeout=5)
-    def add(self, _client: Client, item: int) -> None:
-        """Create a node."""
-        with zookeeper_lock.connect() as zk:
-            zk.create(f"/{item}")
+        hosts = {"broker": rabbitmq}
 
-    @operation(final=True, timeout=5)
-    def read(self, _client: Client) -> tuple[int, ...]:
-        """List the nodes."""
-        with zookeeper_lock.connect() as zk:
-            zk.sync("/")
-            return tuple(sorted(int(name) for name in zk.get_children("/") if name.isdigit()))
+        @operation(final=True, weight=1, timeout=5)
+        def publish(self, client: Client) -> None:
+            """Publish a message to the client's own queue, and receive one."""
+            name = client.name
+            try:
+                with amqp.Connection("broker", confirm_publish=True) as connection:
+                    channel = connection.channel()
+                    channel.queue_declare(name, durable=True, auto_delete=False)
+                    channel.basic_publish(amqp.Message(name, delivery_mode=2), routing_key=name)
+                    message = channel.basic_get(name, no_ack=True)
+            except (OSError, amqp.ConnectionError) as error:
+                raise Unknown(type(error).__name__) from error
+            assert message.body == name
+
+
+if find_spec("kazoo"):
+    import zookeeper_lock
+
+    class ZooKeeper(Killed):
+        """An ensemble of three keeps the nodes that it has acknowledged."""
+
+        hosts = zookeeper_lock.ENSEMBLE
+        tolerated_refusals = zookeeper_lock.Tickets.tolerated_refusals
+        properties = [Durable("add", "read"), Progress()]
+
+        @operation(item=unique, timeout=5)
+        def add(self, _client: Client, item: int) -> None:
+            """Create a node."""
+            with zookeeper_lock.connect() as zk:
+                zk.create(f"/{item}")
+
+        @operation(final=True, timeout=5)
+        def read(self, _client: Client) -> tuple[int, ...]:
+            """List the nodes."""
+            with zookeeper_lock.connect() as zk:
+                zk.sync("/")
+                return tuple(sorted(int(name) for name in zk.get_children("/") if name.isdigit()))

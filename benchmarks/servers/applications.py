@@ -24,8 +24,9 @@ from unittest.mock import patch
 
 from benchmarks import ROOT
 from benchmarks.support.command import Parser
+from benchmarks.support.optional import can_run, has_packages, has_server
 from benchmarks.support.processes import read_total_cpu, time_module
-from killpoint import Schedule
+from killpoint import Schedule, servers
 from killpoint.explore.catalog import find_scenario
 from killpoint.explore.generate import generate
 from killpoint.sim import codec
@@ -108,11 +109,11 @@ def main() -> None:
     options = parser.parse_args()
     if bool(options.scenarios) == bool(options.django):
         parser.error("give either scenarios or --django")
-    if options.django:
+    if options.django and all([has_packages("django", "gunicorn", "psycopg"), has_server(servers.postgres())]):
         seed = 1 if options.search is None else options.search
         theirs, ours = (measure_django(checkout, options.schedules or 14, seed) for checkout in (options.django.resolve(), ROOT))
         print(f"{theirs / ours:.2f} times as cheap")
-    for reference in options.scenarios:
+    for reference in filter(can_run, options.scenarios):
         if options.search is not None:
             measure_search(reference, options.search)
             continue

@@ -6,6 +6,7 @@ python -m benchmarks.servers.costs
 import socket
 
 from benchmarks.support.command import Parser
+from benchmarks.support.optional import has_server
 from benchmarks.support.processes import read_total_cpu
 from killpoint import Call, Inject, Scenario, Schedule, faults, operation, servers
 from killpoint.sim.servers import ServerProgram
@@ -45,7 +46,7 @@ def main() -> None:
     """Print one line for each server."""
     Parser(__doc__).parse_args()
     times = [0.1 + 0.05 * number for number in range(ACTIONS)]
-    for program in (servers.postgres("CREATE TABLE item (n int)"), servers.redis()):
+    for program in filter(has_server, [servers.postgres("CREATE TABLE item (n int)"), servers.redis()]):
         empty = measure_run(program, [])
         killed = measure_run(program, [Inject(at, faults.Kill(target="db", duration=0.01)) for at in times])
         connected = measure_run(program, [Call(at, "c1", "connect") for at in times])

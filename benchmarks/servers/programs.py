@@ -2,9 +2,11 @@
 
     python -m benchmarks.servers.programs [--schedules 20] [CASE ...]
 
-MariaDB and etcd must also pass power losses, and fail them without their syncs.  The exit status is 1 after an unexpected result.
+MariaDB and etcd must also pass power losses, and fail them without their syncs.
+The exit status is 1 after an unexpected result, or else 2 if a program or its client library is missing.
 """
 
+import os
 import subprocess
 import sys
 import tempfile
@@ -14,6 +16,7 @@ from pathlib import Path
 
 from benchmarks import ROOT
 from benchmarks.support.command import Parser
+from benchmarks.support.optional import INCOMPLETE, has_packages, has_program
 from killpoint.cli.arguments import FAILED, VALID
 
 SCENARIOS = Path(__file__).with_name("_program_scenarios.py")
@@ -31,6 +34,20 @@ PROGRAMS = {
     "etcd": [f"{REGISTER}:NormalReads"],
     "nats": [f"{ROOT}/examples/bugs/nats_stream.py:Stream", "--faults=kill"],
 }
+EXECUTABLES = {
+    "memcached": {"memcached": "memcached"},
+    "haproxy": {"haproxy": "haproxy", "nginx": "nginx"},
+    "nginx": {"nginx": "nginx"},
+    "mosquitto": {"mosquitto": "mosquitto"},
+    "node": {"node": "nodejs"},
+    "mariadb": {"mariadbd": "mariadb-server"},
+    "rabbitmq": {"/usr/lib/rabbitmq/bin/rabbitmq-server": "rabbitmq-server"},
+    "zookeeper": {"/usr/share/zookeeper/bin/zkServer.sh": "zookeeper"},
+    "etcd": {"etcd": "etcd-server"},
+    "nats": {os.environ.get("NATS_SERVER", "/usr/sbin/nats-server"): "nats-server"},
+}
+"""The executables of each case, with their Debian packages."""
+CLIENTS = {"mosquitto": ["paho"], "mariadb": ["pymysql"], "rabbitmq": ["amqp"], "zookeeper": ["kazoo"]}
 
 
 @dataclass(frozen=True)
@@ -40,6 +57,14 @@ class Check:
     claim: str
     arguments: list[str]
     failure: str | None = None
+
+
+def is_installed(program: str) -> bool:
+    """Return True if a program and its client library are installed.  Name each missing part."""
+    path = os.pathsep.join([*os.get_exec_path(), "/usr/local/sbin", "/usr/sbin", "/sbin"])  # as `app` searches
+    found = [has_program(executable, package, path) for executable, package in EXECUTABLES[program].items()]
+    found.append(has_packages(*CLIENTS.get(program, [])))
+    return all(found)
 
 
 def list_checks(program: str, schedules: int) -> list[Check]:
@@ -78,8 +103,9 @@ def main() -> int:
     parser.add_cases(PROGRAMS)
     parser.add_argument("--schedules", type=int, default=20, help="schedules for each check (default 20)")
     options = parser.parse_args()
-    status = VALID
-    for program in options.cases:
+    installed = list(filter(is_installed, options.cases))
+    status = VALID if installed == options.cases else INCOMPLETE
+    for program in installed:
         for check in list_checks(program, options.schedules):
             start = time.monotonic()
             held = run_check(check)

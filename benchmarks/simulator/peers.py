@@ -30,6 +30,7 @@ from types import SimpleNamespace
 import trio
 
 from benchmarks.support.command import Parser, Table
+from benchmarks.support.optional import has_packages
 from benchmarks.support.timing import measure_cpu
 from killpoint import Host
 from killpoint.sim.noise import NoiseSource
@@ -388,9 +389,9 @@ def main() -> None:
     """Measure, and print the table."""
     parser = Parser(__doc__)
     parser.add_cases(RUNS)
-    parser.add_argument("--peer", action="append", choices=PEERS, help="run only this other simulator; may be repeated (default: all)")
+    parser.add_argument("--peer", action="append", choices=PEERS, help="run only this peer; may be repeated (default: all installed)")
     options = parser.parse_args()
-    simulators = ["killpoint", *(options.peer or PEERS)]
+    simulators = ["killpoint", *filter(has_packages, options.peer or PEERS)]
     table = Table("workload", "simulator", "us per message", "times as long as Killpoint")
     for workload in options.cases:
         runs = {name: run for name, run in RUNS[workload].items() if name in simulators}

@@ -19,6 +19,7 @@ from typing import Any
 
 from benchmarks.simulator._race_programs import ASYNCIO, THREADED, Threaded
 from benchmarks.support.command import Parser, Table
+from benchmarks.support.optional import has_packages
 from killpoint.explore.generate import generate
 from killpoint.explore.marked.body import Body
 from killpoint.explore.marked.scenario import make_scenario
@@ -78,7 +79,7 @@ def search_with_detangle(function: Callable[..., Any], seed: int) -> int | None:
     return None
 
 
-def measure(*searches: Search) -> list[tuple[float, list[int | None]]]:
+def measure(*searches: Search) -> tuple[list[float], list[list[int | None]]]:
     """Return the median CPU milliseconds of each search, and its result for each seed."""
     times: list[list[float]] = [[] for _ in searches]
     results: list[list[int | None]] = [[] for _ in searches]
@@ -87,7 +88,7 @@ def measure(*searches: Search) -> list[tuple[float, list[int | None]]]:
             start = time.process_time()
             results[place].append(search(seed))
             times[place].append(1000 * (time.process_time() - start))
-    return list(zip(map(statistics.median, times), results, strict=True))
+    return list(map(statistics.median, times)), results
 
 
 def count_found(results: list[int | None]) -> str:
@@ -95,28 +96,45 @@ def count_found(results: list[int | None]) -> str:
     return f"{sum(result is not None for result in results)} of {len(results)}"
 
 
+def format_cells(results: list[list[int | None]], milliseconds: list[float]) -> list[str]:
+    """Return each tool's finds and time, and the ratio of the times.  A missing peer gets dashes."""
+    cells = []
+    for found, spent in zip(results, milliseconds, strict=True):
+        cells += [count_found(found), f"{spent:.2f}"]
+    if len(results) == 1:
+        return [*cells, "-", "-", "-"]
+    return [*cells, f"{milliseconds[0] / milliseconds[1]:.2f}"]
+
+
 def compare_threads() -> None:
     """Measure the time to the first failure."""
+    has_peer = has_packages("frontrun")
     table = Table("threads", "Killpoint finds", "ms", "frontrun finds", "ms", "ratio")
     for kind in THREADED:
-        ours = partial(search_with_killpoint, run_in_threads, {"kind": kind, "fixed": False})
-        (own, found), (other, theirs) = measure(ours, partial(search_with_frontrun, kind))
+        searches = [partial(search_with_killpoint, run_in_threads, {"kind": kind, "fixed": False})]
+        if has_peer:
+            searches.append(partial(search_with_frontrun, kind))
+        milliseconds, found = measure(*searches)
         assert search_with_killpoint(run_in_threads, {"kind": kind, "fixed": True}, 0) is None
-        table.add_row(kind.__name__[1:], count_found(found), f"{own:.1f}", count_found(theirs), f"{other:.1f}", f"{own / other:.2f}")
+        table.add_row(kind.__name__[1:], *format_cells(found, milliseconds))
 
 
 def compare_asyncio() -> None:
     """Measure the time of one run."""
+    has_peer = has_packages("detangle")
+
+    def list_searches(program: Callable[..., Any], *, fixed: bool) -> list[Search]:
+        searches: list[Search] = [partial(search_with_killpoint, program, {"fixed": fixed})]
+        if has_peer:
+            searches.append(partial(search_with_detangle, partial(program, fixed=fixed)))
+        return searches
+
     table = Table("asyncio", "Killpoint finds", "ms a run", "detangle finds", "ms a run", "ratio")
     for program in ASYNCIO:
-        buggy, fixed = (
-            measure(partial(search_with_killpoint, program, {"fixed": fixed}), partial(search_with_detangle, partial(program, fixed=fixed)))
-            for fixed in (False, True)
-        )
-        (own, alarms), (other, their_alarms) = fixed
-        assert not any([*alarms, *their_alarms])
-        found, theirs = (count_found(results) for _, results in buggy)
-        table.add_row(program.__name__, found, f"{own / RUNS:.2f}", theirs, f"{other / RUNS:.2f}", f"{own / other:.1f}")
+        _, found = measure(*list_searches(program, fixed=False))
+        milliseconds, alarms = measure(*list_searches(program, fixed=True))
+        assert not any(map(any, alarms))
+        table.add_row(program.__name__, *format_cells(found, [spent / RUNS for spent in milliseconds]))
 
 
 def main() -> None:

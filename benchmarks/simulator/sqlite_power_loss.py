@@ -18,17 +18,22 @@ from concurrent.futures import ProcessPoolExecutor
 from functools import partial
 from random import Random
 
-import apsw
 import msgspec
 import trio
 
 from benchmarks import ROOT
 from benchmarks.support.command import Parser, Table
-from killpoint import Host, sqlite
+from benchmarks.support.optional import require_extra
+from killpoint import Host
 from killpoint.properties._support.atomic_write import write_atomically
 from killpoint.sim.faults import Kill, PowerLoss
 from killpoint.sim.injecting.targeting import ArmedFault
 from killpoint.sim.world import World
+
+with require_extra("sqlite"):
+    import apsw
+
+    from killpoint import sqlite
 
 PAGE = ROOT / "docs" / "benchmarks" / "sqlite-power-loss.md"
 
@@ -171,6 +176,7 @@ def page(options: argparse.Namespace, counts: dict[tuple[str, str], Count]) -> s
             "",
             f"Of the {options.losses} power losses per mode, *lost* counts those that removed an acknowledged transaction.",
             "*Corrupt* counts those after which SQLite's integrity check failed. The command prints each mode separately.",
+            "The counts do not depend on the machine.",
             "",
             "| documented | `journal_mode/synchronous` | lost | corrupt |",
             "| --- | --- | --- | --- |",

@@ -52,8 +52,6 @@ def test_the_index_lists_every_command():
 
 @pytest.mark.parametrize("command", COMMANDS)
 def test_the_help_shows_how_to_run_the_command(command, parse, capsys):
-    if command == "bundled.http2":
-        pytest.importorskip("h2")
     assert parse(f"{command} --help") == 0
     assert f"python -m benchmarks.{command}" in capsys.readouterr().out
 
