@@ -1,6 +1,7 @@
 """The servers of docs/reference/programs.md run as process hosts, and their examples fail or pass as their docstrings say."""
 
 import importlib.util
+import json
 import os
 import shutil
 import subprocess
@@ -80,6 +81,24 @@ def test_the_correction_passes(program, scenario, tmp_path):
     require(program)
     done = explore(tmp_path, program, scenario)
     assert done.returncode == 0, done.stdout
+
+
+@pytest.mark.parametrize(("scenario", "fails"), [("Tickets", True), ("FencedTickets", False)])
+def test_a_paused_holder_of_a_zookeeper_lock_repeats_a_ticket_unless_it_is_fenced(scenario, fails, tmp_path):
+    require("zookeeper")
+    pause = {"at": 0.0, "fault": "pause", "target": "w1", "duration": 3.0, "boundary": {"host": "w1", "event": "counted"}}
+    schedule = {
+        "format": "killpoint.schedule/1",
+        "scenario": f"examples/zookeeper_lock.py:{scenario}",
+        "seed": 0,
+        "actions": [pause, {"at": 7.0, "client": "c1", "operation": "tickets", "arguments": {}}],
+    }
+    path = tmp_path / "pause.json"
+    path.write_text(json.dumps(schedule))
+    done = run_python(ROOT, "-m", "killpoint", "replay", path)
+    assert done.returncode == int(fails), done.stdout
+    assert "injected on w1" in done.stdout
+    assert ("NoDuplicates(tickets) fails" in done.stdout) == fails
 
 
 def test_the_saved_schedule_loses_a_message_in_nats():
