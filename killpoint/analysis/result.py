@@ -93,8 +93,8 @@ class Sample:
         Faults occur together, so a high rate points at a cause and does not prove it.
 
         Args:
-            of: With `runs`, count the runs in which the kind took effect, and those of them that violated a property.  With `calls`,
-                count the calls that were due while a fault of the kind was active, and those of them that did not end `ok`.
+            of: With `runs`, count the runs in which the kind took effect, and how many violated a property.  With `calls`,
+                count the calls that were due while a fault of the kind was active, and how many did not end `ok`.
 
         Raises:
             ValueError: `of` is not `runs` or `calls`.

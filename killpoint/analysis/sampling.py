@@ -44,7 +44,7 @@ def sample(
 ) -> Sample:
     """Run the first `runs` schedules of a seed, continue after violations, and return the results as pandas tables.
 
-    The schedules are those of `killpoint explore --seed SEED`, and the tables do not depend on `jobs`.  Ctrl-C, or an interrupt of the
+    The schedules match `killpoint explore --seed SEED`, and the tables do not depend on `jobs`.  Ctrl-C, or an interrupt of the
     notebook's kernel, returns the runs that have finished.
 
     Args:

@@ -128,7 +128,7 @@ class Cluster:
         budget: With `"quorum-safe"`, a fault that would impair too many hosts is refused.  With `"unlimited"`, liveness is checked only if
             the scenario `survives_outages`.  By default every fault is injected, and liveness is checked if the run stayed quorum-safe.
         check: If False, a violation ends the run without raising, and later actions do nothing.
-        persistence: What a power loss can do to a disk, `"posix"` or `"ext4"`.  The default is the scenario's `persistence`.
+        persistence: The disks' persistence model, `"posix"` or `"ext4"`.  The default is the scenario's `persistence`.
 
     Raises:
         ScenarioError: the scenario is malformed, or there is no such mutant, setting, budget or persistence model.

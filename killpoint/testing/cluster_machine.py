@@ -76,13 +76,13 @@ class ClusterMachine(BaseMachine):
 
         TestStore = StoreMachine.TestCase
 
-    The subclass gets a rule `call_NAME` for each operation, `advance`, and those of the methods below whose faults are in the scenario's
+    The subclass gets a rule `call_NAME` for each operation, `advance`, and the methods below whose faults are in the scenario's
     mix.  Override a method to replace its rule, or set it to None to remove the rule.  Unlike the methods of `Cluster`, a fault that does
     not apply does nothing here, so that shrinking can delete any earlier step.  These methods obey the limits of the mix: a
     fault ends after `longest` at the latest, and does nothing to a host that the mix spares.
 
     Every second run follows the next schedule of `explore`, with your rules between or after its actions, and your invariants after
-    each.  Without rules of your own, 15 runs in 16 do.  In the other runs, Hypothesis picks among all rules.
+    each.  Without rules of your own, most runs do.  In the other runs, Hypothesis picks among all rules.
 
     `follow_schedule`, `inject_at`, `hand_over` and `run_long` leave out the faults and calls of a rule that is overridden or removed.
     Without the standard `inject_background`, the machine injects only the kinds of fault in the mix.

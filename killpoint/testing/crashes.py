@@ -64,7 +64,7 @@ def check_crashes(
             the working folder, and then beside the calling file.  Classes and functions must be at the top level of a file.
         check: The `check` function that goes with a `main` function, from the same file.
         kinds: `"kill"`, `"power-loss"`, or a list of them.
-        persistence: The model of what a power loss can do.
+        persistence: The disk's persistence model.
         again: Crash a second time during each recovery.
         states: Try every disk state at a boundary that has at most this many.
         samples: The number of pseudo-random disk states at the other boundaries.

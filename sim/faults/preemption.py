@@ -22,7 +22,7 @@ class Preemption(Fault, frozen=True):
     appears in shrunk schedules.
 
     Attributes:
-        file: The name of one of your own files without its folder, or `site-packages/` and the path of an installed file.
+        file: The name of a project file without its folder, or `site-packages/` and the path of an installed file.
         hit: Selects the n-th time from now that a thread reaches the place.  0 means every time.
         call: Moves the preemption to just after the n-th call of the line.
         store: Moves the preemption to just before the line's n-th store to an attribute, an item or a shared variable.

@@ -90,7 +90,7 @@ class Scenario:
         assume_gil: Whether installed packages are preempted only where the GIL can switch threads.
         hash_seed: The `PYTHONHASHSEED` that runs need, for code that iterates over sets of strings.  The default, None, allows any.
         repeatable_ids: The modules, classes or functions, by their dotted names, in which `id` returns a repeatable number instead of
-            the address.  Name only code whose results never meet those of other code.
+            the address.  Name only code whose results never meet other code's results.
 
     Attributes: Reports, drills and planted bugs
         name: The scenario's name in reports.  The default is the name of the class.
