@@ -166,7 +166,7 @@ def commits(client: Callable[..., Awaitable[None]], port: int, clients: int, sec
 
 
 def measure_commits(program: str, folder: Path, seconds: float) -> Iterator[tuple[str, str]]:
-    """Yield a row for each number of clients: the median commits per second, and those of Redis if `program` is installed."""
+    """Yield a row for each number of clients: the median commits per second, and Redis's median if `program` is installed."""
     ours: dict[int, list[float]] = {1: [], 50: []}
     theirs: dict[int, list[float]] = {1: [], 50: []}
     peer = redis(program, folder / "redis") if has_program(program, "redis-server") else nullcontext()
