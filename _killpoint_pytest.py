@@ -151,7 +151,7 @@ def _load_requested_parts(config: pytest.Config) -> None:
     if config.getoption("killpoint_all"):
         from killpoint.pytest_plugin.whole_suite import WholeSuite
 
-        config.pluginmanager.register(WholeSuite())
+        config.pluginmanager.register(WholeSuite(is_marked, MARKED, PLAIN))
     if config.getoption("killpoint_show_secrets"):
         from killpoint import show_secrets
 
@@ -159,7 +159,7 @@ def _load_requested_parts(config: pytest.Config) -> None:
     if config.getoption("usepdb", False):
         from killpoint.pytest_plugin.post_mortem import wrap_debugger
 
-        wrap_debugger(config)
+        wrap_debugger(config, MARKED)
 
 
 def _seed_source(config: pytest.Config) -> Literal["killpoint", "hypothesis", "default"]:
@@ -527,7 +527,7 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
     """Attach the test's notes to its report."""
     report = yield
     if call.when == "call" and _OPTIONS in item.stash and _may_use_killpoint(item, call):
-        _import_part("reports").attach_notes(item, call, report, dict(item.stash[_OPTIONS]["notes"]))
+        _import_part("reports").attach_notes(item, call, report, dict(item.stash[_OPTIONS]["notes"]), item.stash.get(MARKED, None))
     return report
 
 
@@ -538,8 +538,8 @@ def pytest_finish_report(item: pytest.Item, call: pytest.CallInfo[None]) -> Gene
         _stop_repeating_alarm(item)
     report = yield
     if _may_use_killpoint(item, call):
-        _import_part("reports").attach_failure(item, call, report)
-        _import_part("masked_reports").mask_report(item, call, report)
+        _import_part("reports").attach_failure(item.stash.get(MARKED, None), call, report)
+        _import_part("masked_reports").mask_report(item, call, report, is_marked=MARKED in item.stash)
     return report
 
 
@@ -548,8 +548,9 @@ def pytest_terminal_summary(terminalreporter: TerminalReporter, config: pytest.C
     """Write Killpoint's section.  An xdist controller imports no tests, and saved schedules may have outlived all of them."""
     corpus = _corpus(config)
     has_schedules = corpus is not None or os.access(".killpoint", os.F_OK)
-    has_notes = any(notes for outcome in ("passed", "failed") for _, notes in collect_notes(terminalreporter, outcome))
-    if _is_imported() or has_schedules or has_notes:
+    by_outcome = {outcome: _collect_notes(terminalreporter, outcome) for outcome in ("passed", "failed", "skipped")}
+    finished = [notes for _, notes in by_outcome["passed"] + by_outcome["failed"]]
+    if _is_imported() or has_schedules or any(finished):
         try:
             from killpoint.pytest_plugin.stale_schedules import Explored
             from killpoint.pytest_plugin.summary import write_summary
@@ -557,13 +558,13 @@ def pytest_terminal_summary(terminalreporter: TerminalReporter, config: pytest.C
             terminalreporter.write_line(f"Killpoint's summary cannot be loaded ({error}): reinstall Killpoint")
             return
         tests = list(config.stash.get(_TESTS, {}))
-        for outcome in ("passed", "failed"):
-            for _, notes in collect_notes(terminalreporter, outcome):
-                tests += json.loads(notes.get("explored", "[]"))
-        write_summary(terminalreporter, config, [Explored(*test) for test in tests], corpus)
+        for notes in finished:
+            tests += json.loads(notes.get("explored", "[]"))
+        by_outcome["interrupted"] = [config.stash[INTERRUPTED]] if INTERRUPTED in config.stash else []
+        write_summary(terminalreporter, config, [Explored(*test) for test in tests], corpus, by_outcome)
 
 
-def collect_notes(terminal: TerminalReporter, outcome: str) -> list[tuple[str, dict[str, str]]]:
+def _collect_notes(terminal: TerminalReporter, outcome: str) -> list[tuple[str, dict[str, str]]]:
     """Return Killpoint's properties for each test with this outcome.  Other plugins may have added properties of any shape."""
     found = []
     for report in terminal.getreports(outcome):

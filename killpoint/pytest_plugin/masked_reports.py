@@ -10,19 +10,18 @@ from typing import Any
 
 import pytest
 
-from _killpoint_pytest import MARKED, PREFIX
-
 from ..properties._secrets.masking import mask_document
+from .reports import PREFIX
 
 _DOUBTS = f"{PREFIX}doubts"
 _TEXT_FIELDS = ("lines", "message", "args", "extraline", "errorstring")
 """The attributes in which pytest's tracebacks keep source lines, messages, arguments and local variables."""
 
 
-def mask_report(item: pytest.Item, call: pytest.CallInfo[None], report: pytest.TestReport) -> None:
+def mask_report(item: pytest.Item, call: pytest.CallInfo[None], report: pytest.TestReport, *, is_marked: bool = False) -> None:
     """Mask the failure, the captured output and the properties of a test that uses Killpoint."""
     has_text = report.longrepr or report.sections or report.user_properties
-    if not has_text or not _uses_killpoint(item, call):
+    if not has_text or not (is_marked or _uses_killpoint(item, call)):
         return
     report.user_properties = _convert_doubts(report.user_properties, json.loads)  # a label could replace the JSON's own quotes
     places = [(report, name) for name in ("longrepr", "sections", "user_properties")] + list(_list_text_fields(report.longrepr))
@@ -38,8 +37,8 @@ def _convert_doubts(properties: list[Any], convert: Callable[[Any], object]) -> 
 
 
 def _uses_killpoint(item: pytest.Item, call: pytest.CallInfo[None]) -> bool:
-    """Return True if a test is explored, or if its exception, a fixture or a name in its module is from Killpoint."""
-    if MARKED in item.stash or item.get_closest_marker("invariants"):
+    """Return True if a test runs a machine, or if its exception, a fixture or a name in its module is from Killpoint."""
+    if item.get_closest_marker("invariants"):
         return True
     module_names = getattr(getattr(item, "module", None), "__dict__", {})
     fixtures = getattr(item, "funcargs", None) or {}

@@ -16,30 +16,30 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from _killpoint_pytest import MARKED
-
 from ..errors import is_bad_input
 
 if TYPE_CHECKING:
     import pdb
 
     from ..debugging.debugger import Stop
+    from .marked_item import MarkedItem
 
 _BUILT_IN = "pdbinvoke"
 """The name of the plugin with which pytest implements `--pdb`."""
 
 
-def wrap_debugger(config: pytest.Config) -> None:
+def wrap_debugger(config: pytest.Config, marked_key: pytest.StashKey[MarkedItem]) -> None:
     """Put `_HostPostMortem` in front of pytest's post-mortem debugger, if `--pdb` is given."""
     built_in = config.pluginmanager.get_plugin(_BUILT_IN)
     if built_in is not None:
         config.pluginmanager.unregister(built_in)
-        config.pluginmanager.register(_HostPostMortem(built_in), _BUILT_IN)
+        config.pluginmanager.register(_HostPostMortem(built_in, marked_key), _BUILT_IN)
 
 
 class _HostPostMortem:
-    def __init__(self, built_in: Any) -> None:
+    def __init__(self, built_in: Any, marked_key: pytest.StashKey[MarkedItem]) -> None:
         self._built_in = built_in
+        self._marked_key = marked_key
         self._stop: Stop | None = None
 
     def pytest_exception_interact(self, node: pytest.Item | pytest.Collector, call: pytest.CallInfo[Any], report: Any) -> None:
@@ -59,8 +59,8 @@ class _HostPostMortem:
     def _debug_in_host(self, node: pytest.Item | pytest.Collector, call: pytest.CallInfo[Any], report: Any) -> bool:
         """Open the debugger in the failing host.  Return False if the error does not come from a schedule that fails."""
         error = call.excinfo.value if call.excinfo is not None else None
-        if MARKED in node.stash:
-            error = node.stash[MARKED].failure or error
+        if self._marked_key in node.stash:
+            error = node.stash[self._marked_key].failure or error
         path = getattr(error, "path", None)
         if not isinstance(path, Path | str) or not str(path).endswith(".json") or "killpoint.sim.session" not in sys.modules:
             return False

@@ -7,17 +7,22 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from _killpoint_pytest import MARKED, PREFIX
-
 from ..errors import is_bad_input
 
 if TYPE_CHECKING:
     from _pytest._code.code import TerminalRepr
 
-__all__ = ["attach_failure", "attach_notes"]
+    from .marked_item import MarkedItem
+
+__all__ = ["PREFIX", "attach_failure", "attach_notes"]
+
+PREFIX = "killpoint_"
+"""The start of the names of Killpoint's properties in test reports and in JUnit XML."""
 
 
-def attach_notes(item: pytest.Item, call: pytest.CallInfo[None], report: pytest.TestReport, notes: dict[str, str]) -> None:
+def attach_notes(
+    item: pytest.Item, call: pytest.CallInfo[None], report: pytest.TestReport, notes: dict[str, str], marked: MarkedItem | None
+) -> None:
     """Attach the test's notes to its report.  Show a machine's failure by its message alone."""
     failed = call.excinfo.value if call.excinfo is not None else None
     ours = failed if type(failed).__module__.startswith("killpoint.") else None
@@ -25,7 +30,7 @@ def attach_notes(item: pytest.Item, call: pytest.CallInfo[None], report: pytest.
     if isinstance(path, Path) and isinstance(replay, str):
         notes.update(schedule=str(path), replay=replay)
     of_machine = hasattr(getattr(item, "cls", None), "killpoint_machine") or "explored" in notes
-    without_traceback = MARKED in item.stash and item.stash[MARKED].failure is None
+    without_traceback = marked is not None and marked.failure is None
     explains_itself = replay or getattr(ours, "in_its_own_words", False)
     if (of_machine or without_traceback) and isinstance(failed, Exception) and (explains_itself or is_bad_input(failed)):
         report.longrepr = _message_only(call)
@@ -36,9 +41,8 @@ def attach_notes(item: pytest.Item, call: pytest.CallInfo[None], report: pytest.
     item.user_properties += properties  # JUnit XML takes them from the teardown's report
 
 
-def attach_failure(item: pytest.Item, call: pytest.CallInfo[None], report: pytest.TestReport) -> None:
+def attach_failure(marked: MarkedItem | None, call: pytest.CallInfo[None], report: pytest.TestReport) -> None:
     """Show the schedule and the explanation below pytest's usual traceback."""
-    marked = item.stash.get(MARKED, None)
     if marked is not None and call.when == "call" and marked.failure is not None and hasattr(report.longrepr, "addsection"):
         report.longrepr.addsection("killpoint", str(marked.failure))  # type: ignore[union-attr]
 

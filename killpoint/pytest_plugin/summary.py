@@ -5,13 +5,11 @@ from __future__ import annotations
 import json
 import os
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
-
-from _killpoint_pytest import INTERRUPTED, collect_notes
 
 from ..explore.support.options import ExploreOptions
 from .stale_schedules import Explored, UncollectedTests, orphans, orphans_of_corpus
@@ -31,18 +29,18 @@ _DETAILS = ("struck", "checked", "guessed", "longest", "single", "untried", "nov
 """The notes of a passing test that `-v` shows."""
 
 
-def write_summary(terminal: TerminalReporter, config: pytest.Config, tests: Iterable[Explored], corpus: Path | None) -> None:
+def write_summary(
+    terminal: TerminalReporter, config: pytest.Config, tests: Iterable[Explored], corpus: Path | None, by_outcome: Mapping[str, Notes]
+) -> None:
     """Write what was explored, what was not tested, and the seed.  `tests` are all the collected tests of machines."""
-    passed, failed = collect_notes(terminal, "passed"), collect_notes(terminal, "failed")
+    passed, failed = list(by_outcome["passed"]), by_outcome["failed"]
     is_suite = config.getoption("killpoint_all")
-    lines = _count_suite(terminal, passed, failed) if is_suite else []
+    lines = _count_suite(passed, failed, by_outcome["skipped"]) if is_suite else []
     is_verbose = config.option.verbose > 0
     if config.option.verbose >= (1 if is_suite else 0):
         lines += _describe_explored(passed, is_verbose=is_verbose)
-    interrupted = config.stash.get(INTERRUPTED, None)
-    if interrupted is not None:
-        lines += _describe_explored([interrupted], "interrupted: ", is_verbose=True)
-        passed.append(interrupted)
+    lines += _describe_explored(by_outcome["interrupted"], "interrupted: ", is_verbose=True)
+    passed += by_outcome["interrupted"]
     lines += _list_errors(passed, is_verbose=is_verbose)
     if config.option.tbstyle in ("no", "line"):
         lines += [notes["replay"] for _, notes in failed if "replay" in notes]
@@ -94,9 +92,9 @@ def _list_doubts(passed: Notes) -> list[str]:
     return lines
 
 
-def _count_suite(terminal: TerminalReporter, passed: Notes, failed: Notes) -> list[str]:
+def _count_suite(passed: Notes, failed: Notes, skipped: Notes) -> list[str]:
     """Count what became of the tests under `--killpoint-all`."""
-    counts = Counter(notes["unexplored"] for _, notes in collect_notes(terminal, "skipped") if "unexplored" in notes)
+    counts = Counter(notes["unexplored"] for _, notes in skipped if "unexplored" in notes)
     lines = [
         f"findings: {sum('schedule' in notes for _, notes in failed):,}",
         f"explored without a failure: {sum('summary' in notes for _, notes in passed):,}",

@@ -6,10 +6,16 @@ pytest runs such a test once more without the simulation.
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
 import pytest
 from _pytest.runner import runtestprotocol
 
-from _killpoint_pytest import MARKED, PLAIN, PREFIX, is_marked
+from .reports import PREFIX
+
+if TYPE_CHECKING:
+    from .marked_item import MarkedItem
 
 __all__ = ["WholeSuite"]
 
@@ -23,21 +29,26 @@ _SIMULATED = tuple(PREFIX + note for note in ("summary", "sequential", "schedule
 class WholeSuite:
     """The plugin of a session with `--killpoint-all`."""
 
-    def __init__(self) -> None:
+    def __init__(
+        self, is_marked: Callable[[pytest.Item], bool], marked_key: pytest.StashKey[MarkedItem], plain_key: pytest.StashKey[bool]
+    ) -> None:
+        self._is_marked = is_marked
+        self._marked_key = marked_key
+        self._plain_key = plain_key
         self._has_run = False
         self._has_simulated = False
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_protocol(self, item: pytest.Item, nextitem: pytest.Item | None) -> bool | None:
         """Run a test without the marker.  If it fails for a reason that may be the simulation, run it plainly before reporting."""
-        if not is_marked(item) or item.get_closest_marker("killpoint") is not None:
+        if not self._is_marked(item) or item.get_closest_marker("killpoint") is not None:
             return None
         item.ihook.pytest_runtest_logstart(nodeid=item.nodeid, location=item.location)
         reports = runtestprotocol(item, log=False, nextitem=nextitem)
-        marked = item.stash.get(MARKED, None)
+        marked = item.stash.get(self._marked_key, None)
         if marked is not None and (marked.suspicion is not None or reports[0].failed):
-            item.stash[PLAIN] = True
-            del item.stash[MARKED], item.runtest
+            item.stash[self._plain_key] = True
+            del item.stash[self._marked_key], item.runtest
             plain = runtestprotocol(item, log=False, nextitem=nextitem)
             if not any(report.failed or report.skipped for report in plain):
                 reports = _blame_simulation(item, plain, marked.suspicion or f"a fixture fails: {_first_line(reports[0])}")

@@ -8,6 +8,7 @@ import _killpoint_pytest
 from killpoint import _unpatched
 from killpoint.explore.support import sources
 from killpoint.explore.support.options import PROFILES, as_seed
+from killpoint.pytest_plugin import reports
 from killpoint.sim.state.packages import is_library, is_user_module
 from killpoint.sim.trials.inputs import list_module_files
 
@@ -143,5 +144,6 @@ def test_the_plugin_is_never_part_of_the_program():
 def test_the_plugin_agrees_with_the_modules_that_it_does_not_import():
     assert tuple(PROFILES) == _killpoint_pytest._PROFILES
     assert tuple(_unpatched._NAMES) == _killpoint_pytest._WATCHED
+    assert reports.PREFIX == _killpoint_pytest.PREFIX
     for seed in (0, -1, 2**63, -(2**70) - 1, "text"):
         assert _killpoint_pytest._as_seed(seed) == as_seed(seed)

@@ -94,3 +94,15 @@ def test_the_files_have_no_import_cycle(package, lower):
     for source in ("def f():\n    from . import engine", "if TYPE_CHECKING:\n    from .engine import Engine"):
         with pytest.raises(CycleError):
             sort_files(trees | {f"sim/{package}/{lower}.py": ast.parse(source)})
+
+
+def find_hook_imports(trees: dict[str, ast.Module]) -> list[str]:
+    """Return the files that import the module of pytest's hooks."""
+    return [path for path, tree in trees.items() if "_killpoint_pytest" in imports(path, tree)]
+
+
+@pytest.mark.medium
+def test_the_package_does_not_import_the_hooks_that_import_it():
+    assert find_hook_imports(modules("killpoint")) == []
+    for source in ("import _killpoint_pytest", "def f():\n    from _killpoint_pytest import MARKED"):
+        assert find_hook_imports({"killpoint/pytest_plugin/reports.py": ast.parse(source)})
