@@ -21,6 +21,7 @@ from collections.abc import Set as AbstractSet
 from types import MappingProxyType
 from typing import TypeAlias
 
+from .paths import find_parents, trace_path
 from .scc import strong_components
 
 __all__ = ["EFFORT", "INITIAL_WRITER", "Arbitration", "Edge", "Visibility", "find_shortest_path", "reconstruct_path"]
@@ -207,22 +208,10 @@ class Visibility:
 
 def find_shortest_path(predecessors: Sequence[Sequence[int]], start: int, end: int) -> list[int]:
     """Return the nodes of a shortest path from `start` to `end`, inclusive, or [] if there is no path."""
-    parents = {end: end}
-    level = [end]
-    while level and start not in parents:
-        following = []
-        for node in level:
-            for other in predecessors[node]:
-                if other not in parents:
-                    parents[other] = node
-                    following.append(other)
-        level = following
-    if start not in parents:
-        return []
-    nodes = [start]
-    while nodes[-1] != end:
-        nodes.append(parents[nodes[-1]])
-    return nodes
+    if start == end:
+        return [start]
+    parents = find_parents(predecessors.__getitem__, end, start)
+    return trace_path(parents, end, start)[::-1] if start in parents else []
 
 
 def reconstruct_path(parents: dict[int, tuple[int, int]], start: int, end: int) -> list[Edge]:

@@ -10,7 +10,7 @@ This module handles only the small sets that `strong.py` finds.  It shares no co
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from itertools import combinations
+from itertools import combinations, pairwise
 from typing import NamedTuple, TypeAlias
 
 from ..history import Value
@@ -20,6 +20,7 @@ from .commit_order import LevelSpec
 from .dependencies import FREE, KINDS, PROCESS, REALTIME, RW, WR, WW
 from .explain_cycle import MOST, explain_time_edge, format_edges
 from .explain_transactions import format_txn_value
+from .paths import find_parents, trace_path
 from .weak import CommitIndex
 
 __all__ = ["explain_refutation"]
@@ -305,19 +306,8 @@ class TransitiveClosure:
 
     def shortest_path(self, start: Event, end: Event) -> tuple[Edge, ...]:
         """Return a shortest path from `start` to `end`.  A path must exist."""
-        parents: dict[Event, Event] = {}
-        level = [start]
-        for event in level:
-            for other in self._after[event]:
-                if other not in parents:
-                    parents[other] = event
-                    level.append(other)
-            if end in parents:
-                break
-        path = [(parents[end], end)]
-        while path[-1][0] != start:
-            path.append((parents[path[-1][0]], path[-1][0]))
-        return (*reversed(path),)
+        parents = find_parents(self._after.__getitem__, start, end)
+        return tuple(pairwise(trace_path(parents, start, end)))
 
     def shortest_cycle(self) -> tuple[Edge, ...]:
         """Return a shortest cycle."""

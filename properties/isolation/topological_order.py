@@ -13,6 +13,8 @@ from __future__ import annotations
 from collections.abc import Sequence as Row
 from heapq import heapify, heappop, heappush
 
+from .paths import trace_path
+
 __all__ = ["TopologicalOrder"]
 
 
@@ -75,7 +77,7 @@ class TopologicalOrder:
                     parents[target] = event
                     if target == end:
                         self.steps += len(found)
-                        return _reconstruct_path(parents, end)
+                        return trace_path(parents, start, end)
                     found.append(target)
         self.steps += len(found)
         return None
@@ -120,11 +122,3 @@ class TopologicalOrder:
             places[event] = place
             events[place] = event
         return before
-
-
-def _reconstruct_path(parents: dict[int, int], end: int) -> list[int]:
-    found = [end]
-    while parents[end] != end:
-        end = parents[end]
-        found.append(end)
-    return found[::-1]

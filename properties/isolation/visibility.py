@@ -29,6 +29,7 @@ from typing import NamedTuple, TypeAlias
 from ..history import Value
 from .arbitration import INITIAL_WRITER
 from .commit_order import LONGEST, LevelSpec
+from .paths import trace_path
 from .scc import strong_components
 from .weak import CommitIndex
 
@@ -294,7 +295,7 @@ class VisibilitySearch:
 
     def _shortest_path(self, start: int, end: int, when: int) -> list[Edge]:
         """Return the edges of a shortest path from `start` to `end`, using only edges added before trail index `when`."""
-        parents = {start: start}
+        parents = {start: start}  # `find_parents` would test every edge, which takes twice as long
         found = [start]
         for place in found:
             if end in parents:
@@ -303,11 +304,7 @@ class VisibilitySearch:
                 if target not in parents and self._needs.get((place, target), (-1, None))[0] < when:
                     parents[target] = place
                     found.append(target)
-        path: list[Edge] = []
-        while end != start:
-            path.append((parents[end], end))
-            end = parents[end]
-        return path[::-1]
+        return [] if start == end else list(pairwise(trace_path(parents, start, end)))
 
 
 def _set_bits(bits: int) -> Iterator[int]:
