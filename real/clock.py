@@ -63,6 +63,9 @@ class _CurrentMachine:
 class RealMachineClock:
     """The supervisor's view of a host's clock.  Setting `offset` calls `changed`."""
 
+    wall_readings = 0
+    """Always 0, because the supervisor cannot see inside a process."""
+
     def __init__(self, changed: Callable[[], None]) -> None:
         self._offset = 0.0
         self._changed = changed

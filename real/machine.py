@@ -12,6 +12,7 @@ import socket
 import subprocess
 import sys
 import time
+from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
@@ -48,7 +49,7 @@ class RealMachine:
     """Always empty, because disk errors cannot be injected into a real disk."""
     last_loss = None
     """Always None, because a power loss cannot discard the unsynced writes of a real disk."""
-    processes = None
+    instance = processes = None
     """Always None, because the simulator schedules none of a real host's processes."""
 
     def __init__(self, name: str, role: str, folder: Path, setup: Callable[[RealMachine], Setup], hash_seed: int = 0) -> None:
@@ -57,6 +58,7 @@ class RealMachine:
         self.folder = folder
         self.lost_durable_data = False
         self.external_cuts = 0
+        self.affected: Counter[str] = Counter()  # stays empty, because the supervisor cannot see inside a process
         self.paused = False
         self.stopping: Callable[[], None] | None = None
         """While the process shuts down after a fault's SIGTERM, the function to call when it has ended."""

@@ -33,6 +33,10 @@ class RealNetwork:
         """Return True if the link from `sender` to `to` is cut."""
         return (sender, to) in self._cuts
 
+    def count_affected(self, _how: str, _links: Iterable[Link]) -> int:
+        """Return 0, because the processes do not report the messages that they drop."""
+        return 0
+
     @property
     def cuts(self) -> frozenset[Link]:
         """The links that are cut now."""

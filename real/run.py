@@ -430,7 +430,7 @@ class _RealRun:
         world = self.world
         for machine in world.machines.values():
             machine.disarm_all()
-        if self.schedule.calm_at or (any(strike.struck for strike in self.strikes) and has_active_faults(world.as_world())):
+        if self.schedule.calm_at or (any(strike.struck for strike in self.strikes) and has_active_faults(world)):
             self.calmed = world.now
         for step in take_steps(self, self.scenario, self.schedule, list_failovers(self.waiting, self.operations)):
             await step
@@ -483,14 +483,14 @@ class _RealRun:
         await self._end_faults()
         world.network.heal_all()
         returned = find_returned(world.diary.sort_events()[0]) if is_standalone(self.kind, self.schedule) else {}
-        revive_hosts(world.as_world(), returned)
+        revive_hosts(world, returned)
         with trio.move_on_after(self._release_seconds):
             while world.deploying:
                 await self._sleep_and_check_stop()
         await self._end_faults()  # the rollback of that release
         if is_last:  # decide before the programs run, so that a failed start excuses nothing
             booting = [name for name, machine in world.machines.items() if machine.state == "starting" and not machine.lost_durable_data]
-            self.survived = has_survived(world.as_world(), self.scenario, booting)
+            self.survived = has_survived(world, self.scenario, booting)
         with trio.move_on_after(BOOT_TIMEOUT):
             while any(machine.state == "starting" for machine in world.machines.values()):
                 await self._sleep_and_check_stop()

@@ -1,6 +1,6 @@
 """The `World` that faults act on in a real run, by killing and pausing processes and cutting links.
 
-A fault with `for_real` set runs the same code as in the simulator, because this class offers the same methods.  Other faults, such as clock
+A fault with `for_real` set runs the same code as in the simulator, because both worlds are a `FaultWorld`.  Other faults, such as clock
 drift, have no effect here, and their outcome reports that.
 """
 
@@ -10,7 +10,7 @@ import signal
 import time
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING, Protocol, TypeGuard
 
 import trio
 
@@ -19,16 +19,16 @@ from ..sim.base.exit_status import CLEAN_STATUSES
 from ..sim.fault import Fault, FaultOutcome
 from ..sim.faults import Flap, Partition, Swizzle
 from ..sim.injecting.fault_ends import FaultEnds, bind_end
-from ..sim.injecting.membership import REMOVED, SPARE, Membership
-from ..sim.session.injection import inject_fault, outcome_detail
+from ..sim.injecting.membership import REMOVED, SPARE, Membership, Roster
+from ..sim.session.injection import call_strike, outcome_detail
 from .control_channel import BoundaryHit, HostEvent
 from .event_log import RealEventLog
 from .machine import RealMachine
 from .network import RealNetwork
 
 if TYPE_CHECKING:
+    from ..sim.fault_world import FaultWorld
     from ..sim.scenario import Scenario
-    from ..sim.world import World
 
 __all__ = ["BOOT_TIMEOUT", "RealWorld"]
 
@@ -40,6 +40,15 @@ FLUSH_INTERVAL = 0.01
 
 _NOT_FOR_REAL = FaultOutcome("nothing", detail="cannot be injected in a real run")
 _CLIENT_SOCKETS = "cuts the messages of clients, but not sockets that they open themselves"
+
+
+class _RealFault(Protocol):
+    def strike(self, world: FaultWorld[RealMachine]) -> FaultOutcome: ...
+
+
+def _is_for_real(fault: Fault) -> TypeGuard[_RealFault]:
+    """Return True if the fault declares that it needs no simulator.  A test compares that with the signature of each bundled kind."""
+    return fault.for_real
 
 
 class RealWorld(Membership[RealMachine]):
@@ -55,7 +64,7 @@ class RealWorld(Membership[RealMachine]):
         self.seed = seed
         self.tolerates = tolerates
         self.scenario = scenario
-        self.membership = self  # faults reach `Roster` through this name
+        self.membership: Roster[RealMachine] = self  # faults reach `Roster` through this name
         self.diary = RealEventLog()
         self.network = RealNetwork(self._broadcast_cuts)
         self.failed: Exception | None = None
@@ -72,10 +81,6 @@ class RealWorld(Membership[RealMachine]):
     def now(self) -> float:
         """The seconds since the run began."""
         return time.monotonic() - self.diary.began
-
-    def as_world(self) -> World:
-        """Return this object typed as a `World`, for passing to faults that have `for_real` set."""
-        return cast("World", self)
 
     def incident(self, kind: str, host: str | None = None, cause: int | None = None, **detail: Value) -> int:
         """Record an incident at the current time and return its arrival number."""
@@ -197,7 +202,8 @@ class RealWorld(Membership[RealMachine]):
         outer = self.strike_index, self.strike_action, self.striking
         index = self.strike_index = self.incident("strike", None, None, action=number, fault=fault.kind(), target=target)
         self.strike_action, self.striking = number, fault
-        result = inject_fault(fault, number, self.as_world()) if fault.for_real else _NOT_FOR_REAL
+        strike = partial(fault.strike, self) if _is_for_real(fault) else None
+        result = _NOT_FOR_REAL if strike is None else call_strike(fault, number, self, strike)
         if result.effect == "struck" and isinstance(fault, Partition | Flap | Swizzle) and fault.separates(self.clients):
             result = FaultOutcome(result.effect, result.hosts, _CLIENT_SOCKETS)
         self.diary.amend(index, outcome_detail(result))
@@ -216,7 +222,7 @@ class RealWorld(Membership[RealMachine]):
 
     def end_later(self, duration: float, end: Callable[[], None]) -> None:
         """End the fault being injected after `duration` seconds, or at the recovery phase if `duration` is 0."""
-        guarded = bind_end(end, self.as_world())
+        guarded = bind_end(end, self)
         if duration:
             self.schedule_end(self.now + duration, self.strike_action, guarded)
         else:

@@ -7,7 +7,7 @@ The package has these parts, lowest first.  A part imports only from earlier one
 1. Basics: `base`, `cpython`, `host`, `http`, `noise`, `state`.
 2. Devices and bookkeeping: `devices`, `fs`, `disk`, `recording`, `injecting`.
 3. One host: `engines`, `trio_engine`, `threaded`, `kernel`, `host_disk`, `machine`.
-4. The world: `cpu`, `net`, `interpose`, `sqlite`, `activation`, `world`.
+4. The world: `fault_world`, `cpu`, `net`, `interpose`, `sqlite`, `activation`, `world`.
 5. Declarations, and the hosts that they name: `fault`, `budget`, `schedule`, `record`, `faults`, `scenario`, `processes`, `apps`, `servers`.
 6. A run: `workload`, `trials`, `recovery`, `codec`, `session`, `rerun`.
 
@@ -17,7 +17,7 @@ Other packages import only the following modules, and from each only the names t
 `__init__.py` alone.
 
 - To declare a system: `host`, `scenario`, `scenario.transactions`, `fault`, `faults`, `faults.contract`, `faults.disk`, `budget`,
-  `apps.entry`, `sqlite.connecting`, `servers`, `servers.pgbouncer`, `servers.postgres`, `servers.redis`.
+  `fault_world`, `apps.entry`, `sqlite.connecting`, `servers`, `servers.pgbouncer`, `servers.postgres`, `servers.redis`.
 - To validate it: `scenario.validation`, `scenario.settings`, `scenario.hash_seed`, `scenario.schedule_validation`.
 - To choose the arguments of its calls: `scenario.argument_pools`, `scenario.keys`, `scenario.nested_values`, `scenario.placeholders`,
   `scenario.unique_values`, `workload.shared_arguments`.

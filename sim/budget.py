@@ -13,13 +13,12 @@ from typing import TYPE_CHECKING
 from .fault import FaultOutcome
 
 if TYPE_CHECKING:
-    from .machine import Machine
-    from .world import World
+    from .fault_world import FaultWorld, MachineT
 
 __all__ = ["affords", "impaired", "strike_hosts"]
 
 
-def impaired(world: World) -> frozenset[str]:
+def impaired(world: FaultWorld[MachineT]) -> frozenset[str]:
     """Return the names of the impaired system hosts.
 
     A host is impaired if it is down, shutting down, paused, short of CPU or memory, or has a faulty or damaged disk.  It is also impaired
@@ -44,12 +43,12 @@ def impaired(world: World) -> frozenset[str]:
     return frozenset(found)
 
 
-def affords(world: World, hosts: Sequence[str]) -> bool:
+def affords(world: FaultWorld[MachineT], hosts: Sequence[str]) -> bool:
     """Return True if the budget allows impairing `hosts` in addition to those already impaired."""
     return world.tolerates is None or len(impaired(world) | (set(hosts) & set(world.membership.services))) <= world.tolerates
 
 
-def strike_hosts(world: World, machines: Sequence[Machine], hit: Callable[[Machine], str | None]) -> FaultOutcome:
+def strike_hosts(world: FaultWorld[MachineT], machines: Sequence[MachineT], hit: Callable[[MachineT], str | None]) -> FaultOutcome:
     """Call `hit` on each machine, unless there are none or they would exceed the budget.  `hit` may return a detail for reports."""
     names = tuple(machine.name for machine in machines)
     if not names:

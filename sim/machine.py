@@ -18,7 +18,7 @@ from __future__ import annotations
 
 import inspect
 from collections import Counter, deque
-from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from functools import cached_property, partial
 from math import inf
 from random import Random
@@ -364,10 +364,6 @@ class Machine:
     def count_hit(self, event: str) -> None:
         """Count a hit on a named boundary (kill points and disk operations by name)."""
         self.hits[event] = self.hits.get(event, 0) + 1
-
-    def count_affected(self, names: Collection[str]) -> int:
-        """Return the sum of the named counters in `affected`."""
-        return sum(self.affected[name] for name in names)
 
 
 class Delivery(msgspec.Struct):

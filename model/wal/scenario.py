@@ -7,6 +7,7 @@ from typing import ClassVar
 
 from ...sim.disk import DiskImage
 from ...sim.fault import FaultMix
+from ...sim.fault_world import FaultDisk
 from ...sim.faults.disk import Scar
 
 __all__ = ["MissingFile", "missing_files"]
@@ -24,8 +25,9 @@ class MissingFile(Scar, frozen=True):
         """Return the number of files."""
         return len(files)
 
-    def damage_file(self, disk: DiskImage, files: Mapping[str, int]) -> str:
+    def damage_file(self, disk: FaultDisk, files: Mapping[str, int]) -> str:
         """Delete the file."""
+        assert isinstance(disk, DiskImage)  # `for_real` is False
         path = list(files)[self.place % len(files)]
         disk.remove(path)
         disk.fsync_directory(path.rpartition("/")[0])

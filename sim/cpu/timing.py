@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
 from math import inf
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from ..fault_world import MachineT
     from ..machine import Machine, MachineWorld
 
 __all__ = ["resume_incarnation", "set_clock_rate", "stall_machine"]
@@ -17,13 +19,13 @@ def stall_machine(world: MachineWorld, machine: Machine) -> None:
     seconds = machine.clock.unblock() + machine.slow
     if not machine.paused:
         machine.paused = True
-        world.schedule_timer(world.now + seconds, machine, partial(resume_incarnation, world, machine, machine.incarnation))
+        world.schedule_timer(world.now + seconds, machine, partial(resume_incarnation, world.resume, machine, machine.incarnation))
 
 
-def resume_incarnation(world: MachineWorld, machine: Machine, incarnation: int) -> None:
+def resume_incarnation(resume: Callable[[MachineT], None], machine: MachineT, incarnation: int) -> None:
     """Resume a machine, unless the incarnation that was paused has died."""
     if machine.incarnation == incarnation and machine.alive:
-        world.resume(machine)
+        resume(machine)
 
 
 def set_clock_rate(world: MachineWorld, machine: Machine, rate: float) -> None:

@@ -13,7 +13,7 @@ from ..disk import parse_keep
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, downtime_of, log_uniform, target_of
 
 if TYPE_CHECKING:
-    from ..machine import Machine
+    from ..fault_world import FaultWorld, MachineT
     from ..world import World
 
 __all__ = ["Kill", "KillChild", "PowerLoss", "child_kills", "kills", "outages", "power_losses"]
@@ -29,10 +29,10 @@ class _Stop(Fault, frozen=True):
     def _kp_keep(self) -> str | None:
         raise NotImplementedError
 
-    def strike(self, world: World) -> FaultOutcome:
+    def strike(self, world: FaultWorld[MachineT]) -> FaultOutcome:
         """Stop the targeted hosts and restart them after `duration`."""
 
-        def stop(machine: Machine) -> str:
+        def stop(machine: MachineT) -> str:
             kept = world.kill(machine, keep=self._kp_keep(), cause=world.strike_index)
             world.end_later(self.duration, partial(world.restart, machine))
             return kept
@@ -40,8 +40,8 @@ class _Stop(Fault, frozen=True):
         outcome = strike_hosts(world, world.resolve_several(self.target, world.strike_action), stop)
         if self._kp_keep() is None:
             return outcome
-        losses = tuple(world.machines[name].last_loss for name in outcome.hosts)
-        return FaultOutcome(outcome.effect, outcome.hosts, outcome.detail, losses)
+        losses = [world.machines[name].last_loss for name in outcome.hosts]
+        return FaultOutcome(outcome.effect, outcome.hosts, outcome.detail, tuple(loss for loss in losses if loss is not None))
 
 
 class Kill(_Stop, frozen=True):

@@ -25,6 +25,7 @@ from .effects import watch_machine
 from .parameters import check_positive
 
 if TYPE_CHECKING:
+    from ..fault_world import FaultDisk, FaultWorld, MachineT
     from ..machine import Machine
     from ..world import World
 
@@ -80,28 +81,30 @@ class Scar(Fault, frozen=True):
         """Return the number of positions that can be damaged.  `files` maps paths to sizes."""
         raise NotImplementedError
 
-    def damage_file(self, disk: DiskImage, files: Mapping[str, int]) -> str:
+    def damage_file(self, disk: FaultDisk, files: Mapping[str, int]) -> str:
         """Damage one of `files`, none of which is empty, and return a description of the damage."""
         raise NotImplementedError
 
-    def choice(self, disk: DiskImage) -> dict[str, int]:
+    def choice(self, disk: FaultDisk) -> dict[str, int]:
         """Return the sizes of the files that this fault can damage, by path."""
         return {path: size for path, size in disk.files().items() if size and self.file in ("", path)}
 
-    def from_end(self, disk: DiskImage) -> Self:
+    def from_end(self, disk: FaultDisk) -> Self:
         """Return the same fault with `place` counted from the end, so that it is unaffected by changes to earlier data."""
         places = self.places(self.choice(disk))
         return msgspec.structs.replace(self, place=self.place % places - places) if places else self
 
-    def strike(self, world: World) -> FaultOutcome:
+    def strike(self, world: FaultWorld[MachineT]) -> FaultOutcome:
         """Damage the target's disk.  Do nothing if it has no matching data."""
         machine = world.machines.get(self.target) or world.resolve(self.target)
         if machine is None:
             return FaultOutcome("nothing")
         if not affords(world, [machine.name]):
             return FaultOutcome("over-budget")
-        instance = getattr(machine, "instance", None)  # the hosts of a real run have none
-        damaged = self._kp_damage(machine.disk, ()) if instance is None else instance.damage(machine.disk, self._kp_damage)
+        if machine.instance is not None and isinstance(machine.disk, DiskImage):
+            damaged = machine.instance.damage(machine.disk, self._kp_damage)
+        else:
+            damaged = self._kp_damage(machine.disk, ())
         if damaged is None:
             return FaultOutcome("nothing")
         machine.lost_durable_data = True
@@ -109,7 +112,7 @@ class Scar(Fault, frozen=True):
             machine.affected["damaged-read"] += 1  # a read through a map makes no call
         return FaultOutcome("struck", (machine.name,), damaged)
 
-    def _kp_damage(self, disk: DiskImage, spared: Collection[str]) -> str | None:
+    def _kp_damage(self, disk: FaultDisk, spared: Collection[str]) -> str | None:
         files = {path: size for path, size in self.choice(disk).items() if path not in spared}
         return self.damage_file(disk, files) if files else None
 
@@ -223,7 +226,7 @@ class BitRot(Scar, frozen=True):
         """Return the number of bits in the files."""
         return 8 * sum(files.values())
 
-    def damage_file(self, disk: DiskImage, files: Mapping[str, int]) -> str:
+    def damage_file(self, disk: FaultDisk, files: Mapping[str, int]) -> str:
         """Flip the bit."""
         bit, paths = self.place % self.places(files), list(files)
         while bit >= 8 * files[paths[0]]:
@@ -256,7 +259,7 @@ class TruncatedFile(Scar, frozen=True):
         """Return the number of files."""
         return len(files)
 
-    def damage_file(self, disk: DiskImage, files: Mapping[str, int]) -> str:
+    def damage_file(self, disk: FaultDisk, files: Mapping[str, int]) -> str:
         """Cut the file."""
         path = list(files)[self.place % len(files)]
         disk.cut(path, files[path] // 2)

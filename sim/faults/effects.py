@@ -6,13 +6,12 @@ from collections.abc import Callable, Collection
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from ..machine import Machine
-    from ..world import World
+    from ..fault_world import FaultWorld, MachineT
 
 __all__ = ["watch_count", "watch_machine"]
 
 
-def watch_count(world: World, count: Callable[[], int], undo: Callable[[], None]) -> Callable[[], None]:
+def watch_count(world: FaultWorld[MachineT], count: Callable[[], int], undo: Callable[[], None]) -> Callable[[], None]:
     """Count the fault being injected as effective only if `count()` grows.
 
     Returns:
@@ -27,6 +26,6 @@ def watch_count(world: World, count: Callable[[], int], undo: Callable[[], None]
     return end
 
 
-def watch_machine(world: World, machine: Machine, names: Collection[str], undo: Callable[[], None]) -> Callable[[], None]:
+def watch_machine(world: FaultWorld[MachineT], machine: MachineT, names: Collection[str], undo: Callable[[], None]) -> Callable[[], None]:
     """Call `watch_count` with the sum of the named counters of `machine`."""
-    return watch_count(world, lambda: machine.count_affected(names), undo)
+    return watch_count(world, lambda: sum(machine.affected[name] for name in names), undo)

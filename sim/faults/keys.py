@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, ClassVar, Self
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of
 
 if TYPE_CHECKING:
-    from ..world import World
+    from ..fault_world import FaultWorld, MachineT
 
 __all__ = ["CompromiseKey", "key_compromise"]
 
@@ -30,7 +30,7 @@ class CompromiseKey(Fault, frozen=True):
         """Draw one of the scenario's keys, and the time until its theft is noticed."""
         return cls(issuer=random.choice(cast.keys), duration=duration_of(random))
 
-    def strike(self, world: World) -> FaultOutcome:
+    def strike(self, world: FaultWorld[MachineT]) -> FaultOutcome:
         """Call `Scenario.compromise` now, and `Scenario.notice` after `duration` seconds."""
         victims = world.membership.compromise(self.issuer)
         if not victims:

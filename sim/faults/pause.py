@@ -13,8 +13,7 @@ from ..fault import Fault, FaultMix, FaultOutcome
 from .effects import watch_machine
 
 if TYPE_CHECKING:
-    from ..machine import Machine
-    from ..world import World
+    from ..fault_world import FaultWorld, MachineT
 
 __all__ = ["Pause", "pauses"]
 
@@ -30,11 +29,11 @@ class Pause(Fault, frozen=True):
     for_real: ClassVar[bool] = True
     target: str
 
-    def strike(self, world: World) -> FaultOutcome:
+    def strike(self, world: FaultWorld[MachineT]) -> FaultOutcome:
         """Pause for `duration` seconds."""
 
-        def pause(machine: Machine) -> None:
-            end = watch_machine(world, machine, ["delayed"], partial(resume_incarnation, world, machine, machine.incarnation))
+        def pause(machine: MachineT) -> None:
+            end = watch_machine(world, machine, ["delayed"], partial(resume_incarnation, world.resume, machine, machine.incarnation))
             world.pause(machine, world.strike_index)
             world.end_later(self.duration, end)
 

@@ -17,6 +17,7 @@ from .effects import watch_machine
 from .parameters import check_positive
 
 if TYPE_CHECKING:
+    from ..fault_world import FaultWorld, MachineT
     from ..machine import Machine
     from ..world import World
 
@@ -156,10 +157,10 @@ class MemoryLimit(Fault, frozen=True):
         """Return a description such as `memory-limit n1, 65,536 bytes`."""
         return f"{self.kind()} {self.target}, {self.bytes:,} bytes"
 
-    def strike(self, world: World) -> FaultOutcome:
+    def strike(self, world: FaultWorld[MachineT]) -> FaultOutcome:
         """Limit the target's memory for `duration` seconds.  The limit outlasts a restart of its program."""
 
-        def limit(machine: Machine) -> None:
+        def limit(machine: MachineT) -> None:
             machine.memory_limits.add(self.bytes)
             undo = partial(machine.memory_limits.remove, self.bytes)
             world.end_later(self.duration, watch_machine(world, machine, ["memory-limit"], undo))
@@ -194,14 +195,14 @@ class OutOfMemory(Fault, frozen=True):
         uptime, delay = duration_of(random, most=0.5), downtime_of(random)
         return cls(target=target_of(random, cast), times=random.randint(1, 5), uptime=uptime, delay=delay)
 
-    def strike(self, world: World) -> FaultOutcome:
+    def strike(self, world: FaultWorld[MachineT]) -> FaultOutcome:
         """Kill the target now and schedule the remaining kills."""
         machines = world.resolve_several(self.target, world.strike_action)
         over: list[bool] = []
         world.end_later(0.0, lambda: over.append(True))
         return strike_hosts(world, machines, lambda machine: self._kp_kill(world, machine, self.times, over))
 
-    def _kp_kill(self, world: World, machine: Machine, left: int, over: list[bool]) -> None:
+    def _kp_kill(self, world: FaultWorld[MachineT], machine: MachineT, left: int, over: list[bool]) -> None:
         if over:  # the recovery phase has started
             return
         if machine.coming_up:  # the host of a real run is still loading its program

@@ -15,8 +15,7 @@ from ..budget import strike_hosts
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, downtime_of, target_of
 
 if TYPE_CHECKING:
-    from ..machine import Machine
-    from ..world import World
+    from ..fault_world import FaultWorld, MachineT
 
 __all__ = ["GRACE", "GracefulStop", "graceful_stops", "restart_gracefully"]
 
@@ -50,10 +49,10 @@ class GracefulStop(Fault, frozen=True):
         """Return a description such as `graceful-stop n1, SIGKILL after 10 s`."""
         return f"{self.kind()} {self.target}, SIGKILL after {self.grace:g} s"
 
-    def strike(self, world: World) -> FaultOutcome:
+    def strike(self, world: FaultWorld[MachineT]) -> FaultOutcome:
         """Send SIGTERM to the targeted hosts, unless they are already shutting down."""
 
-        def stop(machine: Machine) -> None:
+        def stop(machine: MachineT) -> None:
             if not self.duration:
                 world.end_later(0.0, partial(world.restart, machine))
             restart_gracefully(world, machine, self.grace, self.duration, world.strike_action, world.strike_index)
@@ -62,7 +61,9 @@ class GracefulStop(Fault, frozen=True):
         return strike_hosts(world, [machine for machine in machines if machine.stopping is None], stop)
 
 
-def restart_gracefully(world: World, machine: Machine, grace: float, downtime: float, action: int, cause: int | None) -> None:
+def restart_gracefully(
+    world: FaultWorld[MachineT], machine: MachineT, grace: float, downtime: float, action: int, cause: int | None
+) -> None:
     """Send SIGTERM to a live host, kill it after `grace` seconds, and restart it `downtime` seconds after it has ended.
 
     With a `downtime` of 0 the host stays down.  `action` is the fault's position in the schedule, and `cause` is the index of its event.

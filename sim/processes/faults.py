@@ -25,8 +25,7 @@ def find_refusal(fault: Fault, world: World) -> str | None:
     """Return the reason why a fault must not be injected now, or None."""
     if not isinstance(fault, (*_REFUSED, faults.PowerLoss)):
         return None
-    # The hosts of `killpoint run --real` have no program here.
-    hosts = [machine for machine in world.machines.values() if isinstance(getattr(machine, "program", None), ProcessProgram)]
+    hosts = [machine for machine in world.machines.values() if isinstance(machine.program, ProcessProgram)]
     if not hosts:
         return None
     names = [machine.name for machine in world.resolve_several(fault.target, world.strike_action)]

@@ -11,10 +11,10 @@ from typing import Protocol, TypeVar
 from ...properties.invariants.safety import add_no_crash
 from ...properties.verdict import Property
 from ..budget import impaired
+from ..fault_world import FaultWorld, MachineT
 from ..scenario import OperationSpec, Scenario
 from ..scenario.keys import list_read_back
 from ..schedule import QUORUM_SAFE, Inject, Schedule, follows_read_back
-from ..world import World
 
 __all__ = ["LINGER", "choose_late_properties", "choose_properties", "has_survived", "list_failovers", "revive_hosts", "take_steps"]
 
@@ -78,7 +78,7 @@ def list_failovers(waiting: Mapping[int, Inject], operations: Mapping[str, Opera
     return {}
 
 
-def revive_hosts(world: World, finished: Container[str]) -> None:
+def revive_hosts(world: FaultWorld[MachineT], finished: Container[str]) -> None:
     """Resume the paused hosts, and restart the dead ones whose programs have not finished."""
     jobs = world.membership.jobs
     for machine in world.machines.values():
@@ -89,7 +89,7 @@ def revive_hosts(world: World, finished: Container[str]) -> None:
             world.restart(machine)
 
 
-def has_survived(world: World, scenario: Scenario, booting: Iterable[str] = ()) -> bool:
+def has_survived(world: FaultWorld[MachineT], scenario: Scenario, booting: Iterable[str] = ()) -> bool:
     """Return True if the system tolerates the damage that remains after all faults have ended.  `booting` hosts count as healthy."""
     return len(impaired(world).difference(booting)) <= scenario._kp_count_tolerated(world.membership.jobs)
 

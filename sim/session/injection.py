@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from functools import partial
 from typing import TYPE_CHECKING
 
 from ...properties.history import Value
@@ -12,21 +14,27 @@ from ..injecting.membership import REMOVED, SPARE
 from ..processes import find_refusal
 
 if TYPE_CHECKING:
+    from ..fault_world import FaultWorld, MachineT
     from ..world import World
 
-__all__ = ["has_active_faults", "inject_fault", "outcome_detail"]
+__all__ = ["call_strike", "has_active_faults", "inject_fault", "outcome_detail"]
 
 
 def inject_fault(fault: Fault, number: int, world: World) -> FaultOutcome:
-    """Inject the fault of action `number` and return its outcome.
+    """Inject the fault of action `number` with `call_strike`, unless a process host refuses it."""
+    if (refusal := find_refusal(fault, world)) is not None:
+        return FaultOutcome("nothing", detail=refusal)
+    return call_strike(fault, number, world, partial(fault.strike, world))
+
+
+def call_strike(fault: Fault, number: int, world: FaultWorld[MachineT], strike: Callable[[], object]) -> FaultOutcome:
+    """Call `strike`, which injects the fault of action `number`, and return its outcome.
 
     Raises:
         FaultError: The fault raised an exception or did not return a valid `FaultOutcome`.
     """
-    if (refusal := find_refusal(fault, world)) is not None:
-        return FaultOutcome("nothing", detail=refusal)
     try:
-        result: object = fault.strike(world)
+        result = strike()
     except AuthorError:  # raised by a property that saw the fault's effect
         raise
     except Exception as error:
@@ -39,7 +47,7 @@ def inject_fault(fault: Fault, number: int, world: World) -> FaultOutcome:
     return result
 
 
-def _describe_action(fault: Fault, number: int, world: World) -> str:
+def _describe_action(fault: Fault, number: int, world: FaultWorld[MachineT]) -> str:
     return f"the fault {fault.describe()} (action {number + 1}, at {world.now:.6f} s)"
 
 
@@ -48,7 +56,7 @@ def outcome_detail(result: FaultOutcome) -> dict[str, Value]:
     return {"effect": result.effect} | ({"why": result.detail} if result.effect != "struck" and result.detail else {})
 
 
-def has_active_faults(world: World) -> bool:
+def has_active_faults(world: FaultWorld[MachineT]) -> bool:
     """Return True if the recovery phase has anything to undo: an active fault, a down or paused host, or a cut link."""
     down = any(not (machine.alive or machine.coming_up or machine.role in (SPARE, REMOVED)) for machine in world.machines.values())
     return down or world.troubled or bool(world.network.cuts) or any(machine.paused for machine in world.machines.values())

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, ClassVar
 from ....sim.fault import Fault, FaultOutcome
 
 if TYPE_CHECKING:
-    from ....sim.world import World
+    from ....sim.fault_world import FaultWorld, MachineT
 
 __all__ = ["MalformedInput", "ToldAgain"]
 
@@ -20,7 +20,7 @@ class MalformedInput(Fault, frozen=True):
 
     for_real: ClassVar[bool] = True
 
-    def strike(self, world: World) -> FaultOutcome:  # noqa: ARG002  # the interface of faults
+    def strike(self, world: FaultWorld[MachineT]) -> FaultOutcome:  # noqa: ARG002  # the interface of faults
         """Report the fault as injected without changing anything."""
         return FaultOutcome("struck")
 
@@ -34,7 +34,7 @@ class ToldAgain(Fault, frozen=True):
     for_real: ClassVar[bool] = True
     issuer: str
 
-    def strike(self, world: World) -> FaultOutcome:
+    def strike(self, world: FaultWorld[MachineT]) -> FaultOutcome:
         """Notify the operator again."""
         world.membership.notice(self.issuer)
         return FaultOutcome("struck")
