@@ -14,6 +14,8 @@ INCOMPLETE = 2
 """The exit code of a benchmark that cannot start, or that could not run all of its selected checks."""
 
 _DISTRIBUTIONS = {"paho": "paho-mqtt"}
+_LATE_IMPORTS = {"shardex": ["numpy"]}
+"""The packages that a scenario imports only when it runs."""
 
 
 def report_missing(reason: str) -> None:
@@ -49,6 +51,8 @@ def has_server(server: ServerProgram) -> bool:
 
 def can_run(reference: str) -> bool:
     """Return True if a scenario's imports and servers are installed.  Exit if it cannot be loaded for another reason."""
+    if not has_packages(*_LATE_IMPORTS.get(reference, [])):
+        return False
     try:
         hosts = find_scenario(reference).hosts
     except UnknownScenarioError as error:

@@ -67,6 +67,7 @@ def test_http2_is_measured_without_h2(run_without, monkeypatch):
     [
         ("exploring.commands first", "fastapi", None),
         ("exploring.hangs flask_redis_script", "redis", None),
+        ("exploring.recovery shardex", "numpy", INCOMPLETE),
         ("histories.elle java", "java", INCOMPLETE),
         ("search.process_pairs mtime_cache", "gunicorn", INCOMPLETE),
         ("search.replays flask_redis_script", "redis", INCOMPLETE),
