@@ -403,7 +403,7 @@ def test_progress_without_a_final_operation_gets_a_warning_before_the_run(killpo
 def test_the_summary_names_background_faults_and_the_options_that_turn_them_off(killpoint: Killpoint) -> None:
     arguments = "explore", "explore_scenarios.py:OneServer", "--seed", 0, "--examples", 24, "--verbose"
     out = " ".join(killpoint(*arguments).out.split())
-    assert re.search(r"Faults added to the scenario's mix: (duplicate|reorder).* `extra_faults = False`", out)
+    assert re.search(r"Faults added to the scenario's mix: (delay, )?(duplicate|reorder).* `extra_faults = False`", out)
     for option in (("--faults", "pause"), ("--nemesis", "poisson")):
         ended = killpoint(*arguments, *option)
         assert ended.code == 0
