@@ -90,12 +90,15 @@ FORMAT_WITH_CHOICES = "killpoint.schedule/3"
 """The format of a file in which a fault has a `choice_key`."""
 FORMAT_WITH_MACHINE = "killpoint.schedule/4"
 """The format of a file that names a state machine."""
-BEHAVIOUR = 15
+BEHAVIOUR = 16
 """The version of the simulator's behaviour.  Increase it with every change that gives an existing schedule another run digest."""
+
+_SHARED_LEAD = frozenset(map(str, range(2, 12)))
+"""The behaviour versions whose files imply `shared_lead`.  A program that seeds a generator from the time needs it to fail again."""
 
 _NOTES = ("failure", "made_by", "code")
 _FIELDS: tuple[str, ...] = ("format", "scenario", "mutant", "seed", "budget", "uptime", "calm_at", "settings", "noise", "persistence")
-_FIELDS += ("catch_up", "keeps_fault", "certificates", "jobs", "machine", "steps")
+_FIELDS += ("catch_up", "keeps_fault", "certificates", "jobs", "machine", "steps", "shared_lead")
 _FIELDS += ("repeatable", "until_return", "servers", "reload", "overrides", "actions", *_NOTES)
 _NOTHING: Mapping[str, str] = {}
 MAX_BYTES = 20_000_000
@@ -154,6 +157,7 @@ def encode(schedule: Schedule, *, failure: Failure | None = None, code: str = ""
         **({"servers": list(schedule.servers)} if schedule.servers else {}),
         **({"jobs": schedule.jobs} if schedule.jobs not in ((), _imply_jobs(schedule)) else {}),
         **({"repeatable": True} if schedule.repeatable else {}),
+        **({"shared_lead": True} if schedule.shared_lead else {}),
         **({"reload": list(schedule.reload)} if schedule.reload else {}),
         **({"certificates": schedule.certificates} if schedule.certificates else {}),
         "settings": dict(schedule.settings),
@@ -388,8 +392,9 @@ class _Decoder:
         failure = Failure("", "", "", "")
         failure = self._field(document, "failure", Failure, failure)
         made_by = self._field(document, "made_by", dict, {})
+        shared_lead = self._field(document, "shared_lead", bool, str(made_by.get("behaviour")) in _SHARED_LEAD)
         return Filed(
-            schedule,
+            schedule.replace(shared_lead=shared_lead),
             failure if failure.property else None,
             {str(name): str(text) for name, text in made_by.items()},
             self._field(document, "code", str, ""),

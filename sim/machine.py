@@ -76,6 +76,7 @@ class MachineWorld(KernelWorld, Protocol):
     strike_index: int | None
     seed: int
     uptime: int
+    linked_clocks: list[MachineClock] | None
     settings: dict[str, Value]
     trap: TaskTrap
     errors: ErrorLog

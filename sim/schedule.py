@@ -314,6 +314,7 @@ class Schedule(msgspec.Struct, frozen=True):
         certificates: The start and the end, as Unix times, of each certificate that the real clock has judged, with its answer.  A run
             adds those that it meets, so that it still replays after they have expired.
         machine: The state machine whose rules and invariants run between the actions, or None.
+        shared_lead: Whether repeated readings advance the wall clocks of all hosts.  It is True for the files of 0.7.0 and earlier.
     """
 
     scenario: str
@@ -336,6 +337,7 @@ class Schedule(msgspec.Struct, frozen=True):
     jobs: tuple[str, ...] | None = None
     certificates: tuple[RealValidity, ...] = ()
     machine: MachineSteps | None = None
+    shared_lead: bool = False
 
     @property
     def steps(self) -> tuple[Step, ...]:

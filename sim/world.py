@@ -51,6 +51,7 @@ from .base.decisions import Noise
 from .base.exit_status import ABORT_STATUSES, CLEAN_STATUSES, is_success
 from .cpu.task_order import arrange
 from .cpu.timing import stall_machine
+from .devices.clock import MachineClock
 from .engines.engine import Engine, LivelockError
 from .engines.error_log import ErrorLog
 from .engines.finalizers import FinalizerTracker
@@ -173,6 +174,8 @@ class World:
         self.tolerates = config.tolerates
         self.uptime = config.uptime
         self.noise = noise if noise is not None else NoiseSource(config.seed, Noise())
+        self.linked_clocks: list[MachineClock] | None = [] if config.shared_lead else None
+        """The clocks of all hosts, if they share their lead.  See `Schedule.shared_lead`."""
         self.network: Network = Network(self)
         self.system: tuple[str, ...] = tuple(programs)
         self.clients: tuple[str, ...] = tuple(clients or ())

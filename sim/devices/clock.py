@@ -45,6 +45,7 @@ class _World(Protocol):
     now: float
     seed: int
     uptime: int
+    linked_clocks: list[MachineClock] | None
 
 
 class _Disk(Protocol):
@@ -105,6 +106,8 @@ class MachineClock:
         self.wall_readings = 0
         self.true = True
         """True while trio's clock equals the world's time."""
+        if machine.world.linked_clocks is not None:
+            machine.world.linked_clocks.append(self)
         if machine.world.now < 0:  # a world with a set-up starts early
             self._wrong = -machine.world.now
             self.run_at(1.0)
@@ -153,6 +156,7 @@ class MachineClock:
             base = EPOCH + (self._machine.world.now + self._stray)
             reading = base + self._lead + self.offset
             if 0.0 <= reading - self._last_reading < TICK and not self._machine.disk.legacy:
+                self.stagger()
                 self.add_lead(TICK)
                 reading = base + self._lead + self.offset
         else:
@@ -160,8 +164,18 @@ class MachineClock:
         self._last_reading = reading
         return reading
 
+    def stagger(self) -> None:
+        """Begin the lead at a value of this host's own.  Replicas that seed their election timeouts from equal readings never agree."""
+        if not self._lead and self._machine.world.linked_clocks is None:
+            self.add_lead(max(self._machine.index, 0) * TICK)
+
     def add_lead(self, seconds: float) -> None:
         """Advance this machine's wall clock for repeated readings."""
+        linked = self._machine.world.linked_clocks
+        if linked is not None:
+            for clock in linked:
+                clock._lead += seconds
+            return
         self._lead += seconds
         if self._lead > self.highest_lead:
             self.highest_lead = self._lead

@@ -34,6 +34,7 @@ class WorldConfig(msgspec.Struct, frozen=True, kw_only=True):
     uptime: int = UPTIME
     persistence: str = POSIX
     repeatable: bool = True
+    shared_lead: bool = False
     reload: frozenset[str] = frozenset()
     loop: str = "trio"
     repeatable_ids: tuple[str, ...] = ()

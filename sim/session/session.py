@@ -107,6 +107,7 @@ class Session:
     """
 
     _may_lose_power = True
+    _shared_lead = False
     _player: Player | None = None
     _plan: Plan | None = None
     """The changes to the schedule, if this is a rerun of an experiment."""
@@ -150,6 +151,7 @@ class Session:
             until_return=until_return,
             servers=servers,
             jobs=jobs,
+            shared_lead=self._shared_lead,
         )
         kind = startup.resolve_scenario(scenario, header)
         # `choose_reload` and `prepare_hosts` may make trial runs, which must be over before this run's isolation begins.
@@ -215,7 +217,9 @@ class Session:
         player = None
         if (machine := schedule.machine) is not None:  # as in a search, the machine is created before its hosts
             player = PLAYERS.get((machine.reference, machine.name), Player)(machine)
-        session = cls(scenario, **keywords, reference=reference, trace=trace, keep_noise=keep_noise, judge=judge)
+        session = cls.__new__(cls)
+        session._shared_lead = keywords.pop("shared_lead")  # the set-ups need it too, and older files must not add a keyword
+        cls.__init__(session, scenario, **keywords, reference=reference, trace=trace, keep_noise=keep_noise, judge=judge)
         if schedule.catch_up:
             session.allow_catch_up()
         if schedule.keeps_fault:

@@ -67,6 +67,7 @@ def build_config(scenario: Scenario, header: Schedule, shared: SharedState | Non
         uptime=header.uptime,
         persistence=header.persistence,
         repeatable=header.repeatable,
+        shared_lead=header.shared_lead,
         reload=frozenset(header.reload),
         loop=kind.loop,
         repeatable_ids=tuple(kind.repeatable_ids),

@@ -9,7 +9,8 @@ from functools import partial
 
 import pytest
 
-from killpoint import Cluster, Scenario
+from killpoint import Cluster, Scenario, Schedule, app
+from killpoint.sim import codec, session
 
 
 def run(**programs):
@@ -48,6 +49,39 @@ def test_many_readings_shorten_no_sleep_and_move_no_other_host():
     beside_busy = seen["other"]
     run(a=lambda host: None, b=idle)
     assert seen["other"] == beside_busy
+
+
+@pytest.mark.parametrize("process", [False, pytest.param(True, marks=[pytest.mark.slow, pytest.mark.smoke])])
+def test_replicas_that_start_together_get_different_seeds_from_the_time(process, tmp_path):
+    script = tmp_path / "replica.py"
+    script.write_text("import time\ntime.time()\nprint(time.time_ns(), flush=True)\ntime.sleep(3600)\n")
+
+    class Replicas(Scenario):
+        hosts = dict.fromkeys("abc", app(str(script), process=process))
+
+    record = session.run(Schedule("Replicas", 0), Replicas)
+    assert len({line.text for line in record.logs}) == 3
+
+
+def test_a_file_of_an_earlier_release_keeps_its_timestamps_also_when_saved_again():
+    readings = []
+
+    def read(host):
+        readings.extend(time.time() for _ in range(10))
+        host.receive()
+
+    class Readers(Scenario):
+        hosts = dict.fromkeys("ab", read)
+
+    def replay(text):
+        record = session.run(codec.decode(text.encode(), "file").schedule, Readers)
+        return codec.encode(record.schedule), readings[-20:]
+
+    new, apart = replay(codec.encode(Schedule("Readers", 0)))
+    saved, shared = replay(new.replace(f'"behaviour": "{codec.BEHAVIOUR}"', '"behaviour": "11"'))
+    assert apart[10] == apart[0]
+    assert shared[10] == shared[9]
+    assert replay(saved)[1] == shared
 
 
 def test_no_message_arrives_before_it_was_sent():
