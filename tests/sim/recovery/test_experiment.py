@@ -135,7 +135,12 @@ def test_a_generated_system_fails_exactly_if_it_is_broken(seed):
         kind = random.choice([faults.Kill, faults.PowerLoss, faults.GracefulStop])
         actions.append(Inject(random.uniform(0.5, 6), kind(target=host, duration=random.choice([0, 0.01, 1]))))
     assert summarize(play(build(**shape), *actions)) in (EXCUSED, PASSED)
-    assert summarize(play(build("never rejoins", **shape), *actions)) == FAILED
+    broken = play(build("never rejoins", **shape), *actions)
+    is_damaged = any(strike.struck and strike.fault == "fsync-error" for strike in broken.strikes)
+    if is_damaged and not shape["tolerates"]:  # such a run owes no recovery
+        assert "NoHang" not in broken.judged
+    else:
+        assert summarize(broken) == FAILED
 
 
 @both_systems
