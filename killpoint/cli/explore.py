@@ -85,7 +85,7 @@ MINUTE = 60.0
 """The default length of a campaign, in wall-clock seconds.
 
 The default is a time and not a count, because a schedule takes milliseconds in one scenario and seconds in another.  A minute is short
-enough to wait for, and finds most of the bugs in docs/benchmarks/track-record.md.
+enough to wait for.
 """
 
 SPAWNING = 5.0

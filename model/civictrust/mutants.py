@@ -1,9 +1,8 @@
 """Planted bugs in CivicTrust's Raft, storage and ledger.
 
 Each mutant breaks one rule by overriding a method in a subclass, so the system itself needs no switches.  Its docstring describes the bug
-and ends with the minimal trigger: the number of actions in the shortest known schedule that exposes it.  `docs/benchmarks/track-record.md`
-shows how
-quickly exploration finds each bug.
+and ends with the minimal trigger: the number of actions in the shortest known schedule that exposes it.  `benchmarks/search/work.py`
+measures the work until a search finds each bug.
 """
 
 from __future__ import annotations
