@@ -133,6 +133,7 @@ def test_the_three_ways_to_test_pass_on_the_corrected_store(paste, shell):
 @pytest.mark.slow
 def test_the_guide_to_rules_fails_beyond_three_nodes_keeps_its_failures_and_passes_with_the_fix(tmp_path, paste, shell):
     page, command = "docs/how-to/write-rules.md", "pytest --killpoint-seed=1 --killpoint-examples=10"
+    command += " -rN"  # in CI, the short summary repeats whole reports
     paste(page)
     (tmp_path / "test_tags.py").write_text("\n".join(blocks(page, "python")[1:]), encoding="utf-8")
     found = shell(command).stdout
