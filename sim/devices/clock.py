@@ -37,6 +37,9 @@ TICK = 6 * 2.0**-22
 _UNREPORTED = 16 * TICK
 """The most lead that a process host may not have reported yet, in seconds.  See `REPORTED_TICKS` in clocks.c."""
 
+_TIMEOUT_ROUNDING = 0.002
+"""The most seconds by which a timer is due before its host's deadline.  A selector and `epoll` each round up to milliseconds."""
+
 _BY_HOST, _BY_NUMBER, _BY_SEED = 0x9E3779B9, 0x6A09E667, 0x9E3779B97F4A7C15
 """Fractional parts of irrational numbers.  Their multiples spread evenly, which keeps clock origins apart."""
 
@@ -246,7 +249,7 @@ class MachineClock:
         """
         machine, elapsed = self._machine, self._elapsed()
         now = machine.world.now
-        if machine.heard_at == now and machine.bound > now + self.ahead:
+        if machine.heard_at == now and machine.bound > now + self.ahead + _TIMEOUT_ROUNDING:
             # Whole ticks are exact, and half of the time that has passed leaves the clock moving forward.
             ticks = int((elapsed - self._lead_at) / (2 * TICK))
             self._lead = max(0.0, self._lead - max(ticks, 0) * TICK)

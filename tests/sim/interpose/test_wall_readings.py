@@ -1,6 +1,8 @@
 """Two readings of a wall clock differ, and the clocks stay consistent with sleeps and with each other."""
 
+import asyncio
 import logging
+import socket
 import sys
 import threading
 import time
@@ -140,6 +142,31 @@ def test_requests_during_a_sleep_do_not_shorten_it():
 
     run(a=serve, b=ping)
     assert slept[0] >= 0.5
+
+
+def test_data_at_the_end_of_an_asyncio_sleep_does_not_shorten_it():
+    slept = []
+
+    async def sleep():
+        connected = asyncio.Queue()
+        await asyncio.start_server(lambda _, writer: connected.put_nowait(writer), port=80)
+        writer = await connected.get()
+        for _ in range(5):
+            before = max(time.time() for _ in range(500))
+            await asyncio.sleep(0.0051)
+            slept.append(time.time() - before)
+        await writer.wait_closed()
+
+    def chatter(host):
+        time.sleep(0.1)
+        with socket.create_connection(("a", 80)) as connection:
+            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            for _ in range(100):
+                connection.send(b"x")
+                time.sleep(0.0004)
+
+    run(a=lambda host: asyncio.run(sleep()), b=chatter)
+    assert min(slept) >= 0.0051
 
 
 def test_only_logging_gets_a_stand_in_for_the_time_module():
