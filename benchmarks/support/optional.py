@@ -56,7 +56,7 @@ def can_run(reference: str) -> bool:
     try:
         hosts = find_scenario(reference).hosts
     except UnknownScenarioError as error:
-        if not isinstance(error.__cause__, ImportError):
+        if not isinstance(error.__cause__, ModuleNotFoundError):
             sys.exit(str(error))
         report_missing(str(error))
         return False
