@@ -65,8 +65,11 @@ class BriefMemory(OneServer):
 @pytest.mark.smoke
 @pytest.mark.slow
 def test_a_bug_that_needs_a_late_copy_is_found_and_shrinks_to_a_fault_that_says_how_late():
-    record = search(BriefMemory, seed=0, examples=200)
-    small = shrink(BriefMemory, record).schedule
+    # A search needs about 85 schedules on average, so about one seed in ten misses the bug.
+    records = [search(BriefMemory, seed=seed, examples=200) for seed in range(4)]
+    found = [record for record in records if record is not None]
+    assert len(found) >= 3
+    small = shrink(BriefMemory, found[0]).schedule
     (fault,) = (action.fault for action in small.actions if isinstance(action, Inject))
     assert isinstance(fault, Duplicate)
     assert fault.seconds >= LEAST

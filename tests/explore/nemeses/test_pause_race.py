@@ -84,7 +84,8 @@ def raced(scenario: type[Scenario]) -> int:
     """Count the schedules, out of 100, that repeatedly pause several hosts at the kill point."""
 
     def together(number: int) -> int:
-        struck = [one for one in generate(scenario, 1, number).actions if isinstance(one, Inject) and type(one.fault) is Pause]
+        schedule = generate(scenario, 1, number, nemesis="pause-race")
+        struck = [one for one in schedule.actions if isinstance(one, Inject) and type(one.fault) is Pause]
         times = Counter(one.at for one in struck if one.boundary is not None and one.boundary.event == "asked")
         return sum(hosts > 1 for hosts in times.values())
 
