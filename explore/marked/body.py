@@ -1,6 +1,6 @@
 """Run a test function and its fixtures once.
 
-The fixtures of one test are set up anew in each run, inside the host.  Their state is therefore fresh, and their threads, tasks and files
+The fixtures of one test are set up again in each run, inside the host.  Their state is therefore fresh, and their threads, tasks and files
 are simulated.  pytest has already resolved their order and their arguments.
 """
 

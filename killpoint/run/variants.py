@@ -136,7 +136,7 @@ def _find_fault(schedule: Schedule, wanted: int | str | None) -> int:
     if len(matches) == 1:
         if schedule.machine is not None and is_rule_action(schedule.actions[matches[0]]):
             raise ValueError(
-                f'a rule injects the fault {matches[0]} anew in each run; change the rule, or its line under "steps" in the file'
+                f'a rule injects the fault {matches[0]} again in each run; change the rule, or its line under "steps" in the file'
             )
         return matches[0]
     listed = ", ".join(f"{position} ({kinds[position]})" for position in matches or kinds)

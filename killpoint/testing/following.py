@@ -91,7 +91,7 @@ class Follower:
         return fitted
 
 
-@lru_cache(maxsize=1)  # Hypothesis asks for the same schedule in each attempt to shrink, and drawing it can cost a run
+@lru_cache(maxsize=1)  # a repeated example asks for the same schedule, and drawing it can cost a run
 def draw_followed(
     scenario: Any, mutant: str | None, budget: str | None, seed: int, number: int, without: tuple[str, ...] = ()
 ) -> Generated:
