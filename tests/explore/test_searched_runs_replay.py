@@ -16,7 +16,7 @@ from random import Random
 import pytest
 import trio
 
-from killpoint import Scenario, any_key, app, faults, load, operation, sim, transactions, unique
+from killpoint import Scenario, Unknown, any_key, app, faults, load, operation, sim, transactions, unique
 from killpoint.explore.campaign import search
 from killpoint.explore.catalog import reference_to
 from killpoint.explore.nemeses.catalog import BUILT_IN
@@ -104,9 +104,12 @@ def declare_relays(style, leaders="a", **options):
 
 
 def call_relay(server):
-    with socket.create_connection((server, 7000), timeout=0.5) as link:
-        link.sendall(b"call")
-        return link.recv(100)
+    try:
+        with socket.create_connection((server, 7000), timeout=0.5) as link:
+            link.sendall(b"call")
+            return link.recv(100)
+    except OSError as error:  # a crash of the client would end the run at its first fault
+        raise Unknown(str(error)) from error
 
 
 class ThreadedApp(OnTrio):

@@ -13,7 +13,7 @@ from killpoint import Call, ClusterMachine, Failed, Inject, PropertyFailedError,
 from killpoint.explore.campaign import fault_free
 from killpoint.explore.campaign.fault_free import find_fault_free_failure
 from killpoint.explore.campaign.loop import search
-from killpoint.explore.generate import check_nemesis, generate_named
+from killpoint.explore.generate import check_nemesis, find_turn, generate_named
 from killpoint.explore.nemeses.long_runs import nemesis, plans
 from killpoint.properties import Compose, Converges, Durable, NoCrash, Status, Verdict, graph_property
 from killpoint.properties.batch_monitor import BatchMonitor
@@ -268,9 +268,10 @@ def test_a_planned_round_finds_its_snapshot_bug(monkeypatch, bug, place):
     assert run(record.schedule, make_store(None)).status == "valid"
 
 
-@pytest.mark.parametrize(("chosen", "numbers"), [(None, (32, 72, 112)), ("long-runs", (0, 1, 2))])
+@pytest.mark.parametrize("chosen", [None, "long-runs"])
 @pytest.mark.slow
-def test_consecutive_long_runs_take_the_plans_in_turn(monkeypatch, chosen, numbers):
+def test_consecutive_long_runs_take_the_plans_in_turn(monkeypatch, chosen):
+    numbers = [number for number in range(113) if chosen or find_turn(Log, 5, number).name == "long-runs"][:3]
     turns = []
 
     def note_turn(_random, turn):
