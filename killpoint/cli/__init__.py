@@ -73,7 +73,10 @@ def _run_with_hash_seed(arguments: Sequence[str] | None) -> int:
         seed = required_hash_seed(error)
         if seed is None:
             raise
-    return restart_with_hash_seed(seed, arguments)
+        code = restart_with_hash_seed(seed, arguments)
+        if code is None:
+            raise
+        return code
 
 
 def _run(arguments: Sequence[str] | None) -> int:
@@ -96,7 +99,7 @@ def _run(arguments: Sequence[str] | None) -> int:
 
         require_platform(f"`killpoint {options.command}`")
         if arguments is None and (seed := choose_hash_seed(options)) is not None:
-            return restart_with_hash_seed(seed, None)  # before the slow imports
+            restart_with_hash_seed(seed, None)  # before the slow imports; it returns only if it fails
     command = import_module(f".{options.command}", __package__)
     if options.command in ("check", "convert"):  # these have their own time limits
         return int(command.run(options))

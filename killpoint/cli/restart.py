@@ -51,22 +51,26 @@ def required_hash_seed(error: BaseException | None) -> int | None:
     return None
 
 
-def restart_with_hash_seed(seed: int, arguments: Sequence[str] | None) -> int:
-    """Run the command again and return its exit code.
+def restart_with_hash_seed(seed: int, arguments: Sequence[str] | None) -> int | None:
+    """Run the command again and return its exit code.  If Python cannot start itself, as under an emulator, warn and return None.
 
     If `arguments` is None, the command is this process's own, and the process is replaced.  Otherwise a program has called `main`, so the
     command runs in a child process.
     """
     sys.stdout.flush()
     sys.stderr.flush()
-    if arguments is None:
-        os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], {**os.environ, "PYTHONHASHSEED": str(seed)})  # noqa: S606
-    import subprocess  # noqa: PLC0415  # slow to import
+    try:
+        if arguments is None:
+            os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], {**os.environ, "PYTHONHASHSEED": str(seed)})  # noqa: S606
+        import subprocess  # noqa: PLC0415  # slow to import
 
-    from ..explore.determinism.confirm import fresh_environment  # noqa: PLC0415  # slow to import
+        from ..explore.determinism.confirm import fresh_environment  # noqa: PLC0415  # slow to import
 
-    command = [sys.executable, "-P", "-m", "killpoint", *arguments]
-    ended = subprocess.run(command, env=fresh_environment(seed), capture_output=True, text=True, check=False)  # noqa: S603
+        command = [sys.executable, "-P", "-m", "killpoint", *arguments]
+        ended = subprocess.run(command, env=fresh_environment(seed), capture_output=True, text=True, check=False)  # noqa: S603
+    except OSError as error:
+        sys.stderr.write(f"killpoint: Python cannot restart itself ({error.strerror}); set PYTHONHASHSEED={seed} for repeatable runs\n")
+        return None
     sys.stderr.write(ended.stderr)
     sys.stdout.write(ended.stdout)
     return ended.returncode

@@ -69,3 +69,16 @@ def test_the_determinism_check_keeps_the_pinned_seed():
 def test_a_seed_that_cannot_be_used_is_an_error(seed, message):
     with pytest.raises(ScenarioError, match=message):
         Session(type("Hashed", (Scenario,), {"hash_seed": seed, "hosts": {"a": print}}))
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize(("pin", "code", "message"), [("None", 1, "NoCrash fails"), ("77", 3, "or pytest with PYTHONHASHSEED=77")])
+def test_an_interpreter_that_cannot_restart_itself_needs_only_a_pinned_seed(folder, pin, code, message):
+    (folder / "sitecustomize.py").write_text("import os, sys\nsys.executable = os.devnull\n")
+    (folder / "hashed_scenario.py").write_text(SCENARIO.replace("77", pin))
+    env = {**os.environ, "PYTHONPATH": str(folder), "PYTHONHASHSEED": ""}
+    command = [sys.executable, "-m", "killpoint", "explore", "hashed_scenario.py:Failing", "--examples=2", "--jobs=1"]
+    done = subprocess.run(command, env=env, capture_output=True, text=True, check=False)
+    assert done.returncode == code, done.stderr
+    assert "Python cannot restart itself" in done.stderr
+    assert message in done.stdout + done.stderr
