@@ -21,6 +21,7 @@ from collections.abc import Iterable
 from datetime import timezone
 from enum import EnumType, Flag
 from functools import cache
+from inspect import Signature
 from pathlib import Path, PurePath
 from types import FunctionType
 
@@ -73,6 +74,8 @@ def is_memo(change: Change) -> bool:
         return False
     if type(holder) is Items:
         return type(new) in (*SCALARS, tuple) and _is_table(module, file, path.rpartition(".")[2])
+    if type(new) is Signature:  # a wrapper computes it on first use
+        return old is None
     if type(new) in _STANDARD_VALUES:
         return old is None or (type(old) is type(new) and old == new)
     return path == module and type(new) in SCALARS and key in _list_memos(file)

@@ -96,6 +96,12 @@ def test_the_functions_that_networkx_compiles_are_left_out(find_names):
     assert find_names(header="import networkx as nx", host="nx.wheel_graph(4)", check="nx.dag_longest_path(graph)") == ()
 
 
+def test_a_signature_that_a_package_computes_on_first_use_is_left_out(find_names, write):
+    write("site-packages/lazy.py", "class Wrapper:\n  def __init__(self):\n    self.signature = self.owner = None\nwrapper = Wrapper()")
+    host = "lazy.wrapper.signature = lazy.wrapper.signature or inspect.signature(count); lazy.wrapper.owner = host.name"
+    assert find_names(header="import inspect, lazy", host=host) == ("lazy.wrapper.owner",)
+
+
 def test_the_memos_of_the_standard_library_are_left_out(find_names):
     header = """
 class Mode(enum.Flag):
