@@ -103,6 +103,8 @@ def main() -> None:
     parser.add_argument("--vectors", type=Path, help="a table of vectors to use instead")
     parser.add_argument("--folder", type=Path, help="where the index is written")
     options = parser.parse_args()
+    if options.folder is not None and not options.folder.is_dir():
+        parser.error(f"{options.folder} is not a folder: create it, or leave out --folder")
     if options.vectors is None:
         vectors = clustered()
     else:
