@@ -1,0 +1,18 @@
+"""The definition of a value: the immutable data in arguments, results, messages, observations and states.
+
+| module | job |
+| --- | --- |
+| `atoms` | the types without parts, and their text in a file |
+| `kinds` | the containers, and the test for a value |
+| `classes` | the names of users' classes, and their lookup without an import |
+| `stand_ins` | replacements for the classes of a history that are not loaded |
+| `encoding`, `decoding` | JSON that keeps types |
+| `nesting` | taking values apart and rebuilding them |
+| `fingerprints` | hashes that keep unequal states apart |
+"""
+
+from .decoding import Decoder, RestoreError, from_json
+from .encoding import Encoder, StoreError, to_json
+from .kinds import SCALARS, SUPPORTED, is_value
+
+__all__ = ["SCALARS", "SUPPORTED", "Decoder", "Encoder", "RestoreError", "StoreError", "from_json", "is_value", "to_json"]
