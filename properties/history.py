@@ -31,7 +31,7 @@ from typing import TypeAlias, overload
 
 import msgspec
 
-from ._secrets.masking import LONGEST_SECRET, mask_bytes, mask_ends
+from .rendering import render as render  # noqa: PLC0414  # checkers import it with the history types
 
 __all__ = [
     "FAIL",
@@ -212,14 +212,6 @@ class Operation(msgspec.Struct, frozen=True, gc=False):
         return f"{self.function}({argument}) -> {end}{why}"
 
 
-DEEPEST = 30
-"""The deepest tuple nesting that `render` shows."""
-
-
-LONGEST_NUMBER = 400
-"""The most characters of an integer that `render` shows in full.  No double has this many digits."""
-
-
 def safe_repr(value: Value) -> str:
     """Return `repr(value)`, but use hexadecimal for integers that are too long for `repr`."""
     try:
@@ -229,25 +221,6 @@ def safe_repr(value: Value) -> str:
             return hex(value)
         inner = f"({', '.join(map(safe_repr, value))})" if isinstance(value, tuple | frozenset) else ""
         return inner if type(value) is tuple else f"{type(value).__name__}{inner}"
-
-
-def render(value: Value, depth: int = 0) -> str:
-    """Format a value for a message, shortening long bytes, strings, integers and tuples."""
-    if isinstance(value, tuple) and type(value) is tuple:
-        if depth == DEEPEST:
-            return "(...)"
-        shown = [render(item, depth + 1) for item in (value if len(value) <= 40 else (*value[:6], *value[-2:]))]
-        if len(value) > 40:
-            shown.insert(6, f"... {len(value) - 8} more ...")
-        return "(" + ", ".join(shown) + ("," if len(value) == 1 else "") + ")"
-    if isinstance(value, bytes) and len(value) > 8:
-        masked = mask_bytes(value[:LONGEST_SECRET])
-        return repr(masked) if len(masked) <= 8 else masked[:4].hex() + "..."
-    if isinstance(value, str) and len(value) > 60:
-        text = mask_ends(value, 28)  # outputs could not recognize a secret after the cut
-        return repr(text if len(text) <= 60 else text[:28] + "..." + text[-28:])
-    text = safe_repr(value)
-    return f"{text[:28]}...{text[-28:]}" if isinstance(value, int) and len(text) > LONGEST_NUMBER else text
 
 
 def equal_with_types(one: Value, other: Value) -> bool:

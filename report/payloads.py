@@ -18,6 +18,7 @@ import msgspec
 
 from ..properties._secrets.masking import mask_bytes
 from ..properties.history import Value
+from ..properties.rendering import render
 
 __all__ = ["Payload", "read_payload"]
 
@@ -138,7 +139,7 @@ def _other_fields(mapping: dict[str, Any], key: str) -> list[tuple[str, Any]]:
 
 
 def _describe_call(name: str, fields: list[tuple[str, Any]]) -> Payload:
-    arguments = ", ".join(f"{key}={value!r}" if key else repr(value) for key, value in fields)
+    arguments = ", ".join(f"{key}={render(value)}" if key else render(value) for key, value in fields)
     if not name:
         text = f"{{{arguments}}}"
     elif fields:

@@ -400,6 +400,8 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
             "same": "equal_with_types",
             "typed": "normalize_event",
             "spelled": "safe_repr",
+            "DEEPEST": "properties.rendering:DEEPEST",
+            "LONGEST_NUMBER": "properties.rendering:LONGEST_NUMBER",
         },
     ),
     "properties.independent": ("properties.models.independent", {"keyed": "is_keyed_history"}),

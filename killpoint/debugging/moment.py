@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import linecache
 import re
-import reprlib
 import sys
 from collections import deque
 from collections.abc import Iterator, Mapping
@@ -31,7 +30,7 @@ from ..sim.world import World
 
 __all__ = ["FileState", "FrameState", "HostState", "Moment", "TaskState", "UnknownHostError", "capture", "capture_task", "short_path"]
 
-_ADDRESS = re.compile(r" at 0x[0-9a-f]+")
+
 _INCOMPLETE = re.compile(r"<|\.\.\.|…")
 _LONGEST = 200
 """The maximum number of characters in the text of a variable."""
@@ -309,27 +308,9 @@ def _read_attributes(value: object) -> Iterator[tuple[str, object]]:
         yield from object.__getattribute__(value, "__dict__").items()
 
 
-class _Repr(reprlib.Repr):
-    """Shortens values, and leaves out memory addresses, which differ between identical runs."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.maxlist = self.maxtuple = self.maxset = self.maxfrozenset = self.maxdeque = self.maxdict = 12
-        self.maxstring = self.maxlong = 80
-
-    def repr_str(self, value: str, level: int) -> str:
-        return super().repr_str(mask(value), level)
-
-    def repr_instance(self, value: object, level: int) -> str:  # noqa: ARG002  # the signature is reprlib's
-        return f"<{type(value).__name__}>" if type(value).__repr__ is object.__repr__ else _ADDRESS.sub("", repr(value))
-
-
 def _describe(value: object, name: str = "") -> str:
     if type(value) is str:
         value = mask(value, name)
     elif type(value) is bytes:
         value = mask_bytes(value, name)
-    try:
-        return clean(_Repr().repr(value), _LONGEST)
-    except Exception as error:  # noqa: BLE001  # raised by the program's own `__repr__`
-        return clean(f"<{type(value).__name__}, whose repr raised {type(error).__name__}>")
+    return clean(render(value), _LONGEST)

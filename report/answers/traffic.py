@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from operator import itemgetter
 
 from ...properties._secrets.masking import LONGEST_SECRET, mask, mask_bytes
-from ...properties.history import safe_repr
+from ...properties.rendering import render
 from ...sim.recording.trace import ServerSegment, TracedEnding, TracedSegment, TraceEvent
 from ..formatting import CONNECTION_FAULTS, connection_fault_text, format_count
 from ..payloads import read_payload
@@ -204,7 +204,7 @@ def _decode(message: _Message, send: TraceEvent, server: Connection | None, *, f
     """Set the masked text of a message's row, and with `full` its masked bytes."""
     row, segment = message.row, segment_of(send.detail)
     if segment is None:
-        row.text = mask(safe_repr(send.detail.get("body")))
+        row.text = mask(render(send.detail.get("body"), full=full))
         return
     if row.kind not in ("data", "datagram"):
         row.text = f"port {segment.source} to {segment.target}"

@@ -12,13 +12,14 @@ from typing import Any, NamedTuple
 
 from ....properties._secrets.masking import LONGEST_SECRET, are_secrets_shown, mask, mask_bytes, note_variable
 from ....properties._secrets.secret_patterns import MASK
+from ....properties.rendering import render_bytes
 from ....report.formatting import short
 from ....sim.cpython.operands import EMPTY
 from ....sim.state import FROZEN_DICTS
 from .places import Layouts
 from .standard_types import BUFFERS, QUEUES, WRAPPERS, format_standard, read_content
 
-__all__ = ["MISSING", "RUNTIME", "Copier", "Node", "describe_change", "format_snapshot", "is_opaque", "list_leaves"]
+__all__ = ["MISSING", "RUNTIME", "Copier", "Node", "describe_change", "format_part", "format_snapshot", "is_opaque", "list_leaves"]
 
 MAX_ITEMS = 300
 """The most items of a container that `Copier.copy` copies.  Of a longer one, only the length is kept."""
@@ -242,16 +243,23 @@ def format_snapshot(snapshot: object, limit: int = 70) -> str:
     if snapshot.kind in ("dict", "object"):
         _note_entries(items)
     if snapshot.kind == "dict":
-        parts = [f"{format_snapshot(key, limit)}: {format_snapshot(value, limit)}" for key, value in items]
+        parts = [f"{format_part(key, limit)}: {format_part(value, limit, key)}" for key, value in items]
     elif snapshot.kind == "object":
         items = sorted(items, key=lambda item: is_opaque(item[1]))  # a cut should take the attributes without values first
-        parts = [f"{name}={format_snapshot(value, limit)}" for name, value in items]
+        parts = [f"{name}={format_part(value, limit, name)}" for name, value in items]
     else:
-        parts = [format_snapshot(item, limit) for item in items]
+        parts = [format_part(item, limit) for item in items]
     if snapshot.kind == "tuple" and len(parts) == 1:
         parts[0] += ","
     brackets = _BRACKETS.get(snapshot.kind, "{}")
     return short(f"{snapshot.name}{brackets[0]}{', '.join(parts)}{brackets[1]}", limit)
+
+
+def format_part(snapshot: object, limit: int, name: object = "") -> str:
+    """Format a copy that shares its row with others, so that its bytes must leave room for them."""
+    if isinstance(snapshot, bytes) and limit <= _LONGEST_TEXT:
+        return short(render_bytes(snapshot, name if isinstance(name, str) else ""), limit)
+    return format_snapshot(snapshot, limit)
 
 
 def _mask_text(text: str | bytes) -> str | bytes:

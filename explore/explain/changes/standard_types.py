@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from array import array
-from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from io import BytesIO, StringIO
 from typing import Any
+
+from ....properties.rendering import render_standard
 
 __all__ = ["BUFFERS", "QUEUES", "WRAPPERS", "format_standard", "read_content"]
 
@@ -31,8 +32,6 @@ _TEXTUAL = frozenset(
     | {("ipaddress", f"IPv{version}{kind}") for version in (4, 6) for kind in ("Address", "Network", "Interface")}
 )
 _FORMATTERS: tuple[tuple[type, Any], ...] = (
-    (date, date.isoformat),
-    (timedelta, timedelta.__str__),
     (Decimal, Decimal.__str__),
     (complex, complex.__repr__),
     (range, range.__repr__),
@@ -54,20 +53,10 @@ def format_standard(value: Any, origin: tuple[str, str]) -> str | None:
     kind = type(value)
     if origin in _TEXTUAL:
         return str(value)
-    if issubclass(kind, datetime):
-        return f"{date.isoformat(value)}T{_format_time(datetime.timetz(value))}"
-    if kind is time:
-        return _format_time(value)
     for base, format_value in _FORMATTERS:
         if issubclass(kind, base):
             return str(format_value(value))
-    return None
-
-
-def _format_time(value: time) -> str:
-    if type(value.tzinfo) is timezone:
-        return value.isoformat()
-    return value.replace(tzinfo=None).isoformat()  # another zone may be the program's code
+    return render_standard(value)
 
 
 def read_content(value: object) -> object:

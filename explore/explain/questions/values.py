@@ -9,8 +9,9 @@ from types import FrameType, FunctionType, MethodType
 from typing import Any
 
 from ....properties._secrets.masking import LONGEST_SECRET, mask, mask_bytes
+from ....properties.rendering import abbreviate_literals
 from ....report.formatting import short
-from ..changes.snapshots import RUNTIME, Copier, Node, format_snapshot
+from ..changes.snapshots import RUNTIME, Copier, Node, format_part, format_snapshot
 from ..changes.tracer import Call, Tracer
 from ..recording import get_type_name
 
@@ -56,7 +57,8 @@ class Values(Copier):
         """Mask a copy, also by the name of its variable, and then cut it."""
         limit = _UNLIMITED if self._full else width
         if isinstance(snapshot, Formatted):
-            return short(mask(f"{name}={snapshot}").removeprefix(f"{name}="), 2 * limit)
+            text = mask(f"{name}={snapshot}").removeprefix(f"{name}=")
+            return short(text if self._full else abbreviate_literals(text), 2 * limit)
         if isinstance(snapshot, float):  # rounding would contradict the comparisons beside it
             return repr(snapshot)
         if isinstance(snapshot, str):
@@ -69,7 +71,12 @@ class Values(Copier):
 
     def format_all(self, variables: Named) -> tuple[tuple[str, str], ...]:
         """Format several variables."""
-        return tuple((name, self.format(snapshot, name)) for name, snapshot in variables)
+        return tuple((name, self._format_beside_others(snapshot, name)) for name, snapshot in variables)
+
+    def _format_beside_others(self, snapshot: object, name: str) -> str:
+        if isinstance(snapshot, bytes) and not self._full:
+            return format_part(snapshot, _WIDTH, name)
+        return self.format(snapshot, name)
 
     def _copy_container(self, value: Any, base: Any, depth: int) -> Node:
         address = id(value)
