@@ -12,12 +12,13 @@ from __future__ import annotations
 
 from array import array
 from collections.abc import Callable, Iterable
-from hashlib import blake2b
 from itertools import islice
 from typing import Generic, TypeVar
 
 import msgspec
 
+from ..properties.values import SUPPORTED
+from ..properties.values.fingerprints import Fingerprints
 from ..properties.verdict import Status
 
 __all__ = ["MOST", "StateError", "StateSpace", "Visited", "visit"]
@@ -38,7 +39,7 @@ class StateError(ValueError):
 class StateSpace(Generic[State]):
     """Base class for a system whose states can be enumerated.
 
-    A state is an immutable value made of numbers, strings, tuples, and frozen structs or dataclasses.  All methods must be pure and
+    A state is an immutable value, such as a tuple, a frozen set or a frozen dataclass.  All methods must be pure and
     deterministic, including the order of their results.
     """
 
@@ -101,7 +102,11 @@ def visit(
         StateError: A state contains a value of an unsupported type.
     """
     first = space.initial()
-    seen = {_key(first)}
+    fingerprint = Fingerprints().compute
+    try:
+        seen = {fingerprint(first)}
+    except (TypeError, ValueError, RecursionError) as error:
+        raise _refuse(first, error) from None
     before, places = array("q", [-1]), array("L", [0])
     steps = depth = number = 0
     wrong = space.wrong(first)
@@ -115,7 +120,10 @@ def visit(
                     tell(len(seen), depth)
                     if stop():
                         return Visited(len(seen), steps, depth, complete=False)
-                key = _key(after)
+                try:
+                    key = fingerprint(after)
+                except (TypeError, ValueError, RecursionError) as error:
+                    raise _refuse(after, error) from None
                 if key in seen:
                     continue
                 if len(seen) >= most:
@@ -132,15 +140,8 @@ def visit(
     return Visited(len(seen), steps, depth, complete=not wrong, wrong=wrong)
 
 
-_encode = msgspec.msgpack.Encoder(order="deterministic").encode
-
-
-def _key(state: object) -> bytes:
-    try:
-        return blake2b(_encode(state), digest_size=16).digest()
-    except (TypeError, ValueError, OverflowError, msgspec.MsgspecError) as error:
-        fit = "numbers, strings, bytes, tuples, frozensets, enums, frozen dataclasses and frozen msgspec structs"
-        raise StateError(f"the state {state!r:.200} cannot be compared with others ({error}): make states of {fit}") from None
+def _refuse(state: object, error: Exception) -> StateError:
+    return StateError(f"the state {state!r:.200} cannot be compared with others ({error}): make states of {SUPPORTED}")
 
 
 def _path(space: StateSpace[State], before: array[int], places: array[int]) -> tuple[str, ...]:

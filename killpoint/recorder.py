@@ -24,6 +24,7 @@ from msgspec import Struct
 
 from .properties.history import Complete, History, HistoryError, Invoke, Outcome, Value, render
 from .properties.readers import write_history
+from .properties.values import is_value
 
 __all__ = ["Attempt", "Recorder"]
 
@@ -148,6 +149,6 @@ def _to_value(thing: object) -> Value:
         return _to_value(thing.tolist())
     if isinstance(thing, bytearray):
         return bytes(thing)
-    if thing is None or isinstance(thing, bool | int | float | Fraction | str | bytes | Struct):
+    if is_value(thing) or isinstance(thing, int | float | Fraction | str | bytes | Struct):
         return thing
     raise HistoryError(f"{render(thing)} ({type(thing).__name__}) is not a supported history value: record a string or number instead")

@@ -54,7 +54,7 @@ __all__ = [
 ]
 
 Value: TypeAlias = object
-"""An immutable, hashable value: None, bool, int, float, Fraction, str, bytes, a tuple of values, or a frozen struct of them."""
+"""An immutable, hashable value, such as a number, a string, a tuple or a frozen dataclass.  `properties.values` defines them."""
 
 
 class Outcome(StrEnum):

@@ -9,7 +9,7 @@ The package has these parts, lowest first.  A part imports only from earlier one
 3. One host: `engines`, `trio_engine`, `threaded`, `kernel`, `host_disk`, `machine`.
 4. The world: `fault_world`, `cpu`, `net`, `interpose`, `sqlite`, `activation`, `world`.
 5. Declarations, and the hosts that they name: `fault`, `budget`, `schedule`, `record`, `faults`, `scenario`, `processes`, `apps`, `servers`.
-6. A run: `workload`, `trials`, `recovery`, `codec`, `session`, `rerun`.
+6. A run: `workload`, `trials`, `recovery`, `stored_values`, `codec`, `session`, `rerun`.
 
 A part below `world` declares what it needs from a world as a protocol, such as `EngineWorld`, `KernelWorld` or `MachineWorld`.
 

@@ -33,6 +33,7 @@ import msgspec
 from .. import __version__
 from ..properties._support.atomic_write import write_atomically
 from ..properties.history import Value
+from ..properties.values import Decoder
 from .fault import Fault
 from .faults.installed import INSTALLED, find_kind
 from .faults.membership import RollingRestart
@@ -64,6 +65,8 @@ from .schedule import (
     is_rule_action,
     mark_rule_action,
 )
+from .stored_values import FAULT_FIELDS, ValueWriter, read_plain, read_tagged
+from .stored_values import MAX_DEPTH as MAX_DEPTH  # noqa: PLC0414  # a released name
 
 if TYPE_CHECKING:
     from .scenario import OperationSpec, Scenario
@@ -90,6 +93,8 @@ FORMAT_WITH_CHOICES = "killpoint.schedule/3"
 """The format of a file in which a fault has a `choice_key`."""
 FORMAT_WITH_MACHINE = "killpoint.schedule/4"
 """The format of a file that names a state machine."""
+FORMAT_WITH_VALUES = "killpoint.schedule/5"
+"""The format of a file with values that plain JSON would change."""
 BEHAVIOUR = 16
 """The version of the simulator's behaviour.  Increase it with every change that gives an existing schedule another run digest."""
 
@@ -102,12 +107,15 @@ _FIELDS += ("catch_up", "keeps_fault", "certificates", "jobs", "machine", "steps
 _FIELDS += ("repeatable", "until_return", "servers", "reload", "overrides", "actions", *_NOTES)
 _NOTHING: Mapping[str, str] = {}
 MAX_BYTES = 20_000_000
-MAX_DEPTH = 50
 MAX_UPTIME = 1_000_000_000
 
 
 class ScheduleError(ValueError):
     """A schedule file cannot be used.  The message names the file, the line and the problem."""
+
+
+class UnstorableError(ScheduleError, OSError):
+    """A schedule would not return from its file.  It is an `OSError`, so that it hides a failure no more than a full disk does."""
 
 
 class Failure(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -141,10 +149,31 @@ def versions() -> Mapping[str, str]:
 # -- writing ----------------------------------------------------------------------------------------
 
 
-def encode(schedule: Schedule, *, failure: Failure | None = None, code: str = "", notes: Mapping[str, str] = _NOTHING) -> str:
-    """Return a schedule as JSON with one action per line.  `notes` go into `made_by`, which every release can read."""
+def encode(
+    schedule: Schedule,
+    *,
+    failure: Failure | None = None,
+    code: str = "",
+    notes: Mapping[str, str] = _NOTHING,
+    scenario: type[Scenario] | None = None,
+    strict: bool = False,
+) -> str:
+    """Return a schedule as JSON with one action per line.  Each value is read back.
+
+    Args:
+        schedule: The schedule.
+        failure: How it has failed.
+        code: The digest of the scenario's code.
+        notes: Entries for `made_by`, which every release can read.
+        scenario: If given, an argument keeps its type even if its parameter is annotated with another.
+        strict: Whether to refuse a value that cannot be restored.  Otherwise the text names it, and reading the text fails.
+
+    Raises:
+        UnstorableError: `strict` is true, and the text cannot be read back.
+    """
+    operations = {} if scenario is None else operations_of(scenario, schedule.mutant)
+    values = ValueWriter({name: spec.types for name, spec in operations.items()})
     head: dict[str, object] = {
-        "format": _choose_format(schedule),
         "scenario": schedule.scenario,
         "mutant": schedule.mutant,
         "seed": schedule.seed,
@@ -160,7 +189,7 @@ def encode(schedule: Schedule, *, failure: Failure | None = None, code: str = ""
         **({"shared_lead": True} if schedule.shared_lead else {}),
         **({"reload": list(schedule.reload)} if schedule.reload else {}),
         **({"certificates": schedule.certificates} if schedule.certificates else {}),
-        "settings": dict(schedule.settings),
+        "settings": {name: values.encode(value, f"the setting {name}") for name, value in schedule.settings.items()},
         "noise": msgspec.to_builtins(schedule.noise),
         **({"persistence": schedule.persistence} if schedule.persistence != LEGACY else {}),
     }
@@ -175,10 +204,25 @@ def encode(schedule: Schedule, *, failure: Failure | None = None, code: str = ""
     }
     lines = [f" {json.dumps(key)}: {json.dumps(msgspec.to_builtins(value))}" for key, value in head.items()]
     for key, items in lists.items():
-        rows = ",\n".join(f"  {json.dumps(_plain(item) | _note_origin(item, schedule))}" for item in items)
+        rows = ",\n".join(f"  {json.dumps(_plain(item, values) | _note_origin(item, schedule))}" for item in items)
         lines.append(f' "{key}": [\n{rows}\n ]' if rows else f' "{key}": []')
     lines += [f" {json.dumps(key)}: {json.dumps(value)}" for key, value in tail.items()]
-    return "{\n" + ",\n".join(lines) + "\n}\n"
+    form = FORMAT_WITH_VALUES if values.needs_tags else _choose_format(schedule)
+    text = "{\n" + ",\n".join([f' "format": "{form}"', *lines]) + "\n}\n"
+    if strict:
+        _read_back(text, values)
+    return text
+
+
+def _read_back(text: str, values: ValueWriter) -> None:
+    if values.problems:
+        raise UnstorableError(values.problems[0])
+    if len(text) > MAX_BYTES:
+        raise UnstorableError(f"the schedule has {len(text):,} bytes, and a file may have {MAX_BYTES:,}")
+    try:
+        _Decoder(text, "the new schedule", None, strange=False, classes=values.classes).document(json.loads(text))
+    except ScheduleError as error:
+        raise UnstorableError(str(error)) from None
 
 
 def _imply_jobs(schedule: Schedule) -> tuple[str, ...] | None:
@@ -202,24 +246,27 @@ def _note_origin(item: object, schedule: Schedule) -> dict[str, object]:
     return {"by_rule": True} if is_marked and schedule.machine is not None else {}
 
 
-def _plain(item: Action | Override | Step) -> dict[str, object]:
+def _plain(item: Action | Override | Step, values: ValueWriter) -> dict[str, object]:
+    if isinstance(item, Call):
+        item = values.encode_call(item)
     if isinstance(item, Load):
         return {**msgspec.to_builtins(item), "count": item.count, "gap": item.gap}  # even the defaults: "count" marks a load
     if not isinstance(item, Inject):
         return dict(msgspec.to_builtins(item))
-    fault = msgspec.to_builtins(item.fault)
-    plain: dict[str, object] = {"at": item.at, "fault": item.fault.kind(), **fault}
-    plain |= {name: getattr(item.fault, name) for name in item.fault.if_not_stored}
-    if item.boundary is not None:
-        plain["trigger" if isinstance(item.boundary, Trigger) else "boundary"] = msgspec.to_builtins(item.boundary)
+    plain: dict[str, object] = {"at": item.at, "fault": item.fault.kind(), **values.encode_fault(item.fault)}
+    if isinstance(item.boundary, Trigger):
+        calls = tuple(map(values.encode_call, item.boundary.calls))
+        plain["trigger"] = msgspec.to_builtins(msgspec.structs.replace(item.boundary, calls=calls) if calls else item.boundary)
+    elif item.boundary is not None:
+        plain["boundary"] = msgspec.to_builtins(item.boundary)
     if item.choice_key is not None:
         plain["choice_key"] = item.choice_key
     return plain
 
 
 def write(path: Path, schedule: Schedule, *, failure: Failure | None = None, code: str = "", notes: Mapping[str, str] = _NOTHING) -> None:
-    """Write a schedule file atomically, creating its folder if necessary."""
-    write_atomically(path, [encode(schedule, failure=failure, code=code, notes=notes).encode()])
+    """Write a schedule file atomically, creating its folder if necessary.  Raise `UnstorableError` if it cannot be read back."""
+    write_atomically(path, [encode(schedule, failure=failure, code=code, notes=notes, strict=True).encode()])
 
 
 # -- reading ----------------------------------------------------------------------------------------
@@ -272,7 +319,9 @@ def locate_field(path: Path, field: str) -> str:
 
 
 def decode(raw: bytes, source: str, scenario: type[Scenario] | None = None, *, strange: bool = False) -> Filed:
-    """Decode a schedule.  `source` names it in errors.  If `strange` is true, skip faults of unknown kinds.
+    """Decode a schedule.  `source` names it in errors.
+
+    `strange` is for a scenario that is not loaded yet.  It skips faults of unknown kinds, and leaves tagged values as JSON.
 
     Raises:
         ScheduleError: See `read`.
@@ -316,7 +365,11 @@ _Kind = TypeVar("_Kind")
 class _Decoder:
     """Converts a parsed JSON document to a schedule, and adds line numbers to errors."""
 
-    def __init__(self, text: str, source: str, scenario: type[Scenario] | None, *, strange: bool) -> None:
+    def __init__(
+        self, text: str, source: str, scenario: type[Scenario] | None, *, strange: bool, classes: Mapping[str, type] | None = None
+    ) -> None:
+        self._values = Decoder([scenario], classes=classes)
+        self._has_tags = False
         self._text = text
         self._strange = strange
         self._source = source
@@ -337,11 +390,12 @@ class _Decoder:
         if not isinstance(document, dict) or not isinstance(document.get("format"), str):
             raise self.fail('this is not a schedule: it has no "format"')
         form = document["format"]
-        if form not in (FORMAT, FORMAT_WITH_LOADS, FORMAT_WITH_CHOICES, FORMAT_WITH_MACHINE):
+        if form not in (FORMAT, FORMAT_WITH_LOADS, FORMAT_WITH_CHOICES, FORMAT_WITH_MACHINE, FORMAT_WITH_VALUES):
             family, _, number = form.partition("/")
             if family == FORMAT.partition("/")[0] and number.isdigit():
-                raise self.fail(f"made by a newer Killpoint (format {number}, this one reads 1 to 4): upgrade killpoint", "format")
+                raise self.fail(f"made by a newer Killpoint (format {number}, this one reads 1 to 5): upgrade killpoint", "format")
             raise self.fail(f"format {form[:40]!r} is not {FORMAT}", "format")
+        self._has_tags = form == FORMAT_WITH_VALUES
         unknown = next((str(key) for key in document if key not in _FIELDS), None)
         if unknown is not None:
             raise self.fail(f"a schedule has no field {unknown[:40]!r}; it has {', '.join(_FIELDS)}", unknown)
@@ -414,14 +468,14 @@ class _Decoder:
 
     def _settings(self, document: dict[str, object]) -> dict[str, Value]:
         try:
-            return {str(name): _freeze(value) for name, value in self._field(document, "settings", dict, {}).items()}
+            return {str(name): self._read_value(value) for name, value in self._field(document, "settings", dict, {}).items()}
         except ValueError as error:
             raise self.fail(f'"settings": {error}', "settings") from None
 
     def _actions(self, document: dict[str, object]) -> tuple[Action, ...]:
         actions: list[Action] = []
         for place, item in enumerate(self._field(document, "actions", list, [])):
-            if self._strange and isinstance(item, dict) and isinstance(item.get("fault"), str) and _is_unknown_kind(item["fault"]):
+            if self._strange and _needs_scenario(item):
                 continue
             try:
                 action = self._action(item)
@@ -456,10 +510,7 @@ class _Decoder:
             raise ValueError(f"choice_key is {key!r:.40}, but it must be a whole number, at least 0 and below 1e9")
         boundary_type = Trigger if "trigger" in fields else Boundary
         boundary = fields.pop("trigger" if "trigger" in fields else "boundary", None)
-        unknown = sorted(set(fields) - set(kind.__struct_fields__))
-        if unknown:
-            raise ValueError(f"fault {name} has no field {unknown[0][:40]!r}; it has {', '.join(kind.__struct_fields__)}")
-        fault = msgspec.convert({**kind.if_not_stored, **fields}, kind)
+        fault = self._read_fault(kind, fields)
         if not 0 <= fault.duration < 1e9:
             raise ValueError(f"a duration of {fault.duration} s is invalid: it must be at least 0 and below 1e9")
         if boundary is None:
@@ -472,8 +523,27 @@ class _Decoder:
     def _convert_arguments(self, call: Call) -> Call:
         spec = self._operations.get(call.operation)
         types = spec.types if spec is not None else {}
-        arguments = {name: _convert_argument(value, types.get(name)) for name, value in call.arguments.items()}
+        arguments = {name: self._read_value(value, types.get(name)) for name, value in call.arguments.items()}
         return msgspec.structs.replace(call, arguments=arguments)
+
+    def _read_value(self, data: object, annotation: object = None) -> Value:
+        if not self._has_tags:
+            return read_plain(data, annotation)
+        return data if self._strange else read_tagged(data, self._values)
+
+    def _read_fault(self, kind: type[Fault], fields: dict[str, object]) -> Fault:
+        tagged = fields.get(FAULT_FIELDS)
+        if self._has_tags and len(fields) == 1 and isinstance(tagged, dict):
+            try:
+                fault = kind(**{name: self._read_value(data) for name, data in tagged.items()})  # type: ignore[arg-type]
+            except TypeError as error:
+                raise ValueError(f"fault {kind.kind()}: {error}") from None
+            msgspec.convert(fault.duration, float)
+            return fault
+        unknown = sorted(set(fields) - set(kind.__struct_fields__))
+        if unknown:
+            raise ValueError(f"fault {kind.kind()} has no field {unknown[0][:40]!r}; it has {', '.join(kind.__struct_fields__)}")
+        return msgspec.convert({**kind.if_not_stored, **fields}, kind)
 
     def _overrides(self, document: dict[str, object]) -> tuple[Override, ...]:
         overrides: list[Override] = []
@@ -526,26 +596,6 @@ def _check_preemption(decision: PreemptNoise) -> None:
         raise ValueError(f"a preemption needs thread >= 0 and ordinal >= 0, not {decision.thread} and {decision.ordinal}")
 
 
-def _convert_argument(value: object, annotation: object) -> Value:
-    """Convert an operation's argument to its annotated type.  Without an annotation, lists become tuples."""
-    value = _freeze(value)
-    if annotation is None or isinstance(annotation, str):
-        return value
-    return msgspec.convert(value, annotation)
-
-
-def _freeze(value: object, depth: int = 0) -> Value:
-    if depth > MAX_DEPTH:
-        raise ValueError(f"lists are nested more than {MAX_DEPTH} deep")
-    if isinstance(value, list):
-        return tuple(_freeze(item, depth + 1) for item in value)
-    if isinstance(value, int) and not -(2**63) <= value < 2**64:
-        raise ValueError(f"{str(value)[:20]}... does not fit into 64 bits")
-    if isinstance(value, dict):
-        raise ValueError("a JSON object is not allowed here: use a list")  # noqa: TRY004  # see _action
-    return value
-
-
 def _positions(text: str) -> dict[tuple[str, int], int]:
     """Return the text offsets of the top-level fields of a JSON object and of their array items."""
     scan = json.JSONDecoder().raw_decode
@@ -576,5 +626,8 @@ def _positions(text: str) -> dict[tuple[str, int], int]:
     return found
 
 
-def _is_unknown_kind(name: str) -> bool:
-    return name not in Fault.registry and name not in INSTALLED.names()
+def _needs_scenario(action: object) -> bool:
+    """Return True for a fault whose kind is unknown, or whose fields may name classes."""
+    if not isinstance(action, dict) or not isinstance(name := action.get("fault"), str):
+        return False
+    return FAULT_FIELDS in action or (name not in Fault.registry and name not in INSTALLED.names())

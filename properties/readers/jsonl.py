@@ -4,13 +4,8 @@
     {"type":"invoke","index":0,"time":0.1,"process":"c1","operation":0,"function":"write","argument":3}
     {"type":"complete","index":1,"time":0.14,"process":"c1","operation":0,"outcome":"ok"}
 
-The optional `events` count lets a reader detect truncation.  Types that JSON lacks are encoded as follows:
-
-- Tuples, frozen sets, structs and dataclasses are arrays, and are read back as tuples.  An enum is its value.
-- Bytes are `{"$bytes": "00ff"}`.
-- Infinities and NaN are `{"$float": "inf"}`.
-- Integers of more than 63 bits are `{"$int": "digits"}`.
-- Fractions are `{"$ratio": "1/3"}`.
+The optional `events` count lets a reader detect truncation.  `properties.values` encodes the types that JSON lacks.  A file has version 1
+unless it needs a tag beyond those in `TAGGED`.
 """
 
 from __future__ import annotations
@@ -18,28 +13,33 @@ from __future__ import annotations
 import math
 import sys
 from array import array
-from collections.abc import Iterable, Mapping
-from dataclasses import fields, is_dataclass
+from collections.abc import Iterable
 from enum import Enum
 from fractions import Fraction
 from pathlib import Path
-from typing import BinaryIO, Literal
+from typing import Any, BinaryIO, Literal
 
 import msgspec
 
 from .._support.atomic_write import write_atomically
 from ..history import Complete, Event, History, HistoryError, HistoryValidator, Incident, Invoke, Observe, Outcome, Value, render
+from ..values import Decoder, Encoder, RestoreError, StoreError, is_value
+from ..values.atoms import ATOMS, PARSERS
+from ..values.kinds import DEEPEST, list_fields
+from ..values.parts import list_parts
 from .columns import FAIL, INFO, INVOKE, OK, OTHER, ColumnHistory, Columns
 from .errors import ReadError
 
 __all__ = ["decode_history", "encode_history", "has_native_header", "simplify_value", "to_json_value", "write_history"]
 
 FORMAT: Literal["killpoint-history"] = "killpoint-history"
-VERSION = 1
+VERSION = 2
 LONGEST_HEADER = 4096
 LONGEST_LINE = 1 << 26
-DEEPEST = 64
 LARGEST_INTEGER = 1 << 63
+
+TAGGED = {tag: PARSERS[tag] for tag in ("$bytes", "$float", "$int", "$ratio")}
+"""The tags of version 1."""
 
 
 class Header(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -62,16 +62,18 @@ def encode_history(history: Iterable[Event]) -> bytes:
     Raises:
         HistoryError: A value has an unsupported type.
     """
-    events = [*history]
-    encoder = msgspec.json.Encoder()
-    header = {"format": FORMAT, "version": VERSION, "events": len(events)}
-    lines = [encoder.encode(header)]
-    for event in events:
+    encode = msgspec.json.Encoder().encode
+    values = _HistoryEncoder()
+    lines = []
+    for event in history:
         try:
-            lines.append(encoder.encode(_event_to_fields(event)))
-        except HistoryError as error:
+            lines.append(encode(_event_to_fields(event, values)))
+        except (HistoryError, StoreError, RestoreError) as error:
             raise HistoryError(f"event {event.index}: {error}") from None
-    return b"\n".join([*lines, b""])
+        if len(lines[-1]) + 1 >= LONGEST_LINE:
+            raise HistoryError(f"event {event.index} takes more than {LONGEST_LINE:,} bytes, so it could not be read back")
+    header = {"format": FORMAT, "version": 1 if values.tags <= TAGGED.keys() else VERSION, "events": len(lines)}
+    return b"\n".join([encode(header), *lines, b""])
 
 
 def write_history(history: Iterable[Event], path: str | Path) -> None:
@@ -119,6 +121,7 @@ def decode_history(file: BinaryIO, path: str, *, halt: int | None = None) -> His
     """
     expected = _read_header(file, path).events
     decoder = msgspec.json.Decoder(Event)
+    values = Decoder(stand_ins=True)
     columns = Columns(indices=array("q"), numbers=[])
     rules = HistoryValidator()
     slots: dict[str, int] = {}
@@ -128,7 +131,7 @@ def decode_history(file: BinaryIO, path: str, *, halt: int | None = None) -> His
         if len(line) == LONGEST_LINE:
             raise ReadError(f"the line is longer than {LONGEST_LINE} bytes", path, number)
         try:
-            event = _restore_values(decoder.decode(line))
+            event = _restore_values(decoder.decode(line), values)
             rules.validate_event(event)
             if isinstance(event, Invoke) and len(columns.functions) == halt:
                 break
@@ -200,17 +203,48 @@ def _read_header(file: BinaryIO, path: str) -> Header:
     return header
 
 
-def _event_to_fields(event: Event) -> dict[str, object]:
+class _HistoryEncoder(Encoder):
+    """Also accepts the lists, mutable records and subclasses of built-in types that a history built by hand may have."""
+
+    def encode_checked(self, value: Value) -> object:
+        """Encode a value, and read it back if it may have a tag."""
+        data = self.encode(value)
+        if self.tags and _is_compound(data):
+            Decoder(classes=self.classes).decode(data)
+        return data
+
+    def encode_other(self, value: Any, depth: int) -> Any:
+        if list_fields(type(value)) is not None:
+            return self.encode_record(value, depth + 1)
+        if isinstance(value, list):
+            return self.encode(tuple(value), depth)
+        for base in (str, int, float, bytes, tuple, frozenset, Fraction):
+            if isinstance(value, base):
+                return self.encode(base(value), depth)
+        raise HistoryError(_describe_unsupported(value))
+
+    def select_attributes(self, value: object, fields: tuple[str, ...]) -> dict[str, object]:
+        return {name: item for name, item in super().select_attributes(value, fields).items() if is_value(item)}
+
+
+def _event_to_fields(event: Event, values: _HistoryEncoder) -> dict[str, object]:
     fields: dict[str, object] = {"type": type(event).__struct_config__.tag}
     for name in event.__struct_fields__:
         value = getattr(event, name)
-        if value is not None:
-            fields[name] = {key: to_json_value(item) for key, item in value.items()} if isinstance(value, Mapping) else to_json_value(value)
+        if value is None:
+            continue
+        if name in ("argument", "result"):
+            fields[name] = values.encode_checked(value)
+        elif name in ("values", "detail"):
+            encode = values.encode_checked if name == "values" else to_json_value
+            fields[name] = {key: encode(item) for key, item in value.items()}
+        else:
+            fields[name] = to_json_value(value)
     return fields
 
 
 def to_json_value(value: Value) -> object:
-    """Convert a history value to one that JSON can encode.
+    """Convert a history value to the JSON of version 1, which has no classes.
 
     Raises:
         HistoryError: The value has an unsupported type.
@@ -220,7 +254,7 @@ def to_json_value(value: Value) -> object:
     if isinstance(value, int):
         if -LARGEST_INTEGER <= value < LARGEST_INTEGER:
             return int(value)
-        return {"$int": str(value)}
+        return {"$int": ATOMS[int].format(int(value))}
     if isinstance(value, float):
         return value if math.isfinite(value) else {"$float": repr(value)}
     if isinstance(value, bytes):
@@ -233,67 +267,32 @@ def to_json_value(value: Value) -> object:
 
 
 def simplify_value(value: Value, error: type[Exception]) -> Value:
-    """Return the tuple or scalar that stands for a set, a struct, a dataclass or an enum in a file.  Raise `error` for other values."""
-    if isinstance(value, frozenset):
-        return tuple(sorted(value, key=repr))
-    if isinstance(value, msgspec.Struct):
-        return msgspec.structs.astuple(value)
-    if is_dataclass(value) and not isinstance(value, type):
-        return tuple(getattr(value, field.name) for field in fields(value))
+    """Return the tuple or scalar that stands for a value in a format without its type.  Raise `error` for other objects."""
     if isinstance(value, Enum):
         return value.value
-    raise error(f"{render(value)} ({type(value).__name__}) is not a supported history value, so it cannot be written")
+    if type(value) in ATOMS and type(value) is not int:
+        return str(value)
+    parts = list_parts(value)
+    if parts is None:
+        raise error(_describe_unsupported(value))
+    return tuple(parts)
 
 
-def _restore_values(event: Event) -> Event:
+def _describe_unsupported(value: object) -> str:
+    return f"{render(value)} ({type(value).__name__}) is not a supported history value, so it cannot be written"
+
+
+def _restore_values(event: Event, values: Decoder) -> Event:
     """Return the event with its JSON arrays and tagged objects converted back to history values."""
     if isinstance(event, Invoke):
-        return msgspec.structs.replace(event, argument=_decode_value(event.argument)) if _is_compound(event.argument) else event
+        return msgspec.structs.replace(event, argument=values.decode(event.argument)) if _is_compound(event.argument) else event
     if isinstance(event, Complete):
-        return msgspec.structs.replace(event, result=_decode_value(event.result)) if _is_compound(event.result) else event
+        return msgspec.structs.replace(event, result=values.decode(event.result)) if _is_compound(event.result) else event
     if isinstance(event, Observe):
-        return msgspec.structs.replace(event, values={key: _decode_value(item) for key, item in event.values.items()})
+        return msgspec.structs.replace(event, values={key: values.decode(item) for key, item in event.values.items()})
     assert isinstance(event, Incident)
-    return msgspec.structs.replace(event, detail={key: _decode_value(item) for key, item in event.detail.items()})
+    return msgspec.structs.replace(event, detail={key: values.decode(item) for key, item in event.detail.items()})
 
 
 def _is_compound(value: Value) -> bool:
     return isinstance(value, list | dict)
-
-
-def _decode_value(value: object, depth: int = 0) -> Value:
-    if depth > DEEPEST:
-        raise ValueError(f"more than {DEEPEST} brackets are nested")
-    if isinstance(value, list):
-        return tuple(_decode_value(item, depth + 1) for item in value)
-    if isinstance(value, dict):
-        if len(value) == 1:
-            ((name, text),) = value.items()
-            if isinstance(text, str) and name in TAGGED:
-                return TAGGED[name](text)
-        raise ValueError("a value cannot be an object, except {$bytes}, {$float}, {$int} and {$ratio}")
-    return value
-
-
-def _parse_integer(text: str) -> int:
-    if len(text) > 1000:
-        raise ValueError("an integer has more than 1000 digits")
-    return int(text)
-
-
-def _parse_float(text: str) -> float:
-    if text not in ("inf", "-inf", "nan"):
-        raise ValueError("$float must be inf, -inf or nan")
-    return float(text)
-
-
-def _parse_ratio(text: str) -> Fraction:
-    numerator, slash, denominator = text.partition("/")
-    if not slash:
-        return Fraction(_parse_integer(numerator))
-    if not _parse_integer(denominator):
-        raise ValueError("a ratio's denominator cannot be 0")
-    return Fraction(_parse_integer(numerator), _parse_integer(denominator))
-
-
-TAGGED = {"$bytes": bytes.fromhex, "$float": _parse_float, "$int": _parse_integer, "$ratio": _parse_ratio}

@@ -7,7 +7,7 @@
 | `classes` | the names of users' classes, and their lookup without an import |
 | `stand_ins` | replacements for the classes of a history that are not loaded |
 | `encoding`, `decoding` | JSON that keeps types |
-| `nesting` | taking values apart and rebuilding them |
+| `parts` | the parts of a container in a fixed order, and text that identifies a value |
 | `fingerprints` | hashes that keep unequal states apart |
 """
 

@@ -10,6 +10,7 @@ from collections.abc import Mapping
 
 from ..history import Operation, Value, render
 from ..specification import SpecificationError
+from ..values.parts import identify
 
 __all__ = ["as_integer", "as_mapping", "field", "malformed_error", "result_elements"]
 
@@ -56,7 +57,7 @@ def result_elements(name: str, operation: Operation) -> tuple[Value, ...]:
     if result is None:
         return ()
     if isinstance(result, frozenset | set):
-        return tuple(sorted(result, key=repr))
+        return tuple(sorted(result, key=identify))
     if isinstance(result, list):
         return tuple(result)
     raise malformed_error(name, operation, f"{operation.function} returns a collection of elements, not {render(result)}")

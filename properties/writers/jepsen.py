@@ -28,6 +28,8 @@ from ..readers.records import ARGUMENT, DETAIL, HOST, NEMESIS, PROCESS, RESULT, 
 from ..readers.repair_arguments import is_missing
 from ..readers.timestamps import unit_of
 from ..readers.values import argument_of, result_of
+from ..values import SCALARS
+from ..values.parts import list_parts
 from .export import Export, ExportError, common_loss_notes, number_processes, renumbering_notes
 
 __all__ = ["edn_text", "export_edn", "export_json"]
@@ -76,8 +78,24 @@ def _to_plain_json(value: Value) -> object:
     return {key: to_json_value(one) for key, one in value.items()} if isinstance(value, Mapping) else to_json_value(value)
 
 
+def _note_lost_types(history: History) -> list[str]:
+    """Return a note that names the types which become arrays or strings, because unequal values may then be equal."""
+    lost: set[str] = set()
+    pending = [value for operation in history.operations for value in (operation.argument, operation.result)]
+    while pending:
+        value = pending.pop()
+        if type(value) in SCALARS:
+            continue
+        if not isinstance(value, tuple | list | frozenset | str | int | float | Fraction | Mapping):
+            lost.add(type(value).__name__)
+        pending += list_parts(value) or ()
+    if not lost:
+        return []
+    return [f"values of {', '.join(sorted(lost))} lose their type, which can change a verdict: only the jsonl format keeps it"]
+
+
 def _build_export(history: History, parts: list[bytes]) -> Export:
-    notes = common_loss_notes(history) + renumbering_notes(number_processes(history))
+    notes = common_loss_notes(history) + renumbering_notes(number_processes(history)) + _note_lost_types(history)
     if still_open := len(_build_missing_completions(history)):
         notes.append(f"operations that never ended end with an unknown outcome there ({still_open})")
     if any(_to_nanoseconds(event.time) / NANOSECONDS != event.time for event in history):

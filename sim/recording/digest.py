@@ -15,6 +15,8 @@ from hashlib import blake2b
 
 import msgspec
 
+from ...properties.values.parts import identify
+
 __all__ = ["BLOCK", "Digest", "Tag", "encode_detail"]
 
 BLOCK = 256
@@ -81,4 +83,7 @@ class Digest:
 
 def encode_detail(value: object) -> bytes:
     """Encode the detail of an incident as canonical bytes."""
-    return _encoder.encode(value)
+    try:
+        return _encoder.encode(value)
+    except (TypeError, ValueError, ArithmeticError):  # a long integer, or a set that cannot be sorted
+        return identify(tuple(sorted(value.items())) if isinstance(value, dict) else value).encode(errors="backslashreplace")

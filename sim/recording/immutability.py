@@ -1,4 +1,4 @@
-"""Decide whether a value is deeply immutable.
+"""A fast path for `is_value`, which runs for every message.
 
 Annotations are inspected once per type, so a frozen struct of numbers costs one dictionary lookup.  A small value is checked item by item.
 A large one is checked level by level, with loops that run in C.  Of a long tuple that extends a recent one, such as a growing log, only the
@@ -7,16 +7,13 @@ new items are checked.
 
 from __future__ import annotations
 
-import dataclasses
 import gc
 import struct
 from collections.abc import Sequence
-from enum import Enum
-from operator import attrgetter
+from operator import attrgetter, lt
 from typing import Any, get_type_hints
 
-import msgspec
-
+from ...properties.values.kinds import SCALARS, is_atomic, is_frozen_record, is_value, list_fields
 from ..base.platform import UnsupportedPlatformError
 
 try:
@@ -28,9 +25,9 @@ except UnsupportedPlatformError:  # `killpoint check` imports this package on an
         return struct.pack(f"{len(items)}P", *map(id, items))
 
 
-__all__ = ["SCALARS", "is_deeply_immutable"]
+__all__ = ["is_deeply_immutable", "is_ordinary"]
 
-SCALARS = frozenset({str, int, float, bool, bytes, type(None)})
+_ORDERED = frozenset({str, int, bytes})
 
 _LARGE = 24
 """The number of items from which a loop in C repays its set-up."""
@@ -55,14 +52,19 @@ objects can have finalizers or weak references, and `object.__setattr__` can cha
 """
 
 
-def is_deeply_immutable(value: Any) -> bool:
-    """Return True if the value consists only of scalars, tuples, frozen sets, enums, frozen dataclasses and frozen structs."""
+def is_deeply_immutable(value: object) -> bool:
+    """Return True if the object is a value.  Unlike `is_value`, trust the fields that are annotated as scalars."""
+    return is_ordinary(value) or is_value(value)
+
+
+def is_ordinary(value: Any) -> bool:
+    """Return True if the object is a value, and sorting gives each of its sets one order."""
     kind = type(value)
-    if kind is tuple or kind is frozenset:
+    if kind is tuple or (kind is frozenset and _is_sortable(value)):
         if len(value) >= _LARGE:
             return _check_large(tuple(value))
         for item in value:  # noqa: SIM110  # most items are scalars, which need no call
-            if type(item) not in SCALARS and not is_deeply_immutable(item):
+            if type(item) not in SCALARS and not is_ordinary(item):
                 return False
         return True
     if kind in SCALARS:
@@ -72,9 +74,20 @@ def is_deeply_immutable(value: Any) -> bool:
         return False
     for name in fields:
         item = getattr(value, name)
-        if type(item) not in SCALARS and not is_deeply_immutable(item):
+        if type(item) not in SCALARS and not is_ordinary(item):
             return False
     return True
+
+
+def _is_sortable(items: frozenset[Any]) -> bool:
+    """Return True if the items have a total order.  Sets compare by inclusion, so sorting them succeeds with an arbitrary result."""
+    if _ORDERED.issuperset(map(type, items)):
+        return True
+    try:
+        ordered = sorted(items)
+        return all(map(lt, ordered, ordered[1:]))
+    except (TypeError, ArithmeticError):
+        return False
 
 
 def _check_large(items: tuple[object, ...]) -> bool:
@@ -117,6 +130,8 @@ def _check_level(values: Sequence[object], seen: set[type]) -> bool:
 
 def _check_alike(kind: type, values: Sequence[Any], seen: set[type]) -> bool:
     """Check values of one type like `_check_level`."""
+    if kind is frozenset and not all(map(_is_sortable, values)):
+        return False
     if kind is tuple or kind is frozenset:
         if sum(map(len, values)) >= _LARGE * _BATCH:
             return all(_check_level(tuple(value), seen) for value in values)
@@ -140,19 +155,13 @@ def _fields_to_check(kind: type) -> tuple[str, ...] | None:
 
     An enum has no such fields, and a named tuple has all its fields.  A frozen struct or dataclass has those not annotated as scalars.
     """
-    if issubclass(kind, Enum):
+    if is_atomic(kind):
         return ()
-    if issubclass(kind, tuple) and hasattr(kind, "_fields"):
-        return tuple(kind._fields)
-    if issubclass(kind, msgspec.Struct):
-        frozen, names = kind.__struct_config__.frozen, kind.__struct_fields__
-    elif dataclasses.is_dataclass(kind):
-        frozen = kind.__dataclass_params__.frozen  # type: ignore[attr-defined]  # set by @dataclass
-        names = tuple(field.name for field in dataclasses.fields(kind))
-    else:
+    if not is_frozen_record(kind):
         return None
-    if not frozen:
-        return None
+    names = list_fields(kind) or ()
+    if issubclass(kind, tuple):
+        return names
     try:
         hints = get_type_hints(kind)
     except Exception:  # noqa: BLE001  # annotations may raise, and they are only an optimization

@@ -6,7 +6,9 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from ...properties.history import Value
-from .immutability import SCALARS, is_deeply_immutable
+from ...properties.values import SCALARS
+from ...properties.values.parts import identify
+from .immutability import is_deeply_immutable
 from .payload import encode_recorded
 
 __all__ = ["freeze_result"]
@@ -36,11 +38,15 @@ def _refuse_pairs_as_items(operation: str, properties: Iterable[object]) -> None
             _refuse_pairs_as_items(operation, parts)
 
 
+def _rank_pair(pair: Any) -> str:
+    return identify(pair[0]) + ","
+
+
 def _freeze(value: Any) -> Value:
     if type(value) in SCALARS or is_deeply_immutable(value):
         return value
     if isinstance(value, Mapping):
-        return tuple(sorted(map(_freeze, value.items()), key=repr))
+        return tuple(sorted(map(_freeze, value.items()), key=_rank_pair))
     if isinstance(value, set):
         return frozenset(value)
     if not isinstance(value, list | tuple):

@@ -9,6 +9,7 @@ from math import ceil, inf
 from typing import NamedTuple, Protocol
 
 from ...properties.history import FAIL, INFO, OK, Complete, Event, Invoke, Outcome, Value, render
+from ...properties.values.parts import identify
 from ..base.error_replies import ErrorReply
 from ..base.thread_observer import observe_threads
 from ..engines.debugging import ignoring_breakpoints
@@ -47,7 +48,7 @@ class Probe(NamedTuple):
     @property
     def identity(self) -> tuple[str, str]:
         """The operation and its arguments, which are the same for all clients."""
-        return self.operation, repr(self.arguments)
+        return self.operation, identify(tuple(self.arguments.items()))
 
     @property
     def subjects(self) -> tuple[str, tuple[str, str], tuple[str, str]]:

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from math import inf
 
 from ...properties.history import FAIL, OK, Operation, Value
+from ...properties.values.parts import identify
 from ..record import Record
 from ..scenario import OperationSpec
 from ..scenario.keys import name_arguments, takes_keys
@@ -215,4 +216,4 @@ def _list_uncertain(calls: Sequence[Operation]) -> Iterator[Operation]:
 
 
 def _name_leaves(values: Iterable[Value]) -> set[str]:
-    return {repr(leaf.value) for value in values for leaf in list_leaves(value)}
+    return {identify(leaf.value) for value in values for leaf in list_leaves(value)}

@@ -11,10 +11,9 @@ from typing import Any, NamedTuple
 import msgspec
 
 from ...properties.history import Value
+from ...properties.values.parts import list_parts
 
 __all__ = ["Leaf", "list_leaves", "list_parts", "map_leaves", "replace_parts"]
-
-_SCALARS = frozenset({int, str, float, bool, bytes, type(None)})
 
 
 class Leaf(NamedTuple):
@@ -23,22 +22,6 @@ class Leaf(NamedTuple):
     value: Value
     path: tuple[int, ...]
     parent: Value
-
-
-def list_parts(value: Any) -> Sequence[Value] | None:
-    """Return the items or fields of a container, or None for any other value."""
-    kind = type(value)
-    if kind in _SCALARS:
-        return None
-    if kind is tuple or (isinstance(value, tuple) and hasattr(kind, "_fields")):
-        return tuple(value)
-    if kind is frozenset:
-        return sorted(value, key=repr)
-    if isinstance(value, msgspec.Struct):
-        return msgspec.structs.astuple(value)
-    if dataclasses.is_dataclass(kind):
-        return [getattr(value, field.name) for field in dataclasses.fields(kind)]
-    return None
 
 
 def replace_parts(container: Any, parts: Sequence[Value]) -> Value:

@@ -7,6 +7,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from ...properties.history import History, Operation
+from ...properties.values.parts import identify
 from ..record import KeyUse
 from ..scenario import Effect, OperationSpec, Unique
 from ..scenario.keys import is_read, list_pooled_keys, list_read_back, name_arguments, takes_keys
@@ -70,17 +71,17 @@ def _count_overwritten(operations: Mapping[str, OperationSpec], hosts: Collectio
         if operation.function not in operations:
             continue
         arguments = name_arguments(operations[operation.function], operation.argument)
-        key = keys[repr([arguments.pop(name, None) for name in key_names])]
+        key = keys[identify(tuple([arguments.pop(name, None) for name in key_names]))]
         if operation.function in reads:
             if operation.ok:
-                key.read.add(repr(operation.result))
+                key.read.add(identify(operation.result))
         elif arguments and operations[operation.function].effect is not Effect.REMOVE:
-            values = set(map(repr, arguments.values()))
+            values = set(map(identify, arguments.values()))
             key.written |= values
             if operation.ok:
                 key.writes.append((operation, values))
         elif operation.ok:
-            key.taken.add(repr(operation.result))
+            key.taken.add(identify(operation.result))
     count = overwritten = 0
     is_proven = is_refuted = False
     for key in keys.values():

@@ -127,9 +127,9 @@ WRONG = [
     # old text, new text, the expected line, and part of the message
     (
         '"format": "killpoint.schedule/1"',
-        '"format": "killpoint.schedule/5"',
+        '"format": "killpoint.schedule/6"',
         2,
-        "made by a newer Killpoint (format 5, this one reads 1 to 4)",
+        "made by a newer Killpoint (format 6, this one reads 1 to 5)",
     ),
     ('"format": "killpoint.schedule/1"', '"format": "sqlite"', 2, "format 'sqlite' is not killpoint.schedule/1"),
     ('"format": "killpoint.schedule/1"', '"format": 1', None, 'it has no "format"'),

@@ -112,9 +112,8 @@ def test_mutable_values_are_rejected_with_a_message(body):
 
 
 @pytest.mark.parametrize("body", FORMLESS, ids=repr)
-def test_unencodable_values_are_rejected_with_a_message(body):
-    with pytest.raises(TypeError, match=r"^the message from n1 to n2 (has no canonical form|holds something)"):
-        encode(body, "n1", "n2")
+def test_values_that_msgpack_lacks_have_distinct_encodings(body):
+    assert [encode(other, "n1", "n2") for other in FORMLESS].count(encode(body, "n1", "n2")) == 1
 
 
 WRAPPERS = [lambda item: item, lambda item: (1, ("put", item)), lambda item: Frozen(1, (item,)), lambda item: Point(1, item)]
@@ -202,7 +201,6 @@ def crash_after(answer):
     [
         (bytearray(), "operation look returned a bytearray, bytearray(b''), which could change after it was recorded: return its data"),
         ((bytearray(),), "operation look returned a tuple that holds something mutable, (bytearray(b''),), which could change"),
-        (2**70, f"operation look returned {2**70}, which cannot be recorded: "),
     ],
 )
 def test_an_unrecordable_result_is_reported_with_its_line(answer, words):

@@ -1,0 +1,83 @@
+"""Hash states so that unequal ones stay apart, even if only their classes differ."""
+
+from __future__ import annotations
+
+import marshal
+from collections import OrderedDict
+from collections.abc import Callable
+from enum import Enum
+from hashlib import blake2b
+from operator import attrgetter
+from typing import Any
+
+import msgspec
+
+from .atoms import ATOMS
+from .kinds import SCALARS, list_fields
+
+__all__ = ["Fingerprints"]
+
+_MOST_REMEMBERED = 50_000
+
+
+class Fingerprints:
+    """Computes 16-byte hashes, which are comparable only with those of the same instance.
+
+    Lists, sets, dicts and mutable records are accepted too, but must not change afterwards.
+    """
+
+    def __init__(self) -> None:
+        self._readers: dict[type, tuple[int, Callable[[Any], Any]]] = {}
+        self._recent: dict[int, tuple[bytes]] = {}
+        """The hashes of recent parts by address.  A state shares most of its parts with its predecessor."""
+        self._alive: list[object] = []
+
+    def compute(self, state: object) -> bytes:
+        """Return the hash of a state.  Raise TypeError if a part has an unsupported type."""
+        if type(state) in (tuple, frozenset, int, str):
+            try:
+                hash(state)  # refuses dicts, which `marshal` does not sort
+                return blake2b(marshal.dumps(state, 2), digest_size=16).digest()
+            except (TypeError, ValueError):
+                pass
+        if len(self._alive) > _MOST_REMEMBERED:
+            self._recent.clear()
+            self._alive.clear()
+        return self._hash(state)[0]
+
+    def _hash(self, value: object) -> tuple[bytes]:
+        """Return the hash in a tuple, which no scalar can be taken for."""
+        kind = type(value)
+        if kind not in self._readers:
+            self._readers[kind] = len(self._readers), self._choose_reader(kind)
+        number, read = self._readers[kind]
+        recent = self._recent
+        parts = [part if type(part) in SCALARS else recent.get(id(part)) or self._hash(part) for part in read(value)]
+        content = frozenset(parts) if isinstance(value, (frozenset, set, dict)) else parts
+        # Version 2 has no back references, and sorts the items of a set.
+        result = recent[id(value)] = (blake2b(marshal.dumps([number, content], 2), digest_size=16).digest(),)
+        self._alive.append(value)
+        return result
+
+    def _choose_reader(self, kind: Any) -> Callable[[Any], Any]:
+        """Return the function that lists the parts of an instance."""
+        if kind in SCALARS:
+            return lambda value: (value,)
+        if issubclass(kind, Enum):
+            return lambda member: (member._name_ or member._value_,)
+        if issubclass(kind, tuple | list | frozenset | set | bytearray | memoryview):
+            return iter
+        if issubclass(kind, OrderedDict):
+            return lambda mapping: enumerate(mapping.items())
+        if issubclass(kind, dict):
+            return dict.items
+        if issubclass(kind, msgspec.Struct):
+            return msgspec.structs.astuple
+        if kind in ATOMS:
+            return lambda value: (ATOMS[kind].format(value),)
+        names = tuple(field.name for field in kind.__attrs_attrs__) if hasattr(kind, "__attrs_attrs__") else list_fields(kind)
+        if names is None:
+            raise TypeError(f"the type {kind.__qualname__} is unsupported")
+        if len(names) > 1:
+            return attrgetter(*names)
+        return lambda record: [getattr(record, name) for name in names]
