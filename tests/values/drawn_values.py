@@ -67,7 +67,7 @@ class Entry(msgspec.Struct, frozen=True, array_like=True):
     right: object
 
 
-NOON = dt.datetime(2030, 1, 2, 12, 0, 0, 5)
+NOON = dt.datetime.fromisoformat("2030-01-02T12:00:00.000005")
 ATOMS = [None, True, 0, 1, -0.0, 1.5, float("inf"), 2**63, 2**64, -(2**200), 10**5000, "", "a", "é\n", "\ud800", "$set", b"", b"a", 1j]
 ATOMS += [UUID(int=1), str(UUID(int=1)), Decimal("2.50"), "2.50", Decimal("-Infinity"), Fraction(1, 3), Path("a"), ip_address("::1")]
 ATOMS += [NOON, NOON.date(), NOON.time(), NOON.replace(fold=1), NOON.replace(tzinfo=dt.UTC), dt.timedelta(-1, 2, 3), dt.timedelta.max]
@@ -99,7 +99,7 @@ def dissect(value):
     if isinstance(value, tuple):
         return type(value), *map(dissect, value)
     if type(value) in CONTAINERS:
-        return type(value), *(dissect(getattr(value, name)) for name in value.__match_args__)
+        return type(value), *(dissect(getattr(value, name)) for name in type(value).__annotations__)
     return type(value), value if type(value) is int else repr(value)
 
 
@@ -111,7 +111,7 @@ async def reflect(host):
 
 
 class Reflector(Scenario):
-    hosts = {"n1": reflect}
+    hosts = {"n1": reflect}  # noqa: RUF012
 
     @operation(item=[0])
     async def bounce(self, client, item):
