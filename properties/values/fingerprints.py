@@ -1,4 +1,7 @@
-"""Hash states so that unequal ones stay apart, even if only their classes differ."""
+"""Hash states so that unequal ones stay apart, even if only their classes differ.
+
+`marshal` refuses users' classes, so a state with one is converted to tuples first.  Its version 2 has no back references, and sorts sets.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,7 @@ from .kinds import SCALARS, list_fields
 
 __all__ = ["Fingerprints"]
 
-_MOST_REMEMBERED = 50_000
+_MOST_REMEMBERED = 2000
 
 
 class Fingerprints:
@@ -27,9 +30,9 @@ class Fingerprints:
     """
 
     def __init__(self) -> None:
-        self._readers: dict[type, tuple[int, Callable[[Any], Any]]] = {}
-        self._recent: dict[int, tuple[bytes]] = {}
-        """The hashes of recent parts by address.  A state shares most of its parts with its predecessor."""
+        self._readers: dict[type, tuple[int, Callable[[Any], Any], bool]] = {}
+        self._recent: dict[int, tuple[object, ...]] = {}
+        """The converted forms of recent parts, by address.  A state shares most of its parts with its predecessor."""
         self._alive: list[object] = []
 
     def compute(self, state: object) -> bytes:
@@ -43,19 +46,23 @@ class Fingerprints:
         if len(self._alive) > _MOST_REMEMBERED:
             self._recent.clear()
             self._alive.clear()
-        return self._hash(state)[0]
+        return blake2b(marshal.dumps([self._convert(state)], 2), digest_size=16).digest()
 
-    def _hash(self, value: object) -> tuple[bytes]:
-        """Return the hash in a tuple, which no scalar can be taken for."""
+    def _convert(self, value: object) -> tuple[object, ...]:
+        """Return a tuple of the class's number and the converted parts."""
         kind = type(value)
         if kind not in self._readers:
-            self._readers[kind] = len(self._readers), self._choose_reader(kind)
-        number, read = self._readers[kind]
+            self._readers[kind] = len(self._readers), self._choose_reader(kind), issubclass(kind, frozenset | set | dict)
+        number, read, is_unordered = self._readers[kind]
         recent = self._recent
-        parts = [part if type(part) in SCALARS else recent.get(id(part)) or self._hash(part) for part in read(value)]
-        content = frozenset(parts) if isinstance(value, (frozenset, set, dict)) else parts
-        # Version 2 has no back references, and sorts the items of a set.
-        result = recent[id(value)] = (blake2b(marshal.dumps([number, content], 2), digest_size=16).digest(),)
+        parts: list[object] = [number]
+        for part in read(value):
+            if type(part) in SCALARS:
+                parts.append(part)
+            else:
+                parts.append(recent.get(id(part)) or self._convert(part))
+        result = (number, len(parts), frozenset(parts[1:])) if is_unordered else tuple(parts)
+        recent[id(value)] = result
         self._alive.append(value)
         return result
 

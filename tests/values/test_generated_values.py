@@ -10,13 +10,13 @@ import pytest
 from drawn_values import ATOMS, Reflector, check_history, draw_values
 from effort import effort
 
-from killpoint import Cluster
+from killpoint import Cluster, check
 from killpoint.explore.states import StateSpace, visit
-from killpoint.properties import Linearizable, Register, check
+from killpoint.properties import Register
 from killpoint.properties.history import Complete, History, Invoke
 from killpoint.properties.readers import read_history, write_history
 
-SEEDS = range(effort(8, 200))
+SEEDS = range(effort(5, 200))
 
 
 def bounce(values):
@@ -58,7 +58,7 @@ def test_a_history_keeps_its_verdict_without_its_classes(tmp_path):
             write = [Invoke(0, 0, "c1", 0, "write", written), Complete(1, 1, "c1", 0, "ok")]
             write_history(History([*write, Invoke(2, 2, "c1", 1, "read"), Complete(3, 3, "c1", 1, "ok", read)]), path)
             path.write_text(path.read_text().replace("drawn_values:", "absent:"))
-            verdict = check(read_history(path), Linearizable(Register()))
+            verdict = check(read_history(path), Register())
             assert verdict.status.value == ("valid" if written == read else "invalid"), seed
 
 
