@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping
 
 import msgspec
 
-from ..properties.history import Value
+from ..properties.history import Value, safe_repr
 from .base.budgets import BUDGETS, QUORUM_SAFE, UNLIMITED
 from .base.decisions import (
     CollectionNoise,
@@ -140,6 +140,12 @@ class Call(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_field
     client: str
     operation: str
     arguments: Mapping[str, Value] = {}
+
+    def __repr__(self) -> str:
+        try:
+            return super().__repr__()
+        except ValueError:  # an integer has too many digits
+            return repr(msgspec.structs.replace(self, arguments={name: safe_repr(value) for name, value in self.arguments.items()}))
 
 
 class Load(Call, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
@@ -350,7 +356,7 @@ class Schedule(msgspec.Struct, frozen=True):
 
     def __repr__(self) -> str:
         hidden = ("certificates",) if self.machine else ("certificates", "machine")
-        # Processes compare their schedules by this text, and each process may have made its own certificates.
+        # Certificates are dated by the real clock, and would make the text differ between processes.
         fields = (f"{name}={getattr(self, name)!r}" for name in self.__struct_fields__ if name not in hidden)
         return f"{type(self).__name__}({', '.join(fields)})"
 

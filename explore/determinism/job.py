@@ -129,7 +129,8 @@ def run_schedules(request: Request, parent: Connection) -> None:
             record = run(schedule, scenario, trace=True, trace_to=trace)
         struck = tuple(sorted({strike.fault for strike in record.strikes if strike.struck}))
         crossed = tuple(sorted(name for name, count in record.statistics.boundaries.items() if count))
-        answer = ScheduleResult(number, record.digest, crc32(codec.encode(schedule).encode()), struck=struck, crossed=crossed)
+        text = codec.encode(schedule.replace(certificates=()))  # each process may have made its own certificates
+        answer = ScheduleResult(number, record.digest, crc32(text.encode()), struck=struck, crossed=crossed)
         if leaks is not None:
             leaks.add_imported()
         if leaks is not None and trace is not None:

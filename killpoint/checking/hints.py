@@ -6,6 +6,7 @@ place of the client's.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import chain
@@ -188,7 +189,7 @@ def _other_spellings(value: Value) -> tuple[Value, ...]:
     if isinstance(value, bool):
         return str(value), str(value).lower()
     if isinstance(value, int | float):
-        return str(value), f"{value:g}"
+        return (str(value), f"{float(value):g}") if abs(value) <= sys.float_info.max else ()
     if not isinstance(value, str) or len(value) > LONGEST_NUMBER:
         return ()
     if value.lower() in ("true", "false"):

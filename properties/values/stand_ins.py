@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections import namedtuple
-from enum import Enum
+from enum import Enum, ReprEnum
 from functools import cache
 from typing import Any
 
@@ -44,7 +44,7 @@ def make_member(name: str, member: str, value: object, base: Any) -> object:
 
 @cache
 def _make_enum_class(name: str, base: type) -> Any:
-    create: Any = Enum
+    create: Any = Enum if base is object else ReprEnum
     kind = create(_shorten(name), [], type=None if base is object else base)
     setattr(kind, STORED_NAME, name)
     return kind
