@@ -16,6 +16,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from ..report.cells import is_cell_reference
 from ..sim.base.frames import innermost_user_frame
 from ..sim.fault import FaultMix
 from ..sim.faults import chosen
@@ -196,6 +197,8 @@ def _load(reference: str) -> object:
     file, _, name = reference.rpartition(":")
     module = module_of(file)
     if not hasattr(module, name):
+        if is_cell_reference(reference):
+            raise UnknownScenarioError(_explain_missing_cell(name))
         have = ", ".join(_scenarios_of(module)) or "none"
         raise UnknownScenarioError(f"{file} has nothing called {name!r}; its scenarios: {have}")
     return getattr(module, name)
@@ -211,6 +214,13 @@ def _load_test(reference: str) -> type[Scenario]:
         return load_test(reference)
     except LookupError as error:
         raise UnknownScenarioError(f"the test {reference!r} cannot be loaded: {error}") from None
+
+
+def _explain_missing_cell(name: str) -> str:
+    """Return the error message for a scenario of a notebook that this process cannot find."""
+    if "." in name:
+        return f"{name} is not at the top level of its notebook cell; move it there, or call killpoint.load(FILE, scenario)"
+    return f"{name} was defined in a notebook or at a prompt; run its cell, and call killpoint.load(FILE) there"
 
 
 def _explain_missing_class(file: str) -> str:

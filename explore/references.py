@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from ..report.cells import find_redefinition
 from ..sim import codec
 from ..sim.codec import Filed
 from ..sim.scenario import Scenario
@@ -20,7 +21,7 @@ def read(path: Path, scenario: type[Scenario] | None = None) -> tuple[Filed, typ
     if header.machine is not None:
         restore_import_path(path)
         own = load_machine(header.machine, reference_from(header.machine.reference, path))
-        if scenario is None and own is not None:
+        if scenario is None and own is not None and find_redefinition(own) is None:
             scenario = own.fitted(header.settings)
     if scenario is None:
         scenario = scenario_of(reference_from(header.scenario, path), path)

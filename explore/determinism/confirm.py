@@ -3,6 +3,8 @@
 All hosts share one interpreter, so a failure may depend on state from an earlier run, on set order or on an address.  The saved schedule is
 therefore replayed with the same command that the user will run, under the hash seed in the file.
 Cost: one interpreter start and one run, about half a second.
+
+No other process can load the classes of a notebook.  Their file is replayed in this process, and the result says so.
 """
 
 from __future__ import annotations
@@ -20,9 +22,16 @@ from typing import Any
 
 import msgspec
 
+from ...report.cells import is_cell_reference
 from ...report.formatting import clean
+from ...sim.base.user_errors import describe_user_error
+from ...sim.engines.debugging import ignoring_breakpoints
 from ...sim.record import Record
 from ...sim.rerun import is_limit
+from ...sim.schedule import Schedule
+from ...sim.session import PLAYERS, run
+from ..campaign.abandon import RunAbandoned, abandon_after
+from ..references import read
 from ..support.hash_seeds import read_hash_seed
 
 __all__ = ["INTERRUPTED", "Confirmation", "confirm", "confirm_meanwhile", "foreign_environment", "fresh_environment"]
@@ -101,6 +110,9 @@ def confirm_meanwhile(
     The wait ends when `time.monotonic` reaches `due`.  A hang has been proved already, so the process only glances at it.  If that does
     not repeat the failure, another process replays it in full.
     """
+    if _needs_this_process(record.schedule):
+        yield partial(_confirm_here, path, record, stop, due)
+        return
     is_hang = record.failure is not None and record.failure.name == "NoHang"
     is_brief = is_hang and not record.schedule.catch_up and not record.schedule.keeps_fault  # a glance would change their digests
     with _start_replay(path, record, stop, due, ["--glance"] if is_brief else []) as wait:
@@ -113,6 +125,38 @@ def confirm_meanwhile(
                 return wait_in_full()
 
         yield conclude
+
+
+def _needs_this_process(schedule: Schedule) -> bool:
+    """Return True if the scenario or the machine comes from a cell, or if a function outside any pytest test creates the machine."""
+    machine = "" if schedule.machine is None else schedule.machine.reference
+    return is_cell_reference(schedule.scenario) or is_cell_reference(machine) or ":<locals>." in machine
+
+
+def _confirm_here(path: Path, record: Record, stop: Callable[[], bool], due: float) -> Confirmation:
+    """Replay a file as `killpoint.load` would.  The result never has `differs`, because a diagnosis needs fresh processes."""
+    assert record.failure is not None, "only a failure can be confirmed"
+    if stop():
+        return INTERRUPTED
+    players = dict(PLAYERS)
+    try:
+        with ignoring_breakpoints(), abandon_after(min(due - time.monotonic(), PATIENCE)):
+            filed, scenario = read(path)
+            again = run(filed.schedule, scenario)
+    except RunAbandoned:
+        return Confirmation(False, "NOT confirmed: the replay of its file was interrupted or reached the time limit")
+    except Exception as error:  # noqa: BLE001  # an error of the replay must not hide the failure
+        return Confirmation(False, f"NOT confirmed: its file cannot be replayed ({clean(describe_user_error(error), 300)})")
+    finally:
+        PLAYERS.update(players)  # the running test takes the user's exception from its own player
+    if again.failure is None:
+        return Confirmation(False, f"NOT confirmed: the replay of its file in this process is {again.status.value}")
+    name, kind = again.failure.signature
+    if (name, kind) != record.failure.signature:
+        return Confirmation(False, f"NOT confirmed: in the replay of its file in this process, {name} fails with {kind} instead")
+    if again.digest != record.digest and kind != _SPIN:
+        return Confirmation(False, "its file fails in this process too, but the run is NOT identical (look for state that outlives a run)")
+    return Confirmation(True, "confirmed by replaying its file in this process")
 
 
 @contextmanager

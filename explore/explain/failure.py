@@ -14,6 +14,7 @@ from typing import TypeVar
 import msgspec
 
 from ...properties.graph_check import GraphCheck
+from ...report.cell_commands import translate_commands
 from ...report.failures.crash_report import CrashReport, crash_report_lines, suggestion_lines
 from ...report.failures.exceptions import exception_lines, fit_exceptions
 from ...report.failures.fitting import abridge_line, fit_lines, wrap_line
@@ -275,11 +276,12 @@ def explain_failure(
 def command_lines(path: Path, report: FailureReport | None = None, replay: str | None = None) -> list[str]:
     """Return the commands that end a report.  `replay` overrides the default `killpoint replay` command."""
     command = f"killpoint replay {shlex.quote(str(path))}"
-    return [f"Replay:   {replay or command}", f"Look:     {command} --html run.html", *ask_lines(path, report)]
+    lines = [f"Replay:   {replay or command}", f"Look:     {command} --html run.html"]
+    return [*map(translate_commands, lines), *ask_lines(path, report)]
 
 
 def ask_lines(path: Path, report: FailureReport | None) -> list[str]:
     """Return the commands that question the schedule in `path`.  A failure without an explanation gets `errors`, which suits any run."""
     file = f"./{path}" if str(path).startswith("-") else str(path)
     questions = () if report is None else report.questions
-    return [f"Ask:      killpoint ask {shlex.join([file, *question])}" for question in questions or [("errors",)]]
+    return [translate_commands(f"Ask:      killpoint ask {shlex.join([file, *question])}") for question in questions or [("errors",)]]

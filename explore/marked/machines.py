@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import sys
 from typing import Any
 
+from ...report.cells import find_redefinition, is_cell_reference
 from ...sim.base.user_errors import describe_user_error
 from ...sim.scenario import Scenario
 from ...sim.schedule import MachineSteps
@@ -15,6 +17,10 @@ def load_machine(saved: MachineSteps, reference: str) -> type[Scenario] | None:
     """Let runs play a machine, and return its scenario.  If it cannot be loaded from `reference`, return None: runs then say why."""
     key = saved.reference, saved.name
     player: Any = PLAYERS.get(key)
+    problem = _check_cell(reference, saved.name, player) if is_cell_reference(reference) else ""
+    if problem:
+        PLAYERS[key] = lambda steps: Player(steps, problem)
+        return None
     try:
         if ".py::" not in reference and "<locals>" not in reference:
             module, _, name = reference.rpartition(":")
@@ -30,3 +36,14 @@ def load_machine(saved: MachineSteps, reference: str) -> type[Scenario] | None:
     PLAYERS[key] = player
     scenario: type[Scenario] = player.kind.scenario
     return scenario
+
+
+def _check_cell(reference: str, name: str, player: Any) -> str:
+    """Return the reason why this process cannot play the current version of a notebook's machine, or an empty string."""
+    if "<locals>" not in reference:
+        if hasattr(sys.modules["__main__"], name):
+            return ""
+        return f"{name} was defined in a notebook or at a prompt; run its cell, and call killpoint.load(FILE) there"
+    if not hasattr(player, "kind") or find_redefinition(player.kind) is not None:
+        return f"a function in a notebook creates {name}; run its test again there, which replays this file"
+    return ""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
@@ -12,21 +11,13 @@ from typing import TYPE_CHECKING
 import pytest
 
 from ..explore.support.options import ExploreOptions
+from ..testing.summary import Notes, describe_explored, escape_line, list_doubts, list_errors
 from .stale_schedules import Explored, UncollectedTests, orphans, orphans_of_corpus
 
 if TYPE_CHECKING:
     from _pytest.terminal import TerminalReporter
 
 __all__ = ["write_summary"]
-
-Notes = Sequence[tuple[str, dict[str, str]]]
-"""The id and the notes of each test."""
-
-_DETAILED = 5
-"""With more tests than this, a doubt that they share names only the first."""
-
-_DETAILS = ("struck", "checked", "guessed", "longest", "single", "untried", "novelty", "slow", "waived", "failover", "background")
-"""The notes of a passing test that `-v` shows."""
 
 
 def write_summary(
@@ -38,14 +29,14 @@ def write_summary(
     lines = _count_suite(passed, failed, by_outcome["skipped"]) if is_suite else []
     is_verbose = config.option.verbose > 0
     if config.option.verbose >= (1 if is_suite else 0):
-        lines += _describe_explored(passed, is_verbose=is_verbose)
-    lines += _describe_explored(by_outcome["interrupted"], "interrupted: ", is_verbose=True)
+        lines += describe_explored(passed, is_verbose=is_verbose)
+    lines += describe_explored(by_outcome["interrupted"], "interrupted: ", is_verbose=True)
     passed += by_outcome["interrupted"]
-    lines += _list_errors(passed, is_verbose=is_verbose)
+    lines += list_errors(passed, is_verbose=is_verbose)
     if config.option.tbstyle in ("no", "line"):
         lines += [notes["replay"] for _, notes in failed if "replay" in notes]
     lines += [f"note: {nodeid.removesuffix('::runTest')}: {notes['costly']}" for nodeid, notes in passed if "costly" in notes]
-    lines += _list_doubts(passed)
+    lines += list_doubts(passed)
     lines += _list_never_replayed(terminal, config, tests, corpus)
     seeds = dict.fromkeys(notes["seed"] for _, notes in (*failed, *passed) if "seed" in notes)
     if len(seeds) == 1:
@@ -55,41 +46,7 @@ def write_summary(
     if lines:
         terminal.section("killpoint", sep="-")
         for line in lines:
-            terminal.write_line(line if line.isprintable() else line.encode("unicode_escape").decode())
-
-
-def _list_errors(passed: Notes, *, is_verbose: bool) -> list[str]:
-    """List the exceptions that failed no test, or return one line that points to them."""
-    errors = {nodeid.removesuffix("::runTest"): notes["errors"] for nodeid, notes in passed if notes.get("errors")}
-    if is_verbose:
-        return [f"errors: {nodeid}: {line}" for nodeid, text in errors.items() for line in text.splitlines()]
-    if not errors:
-        return []
-    tests = next(iter(errors)) if len(errors) == 1 else f"{len(errors):,} tests"
-    return [f"note: {tests} had exceptions that failed nothing (-v lists them)"]
-
-
-def _list_doubts(passed: Notes) -> list[str]:
-    """Return a line for each doubt of each test, gravest first.  Many tests with the same doubt share one line."""
-    noted = [(nodeid, fields) for nodeid, notes in passed for fields in json.loads(notes.get("doubts", "[]"))]
-    if not noted:
-        return []
-    from ..report.doubts import list_replay  # noqa: PLC0415
-    from ..sim.base.doubts import Doubt, Severity  # noqa: PLC0415  # projects without Killpoint tests must not pay for it
-
-    tests: dict[Doubt, list[tuple[str, str]]] = {}
-    for nodeid, fields in noted:
-        doubt = Doubt(fields["code"], Severity(fields["severity"]), fields["message"], fields["remedy"])
-        tests.setdefault(doubt, []).append((nodeid.removesuffix("::runTest"), fields.get("replay", "")))
-    lines = []
-    for doubt in sorted(tests, key=lambda doubt: doubt.severity.rank):
-        shown = tests[doubt]
-        if len(shown) > _DETAILED:
-            nodeid, replay = shown[0]
-            shown = [(f"{nodeid} and {len(shown) - 1:,} more tests", replay)]
-        for nodeid, replay in shown:
-            lines += [f"{doubt.severity} [{doubt.code}]: {nodeid}: {doubt.text}", *list_replay(replay)]
-    return lines
+            terminal.write_line(escape_line(line))
 
 
 def _count_suite(passed: Notes, failed: Notes, skipped: Notes) -> list[str]:
@@ -101,17 +58,6 @@ def _count_suite(passed: Notes, failed: Notes, skipped: Notes) -> list[str]:
         f"nothing to reorder, because they start no thread or event loop: {sum('sequential' in notes for _, notes in passed):,}",
     ]
     return lines + [f"skipped, {category}: {count:,} (-rs lists them)" for category, count in sorted(counts.items())]
-
-
-def _describe_explored(passed: Notes, prefix: str = "", *, is_verbose: bool) -> list[str]:
-    """Describe what the passing tests exercised, since a pass means little without that."""
-    explored = [(nodeid, notes) for nodeid, notes in passed if "summary" in notes]
-    details = _DETAILS if is_verbose else ("checked", "longest", "single", "waived")
-    lines = []
-    for nodeid, notes in explored:
-        lines.append(f"{prefix}{nodeid.removesuffix('::runTest')}: {notes['summary']}")
-        lines += [f"    {notes[key]}" for key in details if key in notes]
-    return lines
 
 
 def _list_never_replayed(terminal: TerminalReporter, config: pytest.Config, tests: Iterable[Explored], corpus: Path | None) -> list[str]:

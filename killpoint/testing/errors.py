@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import re
 import unittest
 import warnings
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from ..explore.support.options import current
 from ..properties._secrets.masking import mask, mask_document
+from ..report.cell_commands import translate_commands
+from ..report.cells import is_interactive
 
 if TYPE_CHECKING:
     from ..sim.record import Record
@@ -27,7 +31,20 @@ __all__ = [
 ]
 
 
-class PropertyFailedError(AssertionError):
+_SEED_LINE = re.compile(r"\nSeed: +--killpoint-.*")
+
+
+class _ReportError(AssertionError):
+    """A failure whose message has commands.  In a notebook they become Python."""
+
+    def __str__(self) -> str:
+        text = super().__str__()
+        if is_interactive() and not current().node:  # only pytest takes these options, and a cell keeps its seed
+            return translate_commands(_SEED_LINE.sub("", text))
+        return text
+
+
+class PropertyFailedError(_ReportError):
     """A property of a scenario failed.  The message has the evidence, the schedule and the command that replays it.
 
     Attributes:
@@ -42,12 +59,12 @@ class PropertyFailedError(AssertionError):
     ) -> None:
         super().__init__(mask_document("\n".join(lines)))
         self.path = path
-        self.replay = replay
+        self.replay = translate_commands(replay)
         self.scenario = scenario
         self.record = record
 
 
-class NothingSucceededError(AssertionError):
+class NothingSucceededError(_ReportError):
     """No operation succeeded in any run, so the properties held vacuously."""
 
 
@@ -57,19 +74,19 @@ class NotDeterministicError(AssertionError):
     in_its_own_words = True  # the pytest plugin shows the message without a traceback
 
 
-class NeverHeldError(AssertionError):
+class NeverHeldError(_ReportError):
     """A `host.sometimes` condition held in no run, and the test requires that each one does."""
 
     in_its_own_words = True
 
 
-class UndecidedError(AssertionError):
+class UndecidedError(_ReportError):
     """A property's verdict was `unknown` in some run, and the test requires a decision."""
 
     in_its_own_words = True
 
 
-class UntestedError(AssertionError):
+class UntestedError(_ReportError):
     """A doubt voids a check, as a write that never succeeded does, or a strict test has any doubt."""
 
     in_its_own_words = True
