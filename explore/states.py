@@ -90,7 +90,8 @@ def visit(
 ) -> Visited:
     """Search a state space breadth first, up to the first violation.
 
-    Cost, besides the space's own methods: 3 microseconds per transition and 120 bytes per state.
+    Cost, besides the space's own methods: 120 bytes per state, and a few microseconds per transition.  States with instances of
+    classes take about ten times as long.
 
     Args:
         space: The system to check.

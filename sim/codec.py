@@ -264,9 +264,18 @@ def _plain(item: Action | Override | Step, values: ValueWriter) -> dict[str, obj
     return plain
 
 
-def write(path: Path, schedule: Schedule, *, failure: Failure | None = None, code: str = "", notes: Mapping[str, str] = _NOTHING) -> None:
-    """Write a schedule file atomically, creating its folder if necessary.  Raise `UnstorableError` if it cannot be read back."""
-    write_atomically(path, [encode(schedule, failure=failure, code=code, notes=notes, strict=True).encode()])
+def write(
+    path: Path,
+    schedule: Schedule,
+    *,
+    failure: Failure | None = None,
+    code: str = "",
+    notes: Mapping[str, str] = _NOTHING,
+    scenario: type[Scenario] | None = None,
+    strict: bool = True,
+) -> None:
+    """Write a schedule file atomically, creating its folder if necessary.  See `encode` for the arguments and the error."""
+    write_atomically(path, [encode(schedule, failure=failure, code=code, notes=notes, scenario=scenario, strict=strict).encode()])
 
 
 # -- reading ----------------------------------------------------------------------------------------

@@ -207,7 +207,7 @@ class _Drills:
         replay = shlex.join(["killpoint", "drill", str(schedule), ended.drill.name])
         report = msgspec.structs.replace(ended.report, replay=replay)
         journal = mask_document(msgspec.to_builtins(drill_journal(report, self.begun[ended.drill.name]), enc_hook=repr))
-        codec.write(schedule, ended.schedule, code=report.code, notes={} if OWN_SEED is None else {HASH_SEED: str(OWN_SEED)})
+        codec.write(schedule, ended.schedule, code=report.code, strict=False, notes={} if OWN_SEED is None else {HASH_SEED: str(OWN_SEED)})
         write_atomically(folder / f"{name}.json", [msgspec.json.format(encode_json(journal), indent=1) + b"\n"])
         write_atomically(folder / f"{name}.md", [mask(drill_markdown(report)).encode()])
         write_atomically(folder / f"{name}.html", [drill_page(report).encode()])

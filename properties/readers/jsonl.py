@@ -25,12 +25,13 @@ from .._support.atomic_write import write_atomically
 from ..history import Complete, Event, History, HistoryError, HistoryValidator, Incident, Invoke, Observe, Outcome, Value, render
 from ..values import Decoder, Encoder, RestoreError, StoreError, is_value
 from ..values.atoms import ATOMS, PARSERS
+from ..values.encoding import compares_by_identity, describe_record
 from ..values.kinds import DEEPEST, list_fields
 from ..values.parts import list_parts
 from .columns import FAIL, INFO, INVOKE, OK, OTHER, ColumnHistory, Columns
 from .errors import ReadError
 
-__all__ = ["decode_history", "encode_history", "has_native_header", "simplify_value", "to_json_value", "write_history"]
+__all__ = ["DEEPEST", "decode_history", "encode_history", "has_native_header", "simplify_value", "to_json_value", "write_history"]
 
 FORMAT: Literal["killpoint-history"] = "killpoint-history"
 VERSION = 2
@@ -206,11 +207,30 @@ def _read_header(file: BinaryIO, path: str) -> Header:
 class _HistoryEncoder(Encoder):
     """Also accepts the lists, mutable records and subclasses of built-in types that a history built by hand may have."""
 
+    def __init__(self) -> None:
+        super().__init__()
+        self._identities: dict[int, tuple[int, object]] = {}
+        self._reader = Decoder(stand_ins=True)
+        self._known_classes = 0
+
+    def describe(self, kind: type) -> dict[str, object]:
+        return describe_record(kind)
+
+    def encode_record(self, value: Any, depth: int) -> dict[str, Any]:
+        data = super().encode_record(value, depth)
+        if compares_by_identity(type(value)):  # a further field keeps the stand-ins of different objects unequal
+            number, _ = self._identities.setdefault(id(value), (len(self._identities), value))
+            data["fields"]["_kp_identity"] = number
+        return data
+
     def encode_checked(self, value: Value) -> object:
         """Encode a value, and read it back if it may have a tag."""
         data = self.encode(value)
         if self.tags and _is_compound(data):
-            Decoder(classes=self.classes).decode(data)
+            if len(self.classes) > self._known_classes:
+                self._known_classes = len(self.classes)
+                self._reader = Decoder(classes=self.classes, stand_ins=True)
+            self._reader.decode(data)
         return data
 
     def encode_other(self, value: Any, depth: int) -> Any:
@@ -218,6 +238,7 @@ class _HistoryEncoder(Encoder):
             return self.encode_record(value, depth + 1)
         if isinstance(value, list):
             return self.encode(tuple(value), depth)
+        base: Any
         for base in (str, int, float, bytes, tuple, frozenset, Fraction):
             if isinstance(value, base):
                 return self.encode(base(value), depth)

@@ -42,7 +42,8 @@ class ClassIndex:
         found: dict[int, type] = {}
         pending: list[type] = [object]
         while pending:
-            for kind in type.__subclasses__(pending.pop()):
+            subclasses: list[type] = type.__subclasses__(pending.pop())
+            for kind in subclasses:
                 if id(kind) not in found:
                     found[id(kind)] = kind
                     pending.append(kind)

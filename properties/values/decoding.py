@@ -105,7 +105,8 @@ class Decoder:
             found = _get_member(self._find(name), member, value)
             if (found.name or "") == member and (found == value) == ("equals" in data):
                 return found
-        return make_member(name, member, value, type(value) if "equals" in data else object)
+        base: Any = type(value) if "equals" in data else object
+        return make_member(name, member, value, base)
 
     def _find_or_replace(self, tag: str, data: dict[str, Any]) -> type:
         """Return the loaded class if it still compares like the stored one, and otherwise a stand-in."""

@@ -15,7 +15,7 @@ from .atoms import ATOMS
 from .classes import name_class
 from .kinds import DEEPEST, SUPPORTED, is_frozen_record, list_fields
 
-__all__ = ["Encoder", "StoreError", "describe_record", "to_canonical_text", "to_json"]
+__all__ = ["Encoder", "StoreError", "compares_by_identity", "describe_record", "to_canonical_text", "to_json"]
 
 _SURROGATE = re.compile("[\ud800-\udfff]")
 
@@ -81,11 +81,11 @@ class Encoder:
         """Refuse an object that is not a value.  A subclass may convert it."""
         raise StoreError(f"an object of type {type(value).__qualname__} is not a value: use {SUPPORTED}")
 
-    def encode_record(self, value: Any, depth: int) -> dict[str, object]:
+    def encode_record(self, value: Any, depth: int) -> dict[str, Any]:
         """Encode the class and the fields of a record."""
         kind = type(value)
         if kind not in self._records:
-            self._records[kind] = list_fields(kind) or (), self._describe(kind)
+            self._records[kind] = list_fields(kind) or (), self.describe(kind)
         names, traits = self._records[kind]
         data = self._tag("$namedtuple" if isinstance(value, tuple) else "$record", self._name(kind))
         data["fields"] = {name: self.encode(getattr(value, name), depth) for name in names}
@@ -101,11 +101,9 @@ class Encoder:
             if name not in fields and name != "__orig_class__" and not hasattr(getattr(type(value), name, None), "__get__")
         }
 
-    def _describe(self, kind: Any) -> dict[str, object]:
-        by_identity = kind.__eq__ is object.__eq__
-        if kind.__eq__ is msgspec.Struct.__eq__:
-            by_identity = not kind.__struct_config__.eq
-        if by_identity:
+    def describe(self, kind: type) -> dict[str, object]:
+        """Return the traits of a record's class, or raise StoreError if its instances cannot be restored."""
+        if compares_by_identity(kind):
             raise StoreError(f"{kind.__qualname__} has eq=False, so no stored copy would equal the original: remove that option")
         return describe_record(kind)
 
@@ -121,7 +119,7 @@ class Encoder:
         data["name"] = member.name or ""
         for base in (int, float, str, bytes, tuple):
             if isinstance(member, base):
-                data["equals"] = self.encode(base.__getnewargs__(member)[0], depth)  # type: ignore[arg-type]
+                data["equals"] = self.encode(base.__getnewargs__(member)[0], depth)
                 return data
         if isinstance(member, Flag) or type(member.value) in ATOMS:
             with suppress(StoreError):  # the name identifies the member
@@ -150,11 +148,18 @@ class _CanonicalEncoder(Encoder):
     def select_attributes(self, value: object, fields: tuple[str, ...]) -> dict[str, object]:  # noqa: ARG002
         return {}
 
-    def _describe(self, kind: type) -> dict[str, object]:  # noqa: ARG002
+    def describe(self, kind: type) -> dict[str, object]:  # noqa: ARG002
         return {}
 
     def _name(self, kind: type) -> str:
         return kind.__name__
+
+
+def compares_by_identity(kind: Any) -> bool:
+    """Return True if a record of this class equals only itself."""
+    if kind.__eq__ is msgspec.Struct.__eq__:
+        return not kind.__struct_config__.eq
+    return kind.__eq__ is object.__eq__
 
 
 def describe_record(kind: Any) -> dict[str, object]:

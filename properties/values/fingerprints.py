@@ -35,7 +35,7 @@ class Fingerprints:
         """The converted forms of recent parts, by address.  A state shares most of its parts with its predecessor."""
         self._alive: list[object] = []
 
-    def compute(self, state: object) -> bytes:
+    def compute(self, state: Any) -> bytes:
         """Return the hash of a state.  Raise TypeError if a part has an unsupported type."""
         if type(state) in (tuple, frozenset, int, str):
             try:

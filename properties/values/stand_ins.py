@@ -24,7 +24,7 @@ def make_record_class(name: str, fields: tuple[str, ...], uncompared: tuple[str,
         raise ValueError("the names of its fields must be identifiers")
     kind: type
     if is_tuple:
-        kind = namedtuple(_shorten(name), fields, rename=True)  # noqa: PYI024
+        kind = namedtuple(_shorten(name), fields, rename=True)  # type: ignore[misc, no-redef]  # noqa: PYI024
     else:
         columns = [(field, object, dataclasses.field(compare=field not in uncompared, repr=field not in hidden)) for field in fields]
         kind = dataclasses.make_dataclass(_shorten(name), columns, frozen=True, order=True)

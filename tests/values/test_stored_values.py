@@ -15,7 +15,7 @@ from drawn_values import ATOMS, Debit, Level, Phase, Reflector, Side, dissect
 from killpoint import Scenario, faults, operation
 from killpoint.explore.storage.schedule_files import SaveAttempt
 from killpoint.properties.history import History, Invoke
-from killpoint.properties.readers import encode_history
+from killpoint.properties.readers import encode_history, read_history, write_history
 from killpoint.properties.values import Decoder, RestoreError, from_json, to_json
 from killpoint.properties.writers import export
 from killpoint.sim import codec
@@ -171,6 +171,13 @@ def test_a_value_that_cannot_be_stored_is_reported_and_never_replayed(words, tmp
     assert not list(tmp_path.iterdir())
     with pytest.raises(codec.ScheduleError, match=r"Handle|Ticket"):
         read_back(schedule)
+
+
+def test_a_history_keeps_the_identity_of_records_without_equality(tmp_path):
+    handle = Handle(1)
+    write_history([Invoke(0, 0, "c1", 0, "write", (handle, handle, Handle(1)))], tmp_path / "history.jsonl")
+    first, same, other = read_history(tmp_path / "history.jsonl").operations[0].argument
+    assert first == same != other
 
 
 def test_an_export_names_the_types_that_it_loses():
