@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import os
 
-from ..properties._secrets.masking import note_settings, note_text, note_variable
+from ..properties._secrets.masking import note_settings, note_text
 from ..properties.history import safe_repr
 from ..sim.record import Record
 from ..sim.recording.trace import TracedSegment
+from .value_secrets import note_value_secrets
 
 __all__ = ["note_run_secrets"]
 
@@ -19,6 +20,8 @@ _KEY_LINES = 200
 def note_run_secrets(record: Record) -> None:
     """Remember the secrets in the environment, and in a run's messages, calls, observations and logs."""
     note_settings(os.environ)
+    for action in record.schedule.actions[:_EVENTS]:  # a run may have no trace
+        note_value_secrets(action)
     events = [event for event in record.trace or () if event.kind in ("send", "invoke", "complete", "observe")]
     for event in [*events[:_EVENTS], *events[_EVENTS:][-_EVENTS:]]:
         segment = event.detail.get("segment")
@@ -26,7 +29,7 @@ def note_run_secrets(record: Record) -> None:
             note_text(segment.data[:_LENGTH].decode(errors="replace"))
             continue
         for name, value in event.detail.items():
-            note_variable(name, value)
+            note_value_secrets(value, name)
             note_text(safe_repr(value)[:_LENGTH])
     for line in [*record.logs[:_EVENTS], *record.logs[_EVENTS:][-_EVENTS:]]:
         note_text(line.text[:_LENGTH])

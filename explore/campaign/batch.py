@@ -13,10 +13,12 @@ from typing import NamedTuple
 
 import msgspec
 
+from ...properties._secrets.masking import mask
 from ...properties._support.interruption import check_watcher
 from ...report.campaigns.counts import FirstRun
 from ...report.campaigns.stats import Tally
 from ...sim.base.user_errors import AuthorError
+from ...sim.codec import ScheduleError
 from ...sim.record import Record
 from ...sim.scenario import Scenario, ScenarioError
 from ..catalog import find_scenario, with_faults, with_persistence
@@ -49,7 +51,7 @@ class Campaign(NamedTuple):
 
 
 class CampaignFailure(msgspec.Struct, frozen=True):
-    """A failure in a campaign.  `schedule` is the content of the file that replays it."""
+    """A failure in a campaign.  `schedule` is the content of the file that replays it, or "" if no file can hold its values."""
 
     number: int
     property: str
@@ -147,7 +149,12 @@ def _make_failure(scenario: type[Scenario], number: int, record: Record) -> Camp
     verdict = record.failure
     assert verdict is not None
     name, kind = verdict.signature
-    return CampaignFailure(number, name, kind, verdict.reason, len(record.schedule.actions), encode_run(record, scenario))
+    try:
+        content, reason = encode_run(record, scenario), verdict.reason
+    except ScheduleError as error:
+        content, reason = "", f"{verdict.reason} (unsaved: {error})"
+    # Only this process knows the secrets that the run has named.
+    return CampaignFailure(number, name, kind, mask(reason), len(record.schedule.actions), content)
 
 
 @cache

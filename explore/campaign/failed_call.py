@@ -11,10 +11,12 @@ from ...properties._support.atomic_write import write_atomically
 from ...report.campaigns.stats import Tally
 from ...report.handled import label_call_error
 from ...sim.base.user_errors import AuthorError
+from ...sim.codec import ScheduleError
 from ...sim.scenario import Scenario, ScenarioError
 from ...sim.schedule import Call, Noise, Schedule
 from ...sim.session import run
 from ..storage.schedule_files import encode_run, sanitize_name
+from ..storage.secret_check import SecretError, refuse_secrets
 
 __all__ = ["save_failed_call"]
 
@@ -48,7 +50,10 @@ def save_failed_call(scenario: type[Scenario], reference: str, tally: Tally, dra
         return []
     path = folder / "calls" / f"{sanitize_name(f'{scenario.label()}-{function}')[:100]}.json"
     try:
+        refuse_secrets(best)
         write_atomically(path, [encode_run(best, scenario).encode()])
+    except (SecretError, ScheduleError) as error:
+        return [f"A call is not saved: {error}"]
     except OSError as error:
         return [f"A call cannot be saved in {path}: {error.strerror}"]
     return [f"To see one call: killpoint replay {shlex.quote(str(path))} --all"]

@@ -25,6 +25,7 @@ import msgspec
 from ...report.campaigns.campaign import CampaignReport, FailureGroup
 from ...report.campaigns.stats import Tally
 from ...report.json_text import encode_json
+from ..storage.secret_check import mask_results
 from ..support.sources import LocalSources, ModuleSource, edited_since, export_sources, import_sources
 from .batch import Batch, Campaign, CampaignFailure
 
@@ -142,10 +143,10 @@ class Results:
                 return
             self._insert_sources(batch)
             tally = self.tally(seed)
-            for one in batch.tallies:
+            for one in mask_results(batch.tallies):
                 tally.merge(one)
             self._db.execute("INSERT OR REPLACE INTO counts VALUES (?, ?)", (seed, encode_json(tally).decode()))
-            rows = [(seed, *msgspec.structs.astuple(failed)) for failed in batch.failures]
+            rows = [(seed, *msgspec.structs.astuple(failed)) for failed in mask_results(batch.failures)]
             self._db.executemany("INSERT OR REPLACE INTO failures VALUES (?, ?, ?, ?, ?, ?, ?)", rows)
 
     def _insert_sources(self, batch: Batch) -> None:

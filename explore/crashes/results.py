@@ -15,6 +15,7 @@ from ...properties._support.atomic_write import write_atomically
 from ...report.campaigns.crashes import Row
 from ...sim.base.doubts import Doubt
 from ..crash_points.points import KILL, KINDS, Crash, CrashOutcome
+from ..storage.secret_check import mask_results
 from ..support.reasons import reason_pattern
 from ..support.sources import LocalSources, ModuleSource, export_sources, import_sources
 from .sweep import BoundaryCount
@@ -97,9 +98,7 @@ class SweepTally(msgspec.Struct):
                 self.undecided = self.undecided or ": ".join(filter(None, (outcome.property, outcome.reason)))
             if outcome.verdict == "invalid":
                 row.failed[outcome.property] = row.failed.get(outcome.property, 0) + 1
-                pattern = reason_pattern(outcome.reason, outcome.place, source)
-                alike = (v for v in self.violations if (v.property, v.kind) == (outcome.property, outcome.kind))
-                found = next((v for v in alike if reason_pattern(v.reason, v.place, source) == pattern), None)
+                found = self._find_violation(outcome, source)
                 if found is None:
                     found = SweepViolation(
                         outcome.property, outcome.kind, outcome.reason, outcome.crashes, outcome.calls, place=outcome.place
@@ -109,6 +108,12 @@ class SweepTally(msgspec.Struct):
                 found.count += 1
         self.next += 1
         return new
+
+    def _find_violation(self, outcome: CrashOutcome, source: str) -> SweepViolation | None:
+        reasons = outcome.reason, mask_results(outcome.reason)  # a resumed sweep has read masked reasons
+        patterns = [reason_pattern(reason, outcome.place, source) for reason in reasons]
+        alike = (each for each in self.violations if (each.property, each.kind) == (outcome.property, outcome.kind))
+        return next((each for each in alike if reason_pattern(each.reason, each.place, source) in patterns), None)
 
     def detailed(self) -> list[SweepViolation]:
         """Return the violations that get a full report: the first `DETAILED` of each property and kind."""
@@ -149,6 +154,9 @@ def save_sweep_state(path: Path, asked: dict[str, str | int | bool | None], tall
     """
     path.parent.mkdir(parents=True, exist_ok=True)
     tally = msgspec.structs.replace(tally, sources=export_sources(tally.sources))
+    reasons = [each.reason for each in tally.violations]
+    reasons, tally.unreached, tally.undecided, tally.doubts = mask_results((reasons, tally.unreached, tally.undecided, tally.doubts))
+    tally.violations = [msgspec.structs.replace(each, reason=reason) for each, reason in zip(tally.violations, reasons, strict=True)]
     write_atomically(path, [msgspec.json.encode(SweepState(FORMAT, asked, tally)) + b"\n"])
 
 

@@ -44,7 +44,8 @@ from ..explain.failure import EXT4_LIMIT, FailureReport, command_lines, explain_
 from ..shrink.ordering import size
 from ..shrink.shrinker import Shrinker, Shrunk
 from ..shrink.slippage import describe_slippage
-from ..storage.schedule_files import ORIGINALS, UNSHRUNK, SaveAttempt, file_name, save, write_failure
+from ..storage.schedule_files import ORIGINALS, SAVE_ERRORS, UNSHRUNK, SaveAttempt, file_name, save, write_failure
+from ..storage.secret_check import list_secret_warnings
 from ..support.hash_seeds import HASH_SEED
 from .other_seeds import SeededReplays
 
@@ -168,7 +169,7 @@ class _UnshrunkFile:
 
     def _save(self) -> None:
         self._saved = self._shrinker.best
-        with suppress(OSError):  # any old file is intact, and the final save reports the error
+        with suppress(*SAVE_ERRORS):  # any old file is intact, and the final save reports the error
             write_failure(self.path, self._saved, self._scenario)
             self.exists = True
         self._next_save_at = time.monotonic() + SAVE_EVERY
@@ -273,7 +274,7 @@ def shrink_and_save(
     unshrunk = shrinker.best
     backup = None
     if original is None:
-        with suppress(OSError):  # the final save reports the error
+        with suppress(*SAVE_ERRORS):  # the final save reports the error
             backup = save(unshrunk, scenario, folder / ORIGINALS, name)
     saved(draft.path if draft.exists else None)
     started = time.monotonic()
@@ -316,11 +317,14 @@ def shrink_and_save(
         finding = Finding(shrunk, path, seconds, wait_for_confirmation(), report, original, is_off=not limit, unsaved=attempt.problem)
     if finding.confirmation.differs and OWN_SEED is None:
         begin("looking for a hash seed that repeats the failure")
-        with suppress(OSError):  # the first file is intact
+        with suppress(*SAVE_ERRORS):  # the first file is intact
             finding = _fix_hash_seed(finding, scenario, name, notes, _limit_diagnosis(stop))
     if finding.confirmation.differs:
         begin("looking for the first difference between replays")
         report = add_first_difference(finding.report, finding.record.schedule.scenario, finding.path, stop)
+        finding = msgspec.structs.replace(finding, explanation=report)
+    if not finding.unsaved and (warnings := list_secret_warnings(shrunk.schedule, unshrunk.schedule)):
+        report = msgspec.structs.replace(finding.report, warnings=(*finding.report.warnings, *warnings))
         finding = msgspec.structs.replace(finding, explanation=report)
     return finding
 

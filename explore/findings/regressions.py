@@ -22,7 +22,7 @@ from ...sim.schedule import EXT4, Inject, Schedule
 from ...sim.session import run
 from ..catalog import refers_to
 from ..explain.failure import FailureReport, command_lines
-from ..storage.schedule_files import FIRST, ORIGINALS, UNSHRUNK, sanitize_name, save
+from ..storage.schedule_files import FIRST, ORIGINALS, SAVE_ERRORS, UNSHRUNK, sanitize_name, save
 from ..storage.stale import describe_moves, stale_warning
 from ..storage.unchanged import list_replay_doubts
 from ..support.hash_seeds import parse_hash_seed
@@ -131,8 +131,9 @@ class SavedFailure:
         self.record, self.shrunk, self._origin = record, True, "A nearby timing"
         try:
             self.path = save(record, self._scenario, folder, name)
-        except OSError as error:
-            self.notice += f" That schedule cannot be saved in {folder} ({error.strerror}), so make this change before you replay the file."
+        except SAVE_ERRORS as error:
+            reason = error.strerror if isinstance(error, OSError) else error
+            self.notice += f" That schedule cannot be saved in {folder} ({reason}), so make this change before you replay the file."
 
     @property
     def report(self) -> FailureReport:

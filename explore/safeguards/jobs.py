@@ -30,6 +30,7 @@ from ..campaign.loop import search
 from ..campaign.sampling_timer import sample_main_thread
 from ..catalog import find_scenario, with_faults, with_persistence
 from ..storage.schedule_files import encode_run
+from ..storage.secret_check import find_needed_secret
 from ..support.sources import LoadedSources
 from .serial import run_serially
 
@@ -54,6 +55,7 @@ class Run(msgspec.Struct, frozen=True):
         overlaps: The number of client calls that began during another one.
         tally: Its counts, if a search has made the run.
         has_wrong_result: Whether a check of results failed, as opposed to a crash or a lack of progress.
+        has_secret: Whether `schedule` holds a secret.
     """
 
     number: int
@@ -69,6 +71,7 @@ class Run(msgspec.Struct, frozen=True):
     overlaps: int
     tally: Tally | None
     has_wrong_result: bool = False
+    has_secret: bool = False
 
 
 @dataclass(frozen=True)
@@ -213,6 +216,7 @@ def _summarize(number: int, record: Record, scenario: type[Scenario], tally: Tal
         unpowered=sorted(unpowered),
         overlaps=_count_overlaps(record),
         tally=tally,
+        has_secret=bool(find_needed_secret(record.schedule)),
         has_wrong_result=_has_wrong_result(record),
     )
 

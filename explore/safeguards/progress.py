@@ -14,6 +14,7 @@ from ...report.json_text import encode_json
 from ...report.safeguards import Report, Result
 from ..campaign.batch import Batch
 from ..campaign.results import ResultsError
+from ..storage.secret_check import mask_results
 from ..support.sources import LocalSources, ModuleSource, export_sources, import_sources
 from .jobs import Run
 
@@ -91,13 +92,19 @@ class Progress(msgspec.Struct):
         self.sources = batch.sources | self.sources
 
     def save(self, path: Path) -> None:
-        """Write the file atomically.
+        """Write the file atomically.  If a schedule holds a secret, no runs are stored, and a resumed command repeats the search.
 
         Raises:
             ResultsError: The file cannot be written.
         """
+        stored = msgspec.structs.replace(self, sources=export_sources(self.sources))
+        if any(each.has_secret for each in self.runs):
+            stored.runs, stored.is_searched = [], False
+        tallies = mask_results([each.tally for each in stored.runs])
+        stored.runs = [msgspec.structs.replace(each, tally=tally) for each, tally in zip(stored.runs, tallies, strict=True)]
+        stored.report, stored.results, stored.notes = mask_results((self.report, self.results, self.notes))
         try:
-            write_atomically(path, [encode_json(msgspec.structs.replace(self, sources=export_sources(self.sources)))])
+            write_atomically(path, [encode_json(stored)])
         except OSError as error:
             raise ResultsError(f"{path} cannot be written: {error.strerror}; fix that and repeat the command") from None
 

@@ -6,7 +6,6 @@ files.  A checksum of the name and the content identifies those, so a file that 
 
 from __future__ import annotations
 
-import json
 import os
 import re
 import shlex
@@ -16,13 +15,13 @@ from hashlib import sha256
 from itertools import count
 from pathlib import Path
 
-from ...properties._secrets.secret_patterns import is_distinctive, is_secret_setting
 from ...properties._support.atomic_write import write_atomically
 from ...report.campaigns.stats import Tally
 from ...sim.base.doubts import Doubt
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from .schedule_files import encode_run, sanitize_name
+from .secret_check import refuse_secrets
 
 __all__ = ["DOUBT", "encode_doubtful_run", "format_replay", "save_first_runs"]
 
@@ -37,13 +36,10 @@ def encode_doubtful_run(record: Record, scenario: type[Scenario], doubt: Doubt) 
     """Return the content of the run's file.  It lacks the doubt's message, which may quote a secret.
 
     Raises:
-        ValueError: The schedule holds a secret of the environment.  Users do not expect a passing test to store one.
+        SecretError: The schedule holds a secret.
     """
-    text = encode_run(record, scenario, {DOUBT: doubt.kind, _CHECKSUM: ""})
-    for name, value in sorted(os.environ.items()):
-        if is_distinctive(value) and json.dumps(value)[1:-1] in text and is_secret_setting(name, value):
-            raise ValueError(f"its schedule holds the value of ${name}")
-    return text
+    refuse_secrets(record)
+    return encode_run(record, scenario, {DOUBT: doubt.kind, _CHECKSUM: ""})
 
 
 def format_replay(path: Path) -> str:

@@ -12,23 +12,23 @@ from typing import Self
 
 from msgspec.structs import replace
 
-from ...properties._secrets.masking import mask_for_storage
 from ...properties._support.atomic_write import write_atomically
+from ...report.formatting import clean
 from ...report.run_secrets import note_run_secrets
 from ...sim import codec
 from ...sim.processes import find_process_hosts
 from ...sim.record import Record, find_stall_start
 from ...sim.scenario import Scenario
 from ...sim.scenario.hash_seed import OWN_SEED
-from ...sim.schedule import Drawn
 from ..support.hash_seeds import HASH_SEED
 from ..support.import_path import note_import_path
+from .secret_check import strip_secrets
 from .shared_text import shorten_reason, shorten_reference
 from .stale import strike_notes
 from .unchanged import note_inputs
 
 __all__ = ["FIRST", "ORIGINALS", "STEP", "UNSHRUNK", "encode_run", "file_name", "next_step", "sanitize_name", "save", "write_failure"]
-__all__ += ["SaveAttempt", "prepare_folder"]
+__all__ += ["SAVE_ERRORS", "SaveAttempt", "prepare_folder"]
 
 UNSHRUNK = ".unshrunk.json"
 """The suffix of a schedule file that is being shrunk, or whose process died during shrinking."""
@@ -42,9 +42,12 @@ FIRST = "first failure"
 STEP = "next step of shrinking"
 """The key of the note in a schedule file that records the group of passes at which shrinking resumes.  It is stored, and cannot change."""
 
+SAVE_ERRORS = OSError, codec.ScheduleError
+"""The errors of saving: the file cannot be written, or it would not read back as the same schedule."""
+
 
 class SaveAttempt:
-    """A context manager that turns an `OSError` into a line of the report, so that a full disk cannot hide a failure.
+    """A context manager that turns `SAVE_ERRORS` into a line of the report, so that a full disk cannot hide a failure.
 
     Attributes:
         problem: The line, or "" if the latest block has succeeded.
@@ -61,6 +64,8 @@ class SaveAttempt:
     def __exit__(self, _kind: object, error: BaseException | None, _trace: object) -> bool:
         if isinstance(error, OSError):
             self.problem = f"Unsaved:  {self._place} cannot be written: {error.strerror or error}.  Fix that and repeat the run."
+        elif isinstance(error, codec.ScheduleError):
+            self.problem = f"Unsaved:  {clean(str(error), 600)}"
         return bool(self.problem)
 
 
@@ -101,6 +106,7 @@ def save(
 
     Raises:
         OSError: The folder is not writable.
+        ScheduleError: A file cannot hold one of the values.
     """
     path = folder / file_name(name, record)
     notes = dict(notes)
@@ -129,20 +135,11 @@ def encode_run(record: Record, scenario: type[Scenario], notes: Mapping[str, str
     if (machine := schedule.machine) is not None:
         schedule = schedule.replace(machine=replace(machine, reference=shorten_reference(machine.reference, path)))
         note_run_secrets(record)
-        schedule = schedule.with_steps(replace(step, values=tuple(map(_mask_drawn, step.values))) for step in machine.steps)
+        schedule = strip_secrets(schedule)
     code = scenario.mutant(record.schedule.mutant)._kp_private_hooks().digest_shared_code()
     if OWN_SEED is not None:
         notes = {HASH_SEED: str(OWN_SEED), **notes}
     return codec.encode(schedule, failure=failure, code=code, notes={**strike_notes(record), **note_import_path(), **notes})
-
-
-def _mask_drawn(value: Drawn) -> Drawn:
-    """Mask the secrets in a rule's argument.  A replay then gets the value from its strategy."""
-    if value.source not in ("literal", "choices"):
-        return value
-    prefix = f"{value.name}="  # the name may be the only sign of a secret
-    text = mask_for_storage(prefix + value.text).removeprefix(prefix)
-    return value if text == value.text else replace(value, text=text, source="choices")
 
 
 def write_failure(path: Path, record: Record, scenario: type[Scenario], notes: Mapping[str, str] = MappingProxyType({})) -> None:

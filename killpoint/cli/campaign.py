@@ -14,7 +14,7 @@ from ..report.campaigns.campaign import CampaignReport, campaign_page, failure_l
 from ..report.campaigns.stats import as_json
 from ..report.campaigns.summary import summary_table
 from ..report.formatting import format_count
-from .console import exit_code_for, print_json, refuse_foreign, refuse_unwritable, result_console, show
+from .console import exit_code_for, print_json, refuse_foreign, refuse_unwritable, result_console, show, tell
 
 __all__ = ["run", "show_report"]
 
@@ -33,7 +33,7 @@ def run(options: Namespace) -> int:
             written = _write_failures(results, options.failures)
             if not options.json:
                 message = f"{format_count(written, 'schedule')} written to {options.failures}; `killpoint shrink FILE` shrinks one."
-                show(["", message if written else f"Nothing failed, so nothing is written to {options.failures}."])
+                show(["", message if report.groups else f"Nothing failed, so nothing is written to {options.failures}."])
     return exit_code_for(report.tally.status)
 
 
@@ -58,6 +58,9 @@ def _write_failures(results: Results, folder: Path) -> int:
     """
     written = 0
     for seed, failed in results.failures():
+        if not failed.schedule:
+            tell(f"Schedule {failed.number} of seed {seed} has no file: {failed.reason}")
+            continue
         path = folder / f"seed-{seed}-number-{failed.number}.json"
         refuse_foreign(path)
         try:

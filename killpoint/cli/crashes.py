@@ -25,7 +25,7 @@ from ..explore.crashes.sweep import schedule_with, state_limit
 from ..explore.crashes.workload import workload
 from ..explore.explain.failure import command_lines
 from ..explore.findings.finding import Finding, shrink_and_save
-from ..explore.storage.schedule_files import UNSHRUNK, SaveAttempt, file_name, prepare_folder, sanitize_name, write_failure
+from ..explore.storage.schedule_files import SAVE_ERRORS, UNSHRUNK, SaveAttempt, file_name, prepare_folder, sanitize_name, write_failure
 from ..explore.support.import_path import add_folders
 from ..explore.support.reasons import pattern_of
 from ..explore.support.workers import Worker, WorkerDiedError, WorkerError, messages
@@ -293,7 +293,7 @@ class _Sweep:
             return  # `shrink` reports this case
         draft = self.options.out / file_name(self.name, record, UNSHRUNK)
         where = "not saved"
-        with suppress(OSError):  # `shrink` tries again, and reports the error
+        with suppress(*SAVE_ERRORS):  # `shrink` tries again, and reports the error
             write_failure(draft, record, self.scenario)
             self._drafts[violation.crashes] = draft
             where = f"saved in {draft}"

@@ -7,12 +7,11 @@ import re
 import sys
 from collections import deque
 from collections.abc import Iterator, Mapping
-from contextlib import suppress
 from difflib import get_close_matches
 from enum import Enum
 from html import escape
 from itertools import islice
-from types import MemberDescriptorType, SimpleNamespace
+from types import SimpleNamespace
 from typing import Any
 
 import msgspec
@@ -21,6 +20,7 @@ from ..explore.support.user_modules import short_path
 from ..properties._secrets.masking import mask, mask_bytes, note_variable
 from ..properties.history import Value, render
 from ..report.formatting import clean, instant
+from ..report.value_secrets import read_attributes
 from ..sim.base.frames import is_program
 from ..sim.disk import DiskImage
 from ..sim.engines.stacks import StackEntry, TaskStack, task_stacks
@@ -286,7 +286,7 @@ def _is_own(value: object) -> bool:
 
 def _attributes(value: object) -> Iterator[tuple[str, object]]:
     """Yield the stored attributes of an object, and mask the strings that its `repr` hides."""
-    fields = dict(_read_attributes(value))
+    fields = dict(read_attributes(value))
     hiding = find_hiding(type(value))
     for name in hiding.select(fields) if hiding else ():
         content = fields[name]
@@ -295,17 +295,6 @@ def _attributes(value: object) -> Iterator[tuple[str, object]]:
         elif type(content) is bytes:
             fields[name] = mask_bytes(content, "secret")
     yield from fields.items()
-
-
-def _read_attributes(value: object) -> Iterator[tuple[str, object]]:
-    """Yield the stored attributes of an object.  No property or `__getattr__` of the program is called."""
-    for base in type(value).__mro__:
-        for name, member in vars(base).items():
-            if type(member) is MemberDescriptorType:
-                with suppress(AttributeError):  # the slot is empty
-                    yield name, member.__get__(value)
-    with suppress(AttributeError):
-        yield from object.__getattribute__(value, "__dict__").items()
 
 
 def _describe(value: object, name: str = "") -> str:

@@ -57,6 +57,8 @@ class SearchResults:
             raise IndexError(f"{self._path} has {count}, so `failures` has no row {position}; rows count from 0") from None
         content = failed.schedule.encode()
         source = f"{self._path}, seed {seed}, number {failed.number}"
+        if not content:
+            raise codec.ScheduleError(f"{source} has no schedule: {failed.reason}")
         scenario = self._scenario
         if scenario is None:
             header = codec.decode(content, source, strange=True).schedule

@@ -35,6 +35,7 @@ __all__ = [
     "LONGEST_SECRET",
     "are_secrets_shown",
     "list_labels",
+    "list_secrets",
     "mask",
     "mask_bytes",
     "mask_document",
@@ -191,6 +192,11 @@ def mask(text: str, name: str = "") -> str:
 def mask_for_storage(text: str) -> str:
     """Mask a text even if secrets are shown.  Omit the digits of labels, with which a reader could test guesses."""
     return _LABEL.sub(MASK, _replace(text, _find_secrets(text)))
+
+
+def list_secrets(text: str, name: str = "") -> list[str]:
+    """Return the parts of `text` that `mask` replaces, even if secrets are shown."""
+    return [text[match.start : match.end] for match in _find_secrets(text, name)]
 
 
 def mask_fragment(text: str) -> str:

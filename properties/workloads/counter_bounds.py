@@ -39,7 +39,7 @@ class CounterBounds(Workload):
     Evidence kinds: `below-bounds`, `above-bounds`.  Cost: O(n log n).
 
     Args:
-        initial: The counter's initial value.
+        initial: The counter's initial value.  A read of None counts as this value.
     """
 
     initial: int = 0
@@ -77,7 +77,7 @@ class CounterBounds(Workload):
 
     def _kp_check_read_bounds(self, read: Operation, low: int, high: int, findings: Findings, *, taken: bool) -> None:
         """Record a violation if the read is outside the bounds.  `taken` is True if a decrement may have happened by then."""
-        value = parse_read(self.name, read)
+        value = parse_read(self.name, read, self.initial)
         if value < low:
             findings.record_violation("below-bounds", partial(_describe_too_low, read, low, taken=taken), read)
         elif value > high:
@@ -92,8 +92,10 @@ def parse_amount(name: str, change: Operation) -> int:
     return amount
 
 
-def parse_read(name: str, read: Operation) -> int:
+def parse_read(name: str, read: Operation, initial: int = 0) -> int:
     """Return the value that `read` saw.  `name` is the checker's, for the error."""
+    if read.result is None:  # many stores create a counter at its first change
+        return initial
     value = as_integer(read.result)
     if value is None:
         raise malformed_error(name, read, f"a read returns a whole number, not {render(read.result)}")

@@ -66,7 +66,7 @@ class CounterFinal(Workload):
         findings = Findings(self.name, "wrong-sum")
         undecided = None
         for read in final:
-            is_possible = sums.includes(parse_read(self.name, read))
+            is_possible = sums.includes(parse_read(self.name, read, self.initial))
             if is_possible is None:
                 undecided = read
             elif not is_possible:

@@ -227,3 +227,12 @@ def test_a_low_counter_read_mentions_possible_decrements() -> None:
     tale = Tale().did("c1", "add", 5).did("c2", "add", -1, None, INFO).did("c1", "read", None, 1)
     said = "returned 1, and acknowledged operations, minus all possible decrements, make it at least 4"
     invalid(CounterBounds(), tale, "below-bounds", said)
+
+
+@pytest.mark.parametrize("initial", [0, 4])
+def test_a_counter_may_read_none_only_before_an_addition(initial: int) -> None:
+    tale = Tale().did("c1", "read", None, None).did("c1", "add", 5)
+    valid(CounterBounds(initial=initial), tale)
+    tale = tale.did("c1", "read", None, None)
+    invalid(CounterBounds(initial=initial), tale, "below-bounds", "returned None")
+    invalid(CounterFinal(initial=initial), tale, "wrong-sum")

@@ -1,0 +1,152 @@
+"""No file holds a secret, unless the replay of a failure needs it."""
+
+from base64 import b64encode
+from dataclasses import dataclass, field
+from itertools import product
+from pathlib import Path
+from typing import NamedTuple
+
+import msgspec
+import pytest
+from hypothesis import settings
+from hypothesis import strategies as st
+from hypothesis.database import DirectoryBasedExampleDatabase
+from hypothesis.stateful import initialize
+
+from killpoint import ClusterMachine, Failed, Scenario, faults, load, operation
+from killpoint.explore.crashes.results import SweepTally, SweepViolation, save_sweep_state
+from killpoint.explore.storage.secret_check import find_needed_secret, find_secret, mask_results
+from killpoint.properties._secrets import masking
+from killpoint.sim import codec
+from killpoint.sim.schedule import Drawn, MachineSteps, Schedule, Step
+
+WORD = "inVented41Kq77zP"
+
+
+@dataclass(frozen=True, slots=True)
+class Card:
+    owner: object
+    pin: object = field(default=None, repr=False)
+
+
+class Login(NamedTuple):
+    password: object
+
+
+class Packet(msgspec.Struct, frozen=True):
+    item: object
+
+
+async def echo(host):
+    while True:
+        message = await host.receive()
+        assert message.body != "stop", f"stopped by {WORD}"
+        message.reply(1)
+
+
+class Service(Scenario):
+    hosts = {"db": echo}  # noqa: RUF012  # as users write it
+    faults = faults.pauses()
+
+    @operation(item=[0])
+    async def send(self, client, item):
+        return await client.request("db", item, timeout=1)
+
+
+class Refusing(Service):
+    @operation(item=[("user", WORD)])
+    async def send(self, client, item):
+        raise Failed(f"{client.name} cannot use {item}")
+
+
+class Stopping(Service):
+    @operation(item=[WORD])
+    async def send(self, client, item):
+        return await client.request("db", item and "stop", timeout=1)
+
+
+@pytest.fixture(autouse=True)
+def _project(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("BROKER_URL", f"amqp://shop:{WORD}@queue/")
+    monkeypatch.setenv(masking.VARIABLE, "0")
+    monkeypatch.setattr(masking, "_secrets", masking._Secrets())
+
+
+def list_leaks(secret=WORD):
+    return [path for path in Path().rglob("*") if path.is_file() and secret.encode() in path.read_bytes()]
+
+
+def test_a_secret_is_found_at_any_depth():
+    wrappers = Card, Packet, lambda item: (1, item), lambda item: frozenset({item})
+    secrets = WORD, b"\xff" + WORD.encode(), b64encode(f"me:{WORD}".encode()), Login("abc"), Card("ash", 1234), ("api_key", "k3y-of-mine")
+    for outer, inner in product(wrappers, repeat=2):
+        assert all(find_secret(outer(inner(secret))) for secret in secrets)
+        assert not find_secret(outer(inner((Card("ash"), Login(None), bytes(64), 10**5000, ("key", "k1")))))
+
+
+@pytest.mark.parametrize(("choice", "found"), [("0", ""), (repr(WORD), "a secret from $BROKER_URL")])
+def test_a_step_needs_only_the_secrets_in_its_choices(choice, found):
+    step = Step(0.0, "enter", (Drawn("word", repr(WORD), "literal", (choice,)), Drawn("password", "passwords_0", "bundle")))
+    assert find_needed_secret(Schedule("", 1, machine=MachineSteps("", "", "", steps=(step,)))) == found
+
+
+def test_messages_that_differ_only_in_secrets_both_count():
+    assert mask_results({"password=one1111": 1, "password=two2222": 2}) == {"password=***": 1, "password=****": 2}
+
+
+def test_the_state_of_a_sweep_is_masked():
+    tally = SweepTally(violations=[SweepViolation("Check", "crash", f"lost {WORD}", (), 0)], undecided=WORD)
+    save_sweep_state(Path("state.json"), {}, tally)
+    assert "lost ***" in Path("state.json").read_text()
+    assert list_leaks() == []
+    assert tally.undecided == WORD
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("options", [(), ("--results=all.db", "--show-secrets")])
+def test_a_search_without_a_failure_stores_no_secret(killpoint, options):
+    ended = killpoint("explore", f"{__file__}:Refusing", "--examples=3", "--seed=1", "--jobs=1", *options)
+    assert "not saved: its schedule holds a secret from $BROKER_URL" in ended.out
+    assert list_leaks() == []
+
+
+@pytest.mark.slow
+def test_a_failure_warns_of_the_secret_that_it_needs(killpoint):
+    ended = killpoint("explore", f"{__file__}:Stopping", "--seed=1", "--jobs=1")
+    assert "holds a secret from $BROKER_URL, which its replay needs" in ended.out
+    assert load(list_leaks()[0]).comparison == "same failure"
+
+
+@pytest.mark.slow
+@pytest.mark.smoke
+def test_the_calls_of_a_rule_replay_without_their_secrets():
+    pin = "pin-58Xw-0031"
+
+    class Paying(ClusterMachine):
+        scenario = Service
+
+        @initialize(word=st.just(WORD))
+        def pay(self, word):
+            self.cluster.call("send", item=Card(word, pin))
+            raise AssertionError(f"charged {pin}")
+
+    Paying.TestCase.settings = settings(database=DirectoryBasedExampleDatabase("examples"), derandomize=False)
+    with pytest.raises(AssertionError):
+        Paying.TestCase().runTest()
+    assert list_leaks() == list_leaks(pin) == []
+    assert load(next(Path(".killpoint").glob("*.json"))).identical
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("options", [(), ("--results=all.db",)])
+def test_a_failure_that_no_file_can_hold_is_reported(killpoint, monkeypatch, options):
+    def refuse(*_arguments, **_options):
+        raise codec.ScheduleError("it does not read back")
+
+    monkeypatch.setattr(codec, "encode", refuse)
+    ended = killpoint("explore", f"{__file__}:Stopping", "--examples=3", "--seed=1", "--jobs=1", *options)
+    assert ended.code == 1, ended.err
+    assert "stopped by ***" in ended.out
+    assert "it does not read back" in ended.out
+    assert list_leaks() == []
