@@ -17,7 +17,7 @@ import msgspec
 
 from ._secrets.masking import LONGEST_SECRET, mask_bytes, mask_ends, note_variable
 
-__all__ = ["DEEPEST", "LONGEST_NUMBER", "abbreviate_literals", "render", "render_bytes", "render_standard"]
+__all__ = ["DEEPEST", "LONGEST_NUMBER", "abbreviate_literals", "is_unreadable", "render", "render_bytes", "render_standard"]
 
 DEEPEST = 30
 """The deepest nesting that `render` shows."""
@@ -33,6 +33,7 @@ _LONGEST_BINARY = 8
 _UNPRINTABLE = bytes(byte for byte in range(256) if not 32 <= byte < 127 and byte not in b"\t\r\n")
 _EMBEDDED_TEXT = re.compile(rb"[ -~]{10,}")
 """Text inside binary data.  Fewer than 1 in 500 random signatures of 64 bytes have such a run."""
+_HEXADECIMAL = re.compile(r"[0-9a-f]{32,}")
 _BYTE = r"\\x[0-9a-f]{2}|\\[\\'nrt]|[ !#-&(-\[\]-~]"
 _BYTES_LITERAL = re.compile(rf"""(?<![\w'"\\])b(?:'(?:{_BYTE}|")*+'|"(?:{_BYTE}|')*+")""")
 _ADDRESS = re.compile(r" at 0x[0-9a-f]+(?=[>,;])")
@@ -68,6 +69,17 @@ def render_bytes(data: bytes, name: str = "") -> str:
     before = "" if data.startswith(text) else start
     after = "" if data.endswith(text) else "..."
     return f"{before}{_quote_bytes(text)}{after}"
+
+
+def is_unreadable(value: object) -> bool:
+    """Return True for a signature, a hash or a UUID, or a collection of them.  Such a field is shown after the others."""
+    if isinstance(value, bytes):
+        return len(value) > _LONGEST_BINARY and not _is_text(value) and not _EMBEDDED_TEXT.search(value, 0, LONGEST_SECRET)
+    if isinstance(value, str):
+        return _HEXADECIMAL.fullmatch(value) is not None
+    if isinstance(value, tuple | frozenset):
+        return bool(value) and all(map(is_unreadable, value))
+    return type(value).__module__ == "uuid"
 
 
 def abbreviate_literals(text: str) -> str:
@@ -170,6 +182,8 @@ def _render_object(value: Any, parents: tuple[object, ...], full: bool) -> str:
             return f"{kind.__name__}({render_item(value._value_)})"
         return " | ".join(f"{kind.__name__}.{name}" for name in value._name_.split("|"))
     if (names := _list_shown_fields(value, owner)) is not None:
+        if not full:  # a narrow view cuts the end
+            names = sorted(names, key=lambda name: is_unreadable(getattr(value, name)))
         fields = [f"{name}={render_item(getattr(value, name), name)}" for name in names]
         return f"{kind.__name__}({', '.join(fields)})"
     return _render_leaf(value, owner, full)

@@ -382,11 +382,11 @@ def action_text(action: Action, *, at_length: bool = False, cut_short: bool = Fa
 
 
 def _describe_call(call: Call, *, at_length: bool) -> str:
-    """Describe a call: `c1 put k1 3`.  `at_length` leaves room for a tuple, such as the micro-operations of a transaction."""
+    """Describe a call: `c1 put k1 3`.  `at_length` leaves room for a compound value, such as a transaction or a signed message."""
     words = [call.client, call.operation]
     room = 100
     for value in call.arguments.values():
-        if at_length and isinstance(value, tuple):
+        if at_length and not isinstance(value, str | bytes | int):
             words.append(value_text(value, _LONG_TUPLE))
             room = 100 + _LONG_TUPLE
         else:

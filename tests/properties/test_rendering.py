@@ -89,6 +89,15 @@ def test_the_full_text_is_an_expression_for_the_value(leaf, wrappers):
     assert eval(render(value, full=True), {**globals(), "datetime": dt}) == value
 
 
+@pytest.mark.parametrize("proof", [SIGNATURE, SIGNATURE.hex(), (SIGNATURE, SIGNATURE), UUID(int=7)], ids=lambda value: type(value).__name__)
+def test_the_payload_comes_before_the_signature(proof):
+    class Sealed(NamedTuple):
+        proof: object
+        payload: object
+
+    assert render(Sealed(proof, Row(7))).startswith("Sealed(payload=Row(item=7), proof=")
+
+
 def test_a_list_may_contain_itself():
     items = []
     items += [items, items]

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from ....properties._secrets.masking import LONGEST_SECRET, are_secrets_shown, mask, mask_bytes, note_variable
 from ....properties._secrets.secret_patterns import MASK
-from ....properties.rendering import render_bytes
+from ....properties.rendering import is_unreadable, render_bytes
 from ....report.formatting import short
 from ....sim.cpython.operands import EMPTY
 from ....sim.state import FROZEN_DICTS
@@ -245,7 +245,7 @@ def format_snapshot(snapshot: object, limit: int = 70) -> str:
     if snapshot.kind == "dict":
         parts = [f"{format_part(key, limit)}: {format_part(value, limit, key)}" for key, value in items]
     elif snapshot.kind == "object":
-        items = sorted(items, key=lambda item: is_opaque(item[1]))  # a cut should take the attributes without values first
+        items.sort(key=lambda item: (is_opaque(item[1]), is_unreadable(item[1])))  # a cut should take these attributes first
         parts = [f"{name}={format_part(value, limit, name)}" for name, value in items]
     else:
         parts = [format_part(item, limit) for item in items]
