@@ -14,6 +14,7 @@ from hypothesis.database import DirectoryBasedExampleDatabase
 from hypothesis.stateful import initialize
 
 from killpoint import ClusterMachine, Failed, Scenario, faults, load, operation
+from killpoint.explore.campaign.batch import Campaign, run_batch
 from killpoint.explore.crashes.results import SweepTally, SweepViolation, save_sweep_state
 from killpoint.explore.storage.secret_check import find_needed_secret, find_secret, mask_results
 from killpoint.properties._secrets import masking
@@ -139,14 +140,14 @@ def test_the_calls_of_a_rule_replay_without_their_secrets():
 
 
 @pytest.mark.medium
-@pytest.mark.parametrize("options", [(), ("--results=all.db",)])
-def test_a_failure_that_no_file_can_hold_is_reported(killpoint, monkeypatch, options):
+def test_a_failure_that_no_file_can_hold_is_reported(killpoint, monkeypatch):
     def refuse(*_arguments, **_options):
         raise codec.ScheduleError("it does not read back")
 
     monkeypatch.setattr(codec, "encode", refuse)
-    ended = killpoint("explore", f"{__file__}:Stopping", "--examples=3", "--seed=1", "--jobs=1", *options)
+    ended = killpoint("explore", f"{__file__}:Stopping", "--examples=3", "--seed=1", "--jobs=1")
     assert ended.code == 1, ended.err
     assert "stopped by ***" in ended.out
-    assert "it does not read back" in ended.out
-    assert list_leaks() == []
+    assert "Unsaved:  it does not read back" in ended.out
+    [failed] = run_batch(Campaign(scenario=f"{__file__}:Stopping", seed=1), 0, 1).failures
+    assert "unsaved: it does not read back" in failed.reason

@@ -272,7 +272,8 @@ OUTSIDE = {
 }
 ALLOWED = {
     ("sim/interpose/network/tls_connections.py", "datetime"): "formats a host's date, and reads no clock",
-    ("explore/explain/changes/standard_types.py", "datetime"): "formats the dates in variables, and reads no clock",
+    ("properties/rendering.py", "datetime"): "formats dates, and reads no clock",
+    ("explore/storage/secret_check.py", "uuid"): "recognizes UUIDs, and makes none",
     ("explore/safeguards/jobs.py", "time"): "decides how many schedules run, but not what they contain",
     ("explore/safeguards/runner.py", "time"): "gives up on a worker that does not answer, and the report says so",
     ("sim/base/opened_files.py", "time"): "detects sources that are newer than the process, and changes no run",
