@@ -21,6 +21,7 @@ from msgspec.structs import force_setattr, replace
 from ...properties._secrets.masking import list_secrets, mask_for_storage, note_settings
 from ...properties._secrets.secret_patterns import is_distinctive
 from ...properties.rendering import render
+from ...properties.values import Decoder, RestoreError
 from ...report.formatting import clean
 from ...report.run_secrets import note_run_secrets
 from ...report.value_secrets import Part, list_parts
@@ -126,9 +127,18 @@ def _strip_drawn(drawn: Drawn) -> Drawn:
     if drawn.source in ("bundle", "data"):
         return drawn
     text = mask_for_storage(f"{drawn.name}={drawn.text}").partition("=")[2]  # the name may be the only sign of a secret
-    if text == drawn.text and not _find_secret(replace(drawn, text="", choices=())):
+    if text == drawn.text and not _may_store_secret(drawn):
         return drawn
     return Drawn(drawn.name, text, "choices", drawn.choices)
+
+
+def _may_store_secret(drawn: Drawn) -> bool:
+    """Check the fields of a drawn value that hold JSON.  Only the restored value shows what its `repr` hides."""
+    stored = [getattr(drawn, name) for name in drawn.__struct_fields__ if name not in ("name", "text", "source", "choices")]
+    try:
+        return any(_find_secret({drawn.name: Decoder(stand_ins=True).decode(data)}) for data in stored if data is not None)
+    except RestoreError:
+        return True
 
 
 def _mask_result(text: str) -> str:

@@ -16,8 +16,9 @@ from hypothesis.stateful import initialize
 from killpoint import ClusterMachine, Failed, Scenario, faults, load, operation
 from killpoint.explore.campaign.batch import Campaign, run_batch
 from killpoint.explore.crashes.results import SweepTally, SweepViolation, save_sweep_state
-from killpoint.explore.storage.secret_check import find_needed_secret, find_secret, mask_results
+from killpoint.explore.storage.secret_check import find_needed_secret, find_secret, mask_results, strip_secrets
 from killpoint.properties._secrets import masking
+from killpoint.properties.values import to_json
 from killpoint.sim import codec
 from killpoint.sim.schedule import Drawn, MachineSteps, Schedule, Step
 
@@ -90,6 +91,16 @@ def test_a_secret_is_found_at_any_depth():
 def test_a_step_needs_only_the_secrets_in_its_choices(choice, found):
     step = Step(0.0, "enter", (Drawn("word", repr(WORD), "literal", (choice,)), Drawn("password", "passwords_0", "bundle")))
     assert find_needed_secret(Schedule("", 1, machine=MachineSteps("", "", "", steps=(step,)))) == found
+
+
+@pytest.mark.parametrize(("value", "is_kept"), [(Card("ash"), True), (Card("ash", 1234), False), (Packet(WORD.encode()), False)])
+def test_a_stored_value_with_a_secret_gives_way_to_its_choices(value, is_kept):
+    class Stored(Drawn, frozen=True):
+        further: object = None
+
+    drawn = Stored("item", "text", "choices", ("0",), further=to_json(value))
+    schedule = Schedule("", 1, machine=MachineSteps("", "", "", steps=(Step(0.0, "enter", (drawn,)),)))
+    assert strip_secrets(schedule).steps[0].values == (drawn if is_kept else Drawn("item", "text", "choices", ("0",)),)
 
 
 def test_messages_that_differ_only_in_secrets_both_count():
