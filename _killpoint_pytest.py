@@ -222,7 +222,7 @@ def pytest_report_header(config: pytest.Config) -> str:
 @_hook()
 def pytest_pycollect_makeitem(collector: pytest.Module | pytest.Class, name: str, obj: object) -> None:
     """Name a state machine that pytest will never run."""
-    if "killpoint.testing.base_machine" in sys.modules:
+    if "killpoint.testing.machines.base_machine" in sys.modules:
         from killpoint.pytest_plugin.uncollected import check_machine
 
         check_machine(collector, name, obj)

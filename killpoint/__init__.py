@@ -37,10 +37,10 @@ if TYPE_CHECKING:
     from .sim.schedule import Boundary, Call, Inject, Load, Noise, Schedule, Trigger
     from .sim.session import Session
     from .testing.cluster import Cluster
-    from .testing.cluster_machine import ClusterMachine
     from .testing.crashes import check_crashes
     from .testing.errors import ClusterError, KillpointWarning, PropertyFailedError
-    from .testing.machine import machine
+    from .testing.machines.cluster_machine import ClusterMachine
+    from .testing.machines.scenario_machine import machine
     from .visualize import Picture, draw
 
 __version__ = "0.8.0"
@@ -119,10 +119,10 @@ _HOMES = {
     "sim.session": ("Session",),
     "sim.scenario.transactions": ("transactions",),
     "testing.cluster": ("Cluster",),
-    "testing.cluster_machine": ("ClusterMachine",),
+    "testing.machines.cluster_machine": ("ClusterMachine",),
     "testing.crashes": ("check_crashes",),
     "testing.errors": ("ClusterError", "KillpointWarning", "PropertyFailedError"),
-    "testing.machine": ("machine",),
+    "testing.machines.scenario_machine": ("machine",),
 }
 _HOME = {name: module for module, names in _HOMES.items() for name in names}
 # `plots` is not in __all__, because `from killpoint import *` must work without matplotlib.

@@ -31,9 +31,9 @@ from killpoint.explore.campaign import search
 from killpoint.explore.findings.finding import LIMIT
 from killpoint.explore.shrink import Shrinker
 from killpoint.explore.support.options import ExploreOptions
-from killpoint.testing.config import configure
-from killpoint.testing.progress import Progress
-from killpoint.testing.stateful import explore_stateful
+from killpoint.testing.machines.config import configure
+from killpoint.testing.machines.progress import Progress
+from killpoint.testing.machines.stateful import explore_stateful
 
 
 class Search(NamedTuple):

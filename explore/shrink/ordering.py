@@ -66,7 +66,6 @@ def load(schedule: Schedule) -> int:
 def size(schedule: Schedule, scenario: type[Scenario]) -> Size:
     """Return the sort key of a schedule.  A smaller tuple means a simpler schedule."""
     schedule = drop_rule_actions(schedule)
-    choices = [choice for step in schedule.steps for value in step.values for choice in value.choices]
     calls = [action for action in schedule.actions if isinstance(action, Call)]
     faults = [action for action in schedule.actions if isinstance(action, Inject)]
     loads = [call for call in calls if isinstance(call, Load)]
@@ -76,9 +75,6 @@ def size(schedule: Schedule, scenario: type[Scenario]) -> Size:
     keys = list_keys(schedule, scenario)
     return (
         load(schedule),
-        len(choices),
-        sum(map(len, choices)),
-        sum(int(choice.removeprefix("-")) for choice in choices if choice.removeprefix("-").isdecimal()),
         sum(each.count for each in loads),
         sum(len(each.others) + each.fresh_keys for each in loads),
         _count_items(calls, operations),

@@ -27,11 +27,12 @@ from ...sim.record import Record
 from ...sim.recording.trace import TraceEvent
 from ...sim.recovery import glance, skip_probes
 from ...sim.scenario import Scenario
-from ...sim.schedule import Action, Inject, Load, Schedule, Step, drop_rule_actions, pin_choices
+from ...sim.schedule import Action, Inject, Schedule, pin_choices
 from ...sim.session import Session, run
 from ..calibration import InjectionPoint, injection_point_hits
 from ..nemeses.context import find_contract
 from ..support.reasons import same_reason
+from .machine_fit import fit_machine
 from .ordering import is_smaller, size
 
 __all__ = ["BudgetSpent", "CandidateRunner", "Pass"]
@@ -197,7 +198,7 @@ class CandidateRunner:
         """
         self.count_run()
         candidate = self._limit(self._restrict(_pin(candidate)))
-        candidate = self._fit_machine(candidate)
+        candidate = fit_machine(candidate, self._original, self.scenario)
         is_early = like is not None and _ended_before_recovery(like)
         execute = _run_until_recovery if is_early or self._skips_recovery() else run
         if self._failure.name == "teardown":  # a machine calls it only in a whole run
@@ -220,17 +221,6 @@ class CandidateRunner:
         """Return False if a machine's run has failed in another check, or its rules have taken it beyond the limits of the mix."""
         assert record.failure is not None
         return record.failure.signature == self._signature and self._limit(record.schedule) == record.schedule
-
-    def _fit_machine(self, candidate: Schedule) -> Schedule:
-        """Return a candidate that the original's machine could have produced.  Any other might only mislead the user's model."""
-        machine = self._original.machine
-        if machine is None:
-            return candidate
-        candidate = drop_rule_actions(candidate).with_steps(map(_forget_literals, candidate.steps))
-        if not machine.is_restricted:
-            return candidate
-        had = {kind for action in drop_rule_actions(self._original).actions for kind in _list_kinds(action)}
-        return candidate.replace(actions=tuple(action for action in candidate.actions if had.issuperset(_list_kinds(action))))
 
     def _skips_recovery(self) -> bool:
         """Return True if the recovery phase is long, and the current failure does not need it."""
@@ -321,17 +311,6 @@ class CandidateRunner:
                 else:
                     start += chunk
             chunk //= 2
-
-
-def _forget_literals(step: Step) -> Step:
-    """Make a step draw its values again, because a strategy may depend on earlier steps."""
-    return replace(step, values=tuple(replace(each, source="choices") if each.source == "literal" else each for each in step.values))
-
-
-def _list_kinds(action: Action) -> list[object]:
-    if isinstance(action, Inject):
-        return [(action.fault.kind(), action.boundary is None, action.fault.duration == 0)]
-    return [call.operation for call in action.pattern] if isinstance(action, Load) else [action.operation]
 
 
 def _pin(schedule: Schedule) -> Schedule:

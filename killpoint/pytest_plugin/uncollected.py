@@ -16,7 +16,7 @@ def check_machine(collector: pytest.Module | pytest.Class, name: str, obj: Any) 
     Raises:
         CollectError: The machine is named like a test, so `.TestCase` is certainly missing.
     """
-    ours = sys.modules["killpoint.testing.base_machine"]
+    ours = sys.modules["killpoint.testing.machines.base_machine"]
     if not isinstance(obj, type) or not issubclass(obj, ours.BaseMachine):
         return
     kind: Any = obj

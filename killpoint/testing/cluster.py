@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import shlex
 import weakref
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
 from functools import lru_cache
 from itertools import count
 from math import isfinite
@@ -49,12 +50,16 @@ from .guard_warnings import warn_about_guards
 from .script_gaps import note_undecided, report_script_doubts
 from .scripts import is_final_attempt, save_script, script_path
 
-__all__ = ["Cluster", "PendingCall", "find_reference"]
+__all__ = ["Cluster", "PendingCall", "ReadOnlyAction", "find_reference"]
 
 __tracebackhide__ = True  # pytest shows the user's frames only
 
 TICK = 1e-6
 """The resolution of recorded times, in virtual seconds."""
+
+
+class ReadOnlyAction(BaseException):
+    """Ends an invariant that tries to act during the recovery phase.  The invariant's own handlers must not catch it."""
 
 
 class PendingCall:
@@ -209,6 +214,7 @@ class Cluster:
         self._kp_record: Record | None = None
         self._kp_graph: GrowingGraph | None = None
         self._kp_closed = False
+        self._kp_is_read_only = False
         self._kp_unreported = False
         """True if a method has raised a violation, which the script may have caught and ignored."""
         self._kp_options = current()
@@ -453,6 +459,19 @@ class Cluster:
         self._kp_apply(action)
         return next((strike for strike in reversed(self._kp_session.strikes) if strike.action == number), None)
 
+    def apply(self, action: Action) -> None:
+        """Advance to the time of an action, and apply it as a schedule does.  A busy client's call is skipped.
+
+        Args:
+            action: A `Call`, a `Load` or an `Inject`.  If its time has passed, it is applied now.
+
+        Raises:
+            ScenarioError: the action names an unknown operation, client or host.
+        """
+        self._kp_validate(action)
+        self._kp_reserve_unique(action)
+        self._kp_apply(replace(action, at=max(action.at, self.now)))
+
     def _kp_require(self, fault: Fault, boundary: Boundary | None = None) -> None:
         """Inject a fault, and raise `ClusterError` if it has no effect.  Otherwise the test could pass without the fault."""
         strike = self.inject(fault, boundary)
@@ -692,7 +711,18 @@ class Cluster:
         self._kp_session.advance_to(round(self.now + TICK, 6))
         self._kp_raise_if_violated()
 
+    @contextmanager
+    def _kp_read_only(self) -> Iterator[None]:
+        """Make each action in the block raise `ReadOnlyAction`."""
+        self._kp_is_read_only = True
+        try:
+            yield
+        finally:
+            self._kp_is_read_only = False
+
     def _kp_ensure_open(self) -> None:
+        if self._kp_is_read_only:
+            raise ReadOnlyAction
         if self._kp_closed:
             if self._kp_unreported:
                 self._kp_raise_if_violated()

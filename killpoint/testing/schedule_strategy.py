@@ -15,7 +15,7 @@ from ..properties.history import Value
 from ..sim.base.hypothesis_constants import exclude_own_constants
 from ..sim.scenario import Scenario
 from ..sim.schedule import Noise, drop_needless_keys, pin_choices
-from .hypothesis_adapter import WeightedStrategy
+from .hypothesis_adapter.strategies import WeightedStrategy
 
 __all__ = ["KEEP", "GeneratedSchedules", "uniform_integers"]
 

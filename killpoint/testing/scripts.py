@@ -45,6 +45,6 @@ def is_final_attempt() -> bool:
     hypothesis = sys.modules.get("hypothesis")  # slow to import, and a script does not need it
     if hypothesis is None or not hypothesis.currently_in_test_context():
         return True
-    from .hypothesis_adapter import is_final_example  # noqa: PLC0415
+    from .hypothesis_adapter.examples import is_final_example  # noqa: PLC0415
 
     return is_final_example()

@@ -23,7 +23,7 @@ CODES = (
     # Properties
     *("need-unmet", "never-written", "judged-nothing", "undecided", "never-decided", "condition-never-held"),
     # Recovery
-    *("recovery-unconfirmed", "no-recovery", "stuck-operation"),
+    *("recovery-unconfirmed", "no-recovery", "stuck-operation", "invariant-in-recovery"),
     # The search
     *("fault-never-injected", "fault-ineffective", "fault-over-budget", "nemesis-unused", "rule-never-ran", "few-schedules"),
     *("stale-schedule", "passes-unchanged", "crash-not-reached", "no-crashes", "main-unfinished"),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Literal
+from typing import Annotated, Any, Literal
 
 import msgspec
 
@@ -14,15 +14,18 @@ class Drawn(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fiel
 
     Attributes:
         name: The argument's name, or "" for a value of `data.draw`.
-        text: The value as a reader sees it.
+        text: The value as a reader sees it.  Without a name and a text, `choices` were made directly, as by a value of `st.randoms()`.
         source: A replay reads `text` as a `literal` or as a variable of a `bundle`, gives `choices` to the strategy, or passes `data`.
+            With `value`, it restores the field of that name.
         choices: The numbers and strings from which the strategy has built the value, as literals.
+        value: The result of `to_json`, for a value that is not a literal.
     """
 
     name: str
     text: str
-    source: Literal["literal", "bundle", "choices", "data"] = "literal"
+    source: Literal["literal", "bundle", "choices", "data", "value"] = "literal"
     choices: tuple[str, ...] = ()
+    value: Any = None
 
 
 class Step(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
@@ -46,7 +49,7 @@ class Step(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_field
         if not self.rule:
             return "check the invariants"
         arguments = ", ".join(f"{each.name}={each.text}" for each in self.values if each.name)
-        draws = ", ".join(each.text for each in self.values if not each.name)
+        draws = ", ".join(each.text for each in self.values if each.text and not each.name)
         text = f"state.{self.rule}({arguments})"
         if self.results:
             text = f"{', '.join(self.results)} = {text}"

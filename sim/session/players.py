@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
+from typing import Any, Protocol, runtime_checkable
 
 from ...properties.verdict import Status, Verdict
+from ..record import Record
 from ..schedule import Action, MachineSteps, Schedule
 
-__all__ = ["PLAYERS", "Player"]
+__all__ = ["PLAYERS", "Player", "ValueShrinker"]
 
 
 class Player:
@@ -46,6 +47,14 @@ class Player:
         """Return the verdict of the rules and invariants."""
         problem = self.problem or f"the machine {self.saved.reference} is not loaded; use `killpoint replay` or its test"
         return Verdict(self.saved.check, Status.UNKNOWN, f"it was not checked, because {problem}")
+
+
+@runtime_checkable
+class ValueShrinker(Protocol):
+    """The entry of `PLAYERS` for a machine that could be loaded."""
+
+    def shrink_values(self, reproduce: Callable[[], Record | None], keep: Callable[[Record], None]) -> None:
+        """Call `reproduce` with ever simpler values for the steps, and pass the simplest failure to `keep`."""
 
 
 PLAYERS: dict[tuple[str, str], Callable[[MachineSteps], Player]] = {}

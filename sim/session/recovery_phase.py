@@ -14,6 +14,7 @@ hosts are down.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from math import ceil
 from typing import Any
 
@@ -44,6 +45,7 @@ class RecoveryPhase:
     """Runs the recovery phase of one world, and keeps the facts that the verdicts need.
 
     Attributes:
+        after_step: Called after each step of the phase.  It may stop the run.
         began: The virtual time at which the phase began.
         calmed: See `Record.calmed`.
         promise: Whether the scenario owes recovery from the faults of this run.
@@ -67,6 +69,7 @@ class RecoveryPhase:
         self._caught_up = 0.0
         self._waits_for_tcp = 0
         """How often the final calls may still wait for TCP to give up on a dropped connection."""
+        self.after_step: Callable[[], None] = lambda: None
         self.is_hurried = False
         self.began = 0.0
         self.calmed: float | None = None
@@ -85,7 +88,7 @@ class RecoveryPhase:
         if header.calm_at or (self._injector.has_struck() and has_active_faults(world)):
             self.calmed = world.now
         for _ in take_steps(self, self._scenario, header, failovers):
-            pass
+            self.after_step()
 
     def is_stopped(self) -> bool:
         """Return True if the run has ended early."""

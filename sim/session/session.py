@@ -304,6 +304,9 @@ class Session:
         """True once a property has exceeded the limit of `limit_checks`.  A replay of the run may then differ."""
         return any(getattr(monitor, "was_undecided", False) for monitor in self._limited_monitors)
 
+    def _watch_recovery(self, after_step: Callable[[], None]) -> None:
+        self._recovery.after_step = after_step
+
     def _owes_service(self) -> bool:
         return is_service_owed(self._caller, self.scenario, self._injector.strikes)
 

@@ -23,7 +23,7 @@ from killpoint.sim import codec
 from killpoint.sim.record import Record
 from killpoint.sim.schedule import DiskNoise, Noise
 from killpoint.sim.session import run
-from killpoint.testing.machine import PropertyFailedError, machine
+from killpoint.testing.machines.scenario_machine import PropertyFailedError, machine
 
 
 def failing() -> Record:

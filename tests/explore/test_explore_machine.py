@@ -23,7 +23,7 @@ from killpoint.sim.record import Record
 from killpoint.sim.scenario import ScenarioError
 from killpoint.sim.schedule import Call, Inject, Schedule
 from killpoint.sim.session import run
-from killpoint.testing.machine import PropertyFailedError, ScenarioMachine, machine
+from killpoint.testing.machines.scenario_machine import PropertyFailedError, ScenarioMachine, machine
 
 STALE = Schedule(
     "replicated_register.py:ReplicatedRegister",

@@ -15,7 +15,7 @@ from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.properties import Linearizable, Register
 from killpoint.sim import codec
 from killpoint.sim.base.user_errors import AuthorError
-from killpoint.testing.machine import machine
+from killpoint.testing.machines.scenario_machine import machine
 
 pytest_plugins = ["pytester"]
 

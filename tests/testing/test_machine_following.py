@@ -13,7 +13,7 @@ from killpoint.explore.generate import list_single_faults
 from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.properties import Available
 from killpoint.sim.session import run
-from killpoint.testing.progress import Progress
+from killpoint.testing.machines.progress import Progress
 
 pytestmark = pytest.mark.medium
 

@@ -12,7 +12,7 @@ from small_systems import Correct
 from killpoint import ClusterMachine
 from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.properties import Available
-from killpoint.testing.cluster_strategies import NUMBERS
+from killpoint.testing.machines.cluster_strategies import NUMBERS
 
 
 def explore(kind, examples, seed_source="killpoint", **values):

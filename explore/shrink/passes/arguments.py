@@ -9,16 +9,12 @@ from msgspec.structs import replace
 
 from ....properties.history import Value
 from ....sim.scenario import OperationSpec
-from ....sim.scenario.argument_pools import argument_pool
-from ....sim.scenario.keys import is_pool
 from ....sim.scenario.nested_values import list_parts, replace_parts
-from ....sim.scenario.placeholders import find_layout, matches
+from ....sim.scenario.placeholders import find_layout
 from ....sim.schedule import Call, Load, Schedule
 from ..runner import CandidateRunner
 from ..simplify import replace_action
-
-POOLS = 10
-"""The pools of a strategy's examples in which a shorter value is looked up.  Collecting them takes about a second, once."""
+from ..sources import can_yield
 
 FEW_ITEMS = 5
 """Up to this length, every subset of a tuple is tried.  A source may lack the values in between, as one that draws pairs does."""
@@ -47,18 +43,12 @@ def _shorten_call(call: Call, operations: Mapping[str, OperationSpec]) -> Iterat
         filled = layout.find(call.arguments[name])
         for shorter in _list_shorter(call.arguments[name]):
             # A constant that moves into the place of `unique` could repeat a value.
-            if _can_yield(source, shorter) and all(each in filled for each in layout.find(shorter)):
+            if can_yield(source, shorter) and all(each in filled for each in layout.find(shorter)):
                 yield replace(call, arguments={**call.arguments, name: shorter})
     if isinstance(call, Load):
         for index, other in enumerate(call.others):
             for shortened in _shorten_call(other, operations):
                 yield replace(call, others=(*call.others[:index], shortened, *call.others[index + 1 :]))
-
-
-def _can_yield(source: object, value: Value) -> bool:
-    if is_pool(source):
-        return any(matches(template, value) for template in source)
-    return any(matches(template, value) for seed in range(POOLS) for template in argument_pool(source, seed))
 
 
 def _list_shorter(value: Value) -> Iterator[Value]:

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-
 from msgspec.structs import replace
 
-from ....sim.schedule import Schedule, Step, drop_rule_actions
+from ....sim.schedule import drop_rule_actions
+from ....sim.session import PLAYERS, ValueShrinker
 from ..runner import CandidateRunner
 
 
@@ -30,32 +29,10 @@ def space_steps(runner: CandidateRunner) -> None:
 
 
 def simplify_values(runner: CandidateRunner) -> None:
-    """Simplify the choices behind the rules' arguments.  The strategies build the values, so each one stays valid."""
-    for place in range(len(runner.schedule.steps)):
-        while runner.attempt_each(_vary_step(runner.schedule, place)):
-            pass
-
-
-def _vary_step(schedule: Schedule, place: int) -> Iterator[Schedule]:
-    steps: list[Step] = list(schedule.steps)
-    if place >= len(steps):
+    """Let Hypothesis shrink the rules' arguments and draws.  The strategies build the values, so each one stays valid."""
+    schedule = runner.schedule
+    if schedule.machine is None or not any(value.choices for step in schedule.steps for value in step.values):
         return
-    step = steps[place]
-    for number, value in enumerate(step.values):
-        for choices in _list_simpler(value.choices):
-            steps[place] = replace(step, values=(*step.values[:number], replace(value, choices=choices), *step.values[number + 1 :]))
-            yield schedule.with_steps(steps)
-
-
-def _list_simpler(choices: tuple[str, ...]) -> Iterable[tuple[str, ...]]:
-    """Yield simpler sequences.  A missing choice takes its simplest value."""
-    for place, choice in enumerate(choices):
-        before, after = choices[:place], choices[place + 1 :]
-        yield before
-        yield (*before, *after[1:])  # an item of a collection has a flag and a value
-        if choice.removeprefix("-").isdecimal():
-            sign, size = "-" * choice.startswith("-"), abs(int(choice))
-            smaller = [*(2**bits - 1 for bits in range(size.bit_length())), *(size - (size >> bits) for bits in range(size.bit_length()))]
-            yield from ((*before, f"{sign}{number}", *after) for number in sorted(set(smaller)))
-        elif choice.startswith("'") and "\\" not in choice:
-            yield from ((*before, choice[:cut] + choice[cut + 1 :], *after) for cut in range(1, len(choice) - 1))
+    source = PLAYERS.get((schedule.machine.reference, schedule.machine.name))
+    if isinstance(source, ValueShrinker):
+        source.shrink_values(lambda: runner.reproduce(schedule), runner.keep)

@@ -5,43 +5,39 @@ from __future__ import annotations
 import time
 import unittest
 from collections.abc import Callable
-from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, ClassVar
+from typing import ClassVar
 
 from hypothesis import Phase
 from hypothesis import settings as Settings  # noqa: N812  # the attribute below has the lowercase name
 
-from ..explore.campaign.abandon import enforce_ctrl_c
-from ..explore.campaign.check_timeout import CheckTimer, check_time_limit, monitor_checks
-from ..explore.campaign.failed_call import save_failed_call
-from ..explore.determinism.compare import check_determinism
-from ..explore.determinism.report import divergence_lines
-from ..explore.generate import generate, survey_single_faults
-from ..explore.storage.schedule_files import prepare_folder
-from ..explore.support.options import current
-from ..explore.support.throttle import Throttle
-from ..report.campaigns.stats import Tally
-from ..report.formatting import format_count
-from ..sim.base.user_errors import AuthorError
-from ..sim.engines.debugging import ignoring_breakpoints
-from ..sim.record import Record
-from ..sim.session import run
+from ...explore.campaign.abandon import enforce_ctrl_c
+from ...explore.campaign.check_timeout import CheckTimer, check_time_limit, monitor_checks
+from ...explore.campaign.failed_call import save_failed_call
+from ...explore.determinism.compare import check_determinism
+from ...explore.determinism.report import divergence_lines
+from ...explore.generate import generate, survey_single_faults
+from ...explore.storage.schedule_files import prepare_folder
+from ...explore.support.options import current
+from ...explore.support.throttle import Throttle
+from ...report.campaigns.stats import Tally
+from ...report.formatting import format_count
+from ...sim.base.user_errors import AuthorError
+from ...sim.record import Record
+from ..doubts import list_failing, make_doubt_error
+from ..errors import NotDeterministicError, PropertyFailedError
+from ..guard_warnings import warn_about_guards
+from ..reports import Reporter, attach_notes, attach_report
+from .appendix import attach_blob, complete_report
 from .config import NO_SETTINGS, Config, configure
-from .doubts import list_failing, make_doubt_error
-from .errors import NotDeterministicError, PropertyFailedError
-from .guard_warnings import warn_about_guards
-from .hypothesis_adapter import collect_notes
+from .core import MachineCore
+from .failed_run import STEPS, FailedRun
 from .misplaced import refuse_misplaced_checks
 from .numbered import explore_numbered
 from .progress import Progress
 from .regressions import Regressions
-from .reports import Reporter, attach_notes, attach_report
-from .stateful import STEPS, FailedRun, explore_stateful
-from .step_player import MachineSource
-
-if TYPE_CHECKING:
-    from .base_machine import BaseMachine
+from .source import MachineSource
+from .stateful import explore_stateful, reuse_examples
 
 __all__ = ["MachineTestCase", "run_machine"]
 
@@ -51,7 +47,7 @@ __tracebackhide__ = True  # pytest shows the user's frames only
 class MachineTestCase(unittest.TestCase):
     """The base of each machine's `TestCase`.  Assign Hypothesis settings to `settings`."""
 
-    killpoint_machine: ClassVar[type[BaseMachine]]
+    killpoint_machine: ClassVar[type[MachineCore]]
     settings: ClassVar[Settings] = NO_SETTINGS
 
     def runTest(self) -> None:  # noqa: N802  # unittest's name
@@ -73,24 +69,9 @@ def run_machine(source: MachineSource, assigned: Settings) -> None:
     with enforce_ctrl_c(), monitor_checks(CheckTimer(_throttle(options.tell), limit=check_time_limit())):
         failed = _run_test(kind, config)
         if isinstance(failed, PropertyFailedError):
-            failed = _complete_report(failed, source)
+            failed = complete_report(failed, config)
     if failed is not None:
         raise failed
-
-
-def _complete_report(failed: PropertyFailedError, source: MachineSource) -> BaseException:
-    """Add the machine's notes to a report.  Return the user's own exception, if a rule or an invariant has failed.  Cost: one run."""
-    record, heading = failed.record, "Notes:"
-    if record is not None and record.schedule.machine is None:  # the reported run has no rules
-        record, heading = source.first_failure, "Notes of the run before shrinking:"
-    if record is None or record.failure is None:
-        return failed
-    with suppress(Exception), ignoring_breakpoints(), collect_notes() as notes:  # an error of the replay must not hide the failure
-        again = run(record.schedule, source.kind.scenario).failure
-        if again is not None and again.signature == record.failure.signature:
-            attach_notes(failed, notes, heading)
-    # If a flaky check has passed now, the exception of an earlier run remains.
-    return attach_report(source.errors.get(record.failure.signature), failed, current())
 
 
 def _throttle(tell: Callable[[str], None]) -> Callable[[str], None]:
@@ -104,14 +85,14 @@ def _throttle(tell: Callable[[str], None]) -> Callable[[str], None]:
     return tell_progress
 
 
-def _run_test(kind: type[BaseMachine], config: Config) -> BaseException | None:
+def _run_test(kind: type[MachineCore], config: Config) -> BaseException | None:
     regressions = Regressions(kind, config)
     if config.options.replay is not None:
         return regressions.replay_file(config.options.replay)
     failed = regressions.replay_known()
     if failed is not None:
         return failed
-    if config.has_phase(Phase.generate):
+    if config.has_phase(Phase.generate) or reuse_examples(kind, config):
         failed = _explore(kind, config, regressions)
         return _check_determinism(kind, config) if failed is None else failed  # a user's exception can be falsy
     if not regressions.replayed:
@@ -120,7 +101,7 @@ def _run_test(kind: type[BaseMachine], config: Config) -> BaseException | None:
     return make_doubt_error(failing) if failing else None
 
 
-def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) -> BaseException | None:
+def _explore(kind: type[MachineCore], config: Config, regressions: Regressions) -> BaseException | None:
     """Explore, and return the first failure after shrinking it.
 
     Raises:
@@ -148,7 +129,7 @@ def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) 
     kind.tally, kind.failing = tally, found if isinstance(found, Record) else None
     reporter = Reporter(kind.scenario, config.options, config.name, tried=format_count(tally.schedules, "schedule"), again=progress.again)
     if isinstance(found, FailedRun):
-        return _report_unrepeated(reporter, found)
+        return _report_unrepeated(reporter, found, config)
     if found is not None:
         try:
             if config.has_phase(Phase.shrink):
@@ -167,7 +148,7 @@ def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) 
     return make_doubt_error(failing, [*_describe_calls(kind, config, tally), f"Tried:    {reporter.tried}", f"Seed:     {progress.again}"])
 
 
-def _report_unrepeated(reporter: Reporter, found: FailedRun) -> BaseException:
+def _report_unrepeated(reporter: Reporter, found: FailedRun, config: Config) -> BaseException:
     """Save and report a failure that its schedule does not repeat."""
     if found.steps:
         reporter.notes.append("The failure needs more than the rules, such as a precondition or a strategy.  Only pytest can replay it.")
@@ -175,18 +156,19 @@ def _report_unrepeated(reporter: Reporter, found: FailedRun) -> BaseException:
         reporter.notes.append("Hypothesis cannot repeat the failure either.  Look for state that outlives a run, real time or randomness.")
     heading = "Not shrunk, because its steps do not repeat the failure"
     failed = reporter.report_unshrunk(found.record, heading, repeats=False, file_notes={STEPS: found.steps})
+    attach_blob(failed, config)
     attach_notes(failed, found.notes)
     return attach_report(found.error, failed, reporter.options)
 
 
-def _describe_calls(kind: type[BaseMachine], config: Config, tally: Tally) -> list[str]:
+def _describe_calls(kind: type[MachineCore], config: Config, tally: Tally) -> list[str]:
     """Return the messages of the calls that never succeeded, and the command that replays one."""
     draw = partial(generate, kind.scenario, config.seed, mutant=kind.mutant)
     folder = config.options.portable(config.options.folder)
     return [*tally.call_error_lines, *save_failed_call(kind.scenario, kind.reference, tally, draw, folder)]
 
 
-def _check_determinism(kind: type[BaseMachine], config: Config) -> NotDeterministicError | None:
+def _check_determinism(kind: type[MachineCore], config: Config) -> NotDeterministicError | None:
     """Run some schedules in two different processes, if `--killpoint-determinism` asks for that."""
     if not config.options.determinism:
         return None

@@ -1,4 +1,4 @@
-"""`ClusterMachine`: a Hypothesis state machine whose rules are the methods of a `Cluster`."""
+"""The methods of `ClusterMachine` that `standard_rules` turns into rules."""
 
 from __future__ import annotations
 
@@ -10,102 +10,52 @@ from typing import ClassVar
 from hypothesis import currently_in_test_context
 from msgspec.structs import replace
 
-from ..explore.generate import calibrate
-from ..explore.inspection.cost import is_expensive
-from ..explore.nemeses.calls import drop_placeholders
-from ..explore.nemeses.context import Context, find_contract
-from ..explore.nemeses.director.tuning import EXPENSIVE_PHASES
-from ..explore.nemeses.keys import KeyDrawer
-from ..explore.nemeses.lasting_fault import lasting_fault
-from ..explore.nemeses.long_runs.nemesis import long_runs, play_long_run
-from ..explore.support.options import current
-from ..properties.history import Value
-from ..report.campaigns.stats import Tally
-from ..sim import faults
-from ..sim.fault import Fault
-from ..sim.faults.message_noise import restrict_noise
-from ..sim.scenario import Scenario, ScenarioError
-from ..sim.schedule import BUDGETS, QUORUM_SAFE, Action, Boundary, Inject, Load, Noise
-from .base_machine import BaseMachine
-from .cluster import Cluster
-from .cluster_strategies import (
-    NUMBERS,
-    Injection,
-    draw_noisy_header,
-    measure,
-    skip_repeated_simplest,
-)
+from ...explore.generate import calibrate
+from ...explore.inspection.cost import is_expensive
+from ...explore.nemeses.calls import drop_placeholders
+from ...explore.nemeses.context import Context, find_contract
+from ...explore.nemeses.director.tuning import EXPENSIVE_PHASES
+from ...explore.nemeses.keys import KeyDrawer
+from ...explore.nemeses.lasting_fault import lasting_fault
+from ...explore.nemeses.long_runs.nemesis import long_runs, play_long_run
+from ...explore.support.options import current
+from ...properties.history import Value
+from ...report.campaigns.stats import Tally
+from ...sim import faults
+from ...sim.fault import Fault
+from ...sim.faults.message_noise import restrict_noise
+from ...sim.scenario import Scenario, ScenarioError
+from ...sim.schedule import BUDGETS, QUORUM_SAFE, Action, Boundary, Inject, Load, Noise
+from ..cluster import Cluster
+from ..hypothesis_adapter.rules import prefer_rules, run_invariants
+from .cluster_strategies import NUMBERS, Injection, draw_noisy_header, measure, skip_repeated_simplest
+from .core import MachineCore
 from .following import Follower, draw_followed
-from .hypothesis_adapter import prefer_rules, run_invariants
-from .overrides import (
-    create_drawer,
-    has_user_rules,
-    is_generated,
-    list_standard_operations,
-    restrict_to_standard_rules,
-)
-from .run_plans import (
-    find_player,
-    find_shares,
-    hands_over,
-    is_long,
-    list_unfollowed,
-    make_lasting_context,
-    plan_run,
-)
-from .standard_rules import ENOUGH_PHASES, install_rules, prefer_mixin
-from .stateful import RunPlan
+from .link import Link, RunPlan
+from .members import is_generated
+from .overrides import create_drawer, has_user_rules, list_standard_operations
+from .run_plans import find_player, find_shares, hands_over, is_long, list_unfollowed, make_lasting_context, plan_run
 
-__all__ = ["ClusterMachine"]
+__all__ = ["ENOUGH_PHASES", "StandardSteps"]
 
 __tracebackhide__ = True  # pytest shows the user's frames only
+
+ENOUGH_PHASES = 16
+"""After this many phases, Hypothesis no longer picks `hand_over` in a run.  Apps and servers get fewer."""
 
 NOISE = Noise(latency=2.0, loss=0.02, duplicate=0.05, reorder=0.1, tasks=0.1, disk=2.0, tcp=0.2)
 """The noise of a run that starts with `noisy=True`."""
 
 
-class ClusterMachine(BaseMachine):
-    """A `RuleBasedStateMachine` over a simulated cluster.  Subclass it, set `scenario`, and add your own rules and invariants::
-
-        class StoreMachine(ClusterMachine):
-            scenario = Store
-
-            @invariant()
-            def at_most_one_primary(self):
-                assert len(self.cluster.find(role="primary")) <= 1
-
-        TestStore = StoreMachine.TestCase
-
-    The subclass gets a rule `call_NAME` for each operation, `advance`, and the methods below whose faults are in the scenario's
-    mix.  Override a method to replace its rule, or set it to None to remove the rule.  Unlike the methods of `Cluster`, a fault that does
-    not apply does nothing here, so that shrinking can delete any earlier step.  These methods obey the limits of the mix: a
-    fault ends after `longest` at the latest, and does nothing to a host that the mix spares.
-
-    Every second run follows the next schedule of `explore`, with your rules between or after its actions, and your invariants after
-    each.  Without rules of your own, most runs do.  In the other runs, Hypothesis picks among all rules.
-
-    `follow_schedule`, `inject_at`, `hand_over` and `run_long` leave out the faults and calls of a rule that is overridden or removed.
-    Without the standard `inject_background`, the machine injects only the kinds of fault in the mix.
-    """
+class StandardSteps(MachineCore):
+    """A machine with a method for each standard rule."""
 
     _kp_opening_rule = "start"
     _kp_steps_format = 2
     _kp_followed_scenario: ClassVar[type[Scenario]]
     """The scenario without the faults and calls whose rules the user has overridden or removed."""
 
-    def __init_subclass__(cls) -> None:
-        """Add the rules that fit the scenario."""
-        super().__init_subclass__()
-        if getattr(cls, "nemesis", None) is not None:
-            raise ScenarioError(f"{cls.__name__}.nemesis has no effect, because Hypothesis draws the steps; subclass machine(...) instead")
-        prefer_mixin(cls, "follow_schedule")
-        if hasattr(cls, "scenario"):
-            install_rules(cls)
-            cls._kp_followed_scenario = restrict_to_standard_rules(cls)
-
     def __init__(self) -> None:
-        if self._kp_machine_run is not None and self._kp_plans_runs():
-            skip_repeated_simplest(self._kp_machine_run)  # this early, it costs no cluster and calls no `teardown`
         super().__init__()
         self._kp_stolen: list[str] = []
         self._kp_background_end = 0.0
@@ -122,10 +72,10 @@ class ClusterMachine(BaseMachine):
     def _kp_find_shares(self) -> tuple[float, float, float, float]:
         return find_shares(self._kp_number, self._kp_follower)
 
-    @staticmethod
-    def _kp_get_base() -> type[ClusterMachine]:
-        """Return the class with the standard methods, for the modules that this one imports."""
-        return ClusterMachine
+    @classmethod
+    def _kp_begin_example(cls, link: Link) -> None:
+        if cls._kp_plans_runs():
+            skip_repeated_simplest(link)
 
     @classmethod
     def _kp_plans_runs(cls) -> bool:
@@ -183,7 +133,7 @@ class ClusterMachine(BaseMachine):
         Raises:
             ScenarioError: two arguments contradict each other, or there is no such budget.
         """
-        if self._kp_player is not None:  # a replay has started the cluster
+        if self._kp_is_replay:
             return
         if schedule is not None:
             if (budget, noisy, settings, noise_variant) != (QUORUM_SAFE, False, None, None):

@@ -1,4 +1,4 @@
-"""The base of Killpoint's Hypothesis state machines, which ties each example to one run of a `Cluster`."""
+"""Tie each example of a Hypothesis state machine to one run of a `Cluster`."""
 
 from __future__ import annotations
 
@@ -9,35 +9,30 @@ from functools import cache, partial, wraps
 from typing import Any, ClassVar
 
 import msgspec
-from hypothesis import currently_in_test_context, event, reject
+from hypothesis import reject
 from hypothesis.stateful import RuleBasedStateMachine
 
-from ..explore.campaign.coverage import make_empty_tally
-from ..explore.catalog import reference_to
-from ..explore.generate import calibrate
-from ..explore.nemeses.base import NemesisLike
-from ..explore.support.catch_up import repeat_with_catch_up
-from ..report.campaigns.stats import Tally
-from ..sim.apps.shared_state import add_machine
-from ..sim.base.hypothesis_constants import exclude_own_constants
-from ..sim.record import Record
-from ..sim.scenario import Failed, Scenario, ScenarioError, Unknown
-from ..sim.scenario.validation import first_scenario_problem
-from ..sim.schedule import QUORUM_SAFE, UNLIMITED
-from ..sim.session import run as run_schedule
-from .case import MachineTestCase
-from .cluster import Cluster
-from .errors import PropertyFailedError, is_failure
+from ...explore.campaign.coverage import make_empty_tally
+from ...explore.generate import calibrate
+from ...explore.nemeses.base import NemesisLike
+from ...explore.support.catch_up import repeat_with_catch_up
+from ...report.campaigns.stats import Tally
+from ...sim.base.hypothesis_constants import exclude_own_constants
+from ...sim.record import Record
+from ...sim.scenario import Failed, Scenario, ScenarioError, Unknown
+from ...sim.session import run as run_schedule
+from ..cluster import Cluster
+from ..errors import PropertyFailedError, is_failure
+from ..hypothesis_adapter.examples import DrawWatcher
+from ..hypothesis_adapter.rules import list_strategies, postpone_initializers, wrap_rules
 from .following import Follower
-from .function_style import offer_machine
-from .hypothesis_adapter import encode_choices, is_users, list_strategies, postpone_initializers, watch_draws, wrap_rules
-from .misplaced import refuse_misplaced_checks
-from .progress import events_of
-from .stateful import FailedRun, MachineRun, RunPlan
+from .link import Link, RunPlan
+from .members import is_users
+from .recovery_check import RecoveryCheck
 from .step_log import WHOLE_MACHINE, StepLog
-from .step_player import MachineSource, StepPlayer, make_violation
+from .violations import make_violation
 
-__all__ = ["BaseMachine"]
+__all__ = ["MachineCore"]
 
 exclude_own_constants()
 
@@ -49,7 +44,7 @@ _OUTCOME_ADVICE = (
 )
 
 
-class BaseMachine(RuleBasedStateMachine):
+class MachineCore(RuleBasedStateMachine):
     """A state machine in which each example is one run of a `Cluster`.
 
     Attributes:
@@ -78,98 +73,72 @@ class BaseMachine(RuleBasedStateMachine):
     """The `@initialize` rule that starts the cluster."""
     _kp_steps_format: ClassVar[int] = 0
     """Raise this when the same choices of Hypothesis come to mean other steps, so that saved steps count as stale."""
-    _kp_machine_run: ClassVar[MachineRun | None] = None
-
-    def __init_subclass__(cls) -> None:
-        """Check the class's attributes, and give it a `TestCase` of its own.
-
-        Raises:
-            ScenarioError: the scenario is malformed, or has no such mutant or budget.
-        """
-        super().__init_subclass__()
-        if cls.__module__.startswith(f"{__package__}."):
-            return
-        if cls.teardown is not BaseMachine.teardown and not hasattr(cls.teardown, "finishes_run"):
-            cls.teardown = _then_finish(cls.teardown)  # type: ignore[method-assign, assignment]
-        if not cls.__init__.__module__.startswith(f"{__package__}."):
-            cls.__init__ = _require_base_init(cls.__init__)  # type: ignore[method-assign]
-        case = type(f"Test{cls.__name__}", (MachineTestCase,), {"killpoint_machine": cls, "__module__": cls.__module__})
-        cls.TestCase = case  # type: ignore[assignment]  # replaces Hypothesis's descriptor
-        if not hasattr(cls, "scenario"):  # a base for other machines
-            return
-        if not (isinstance(cls.scenario, type) and issubclass(cls.scenario, Scenario)):
-            raise ScenarioError(f"{cls.__name__}.scenario must be a Scenario class, not {cls.scenario!r}")
-        refuse_misplaced_checks(cls, cls.__name__, cls.scenario)
-        if cls.budget not in (None, QUORUM_SAFE, UNLIMITED):
-            raise ScenarioError(f"budget {cls.budget!r} is neither quorum-safe nor unlimited")
-        problem = first_scenario_problem(cls.scenario.mutant(cls.mutant))
-        if problem is not None:
-            raise ScenarioError(problem)
-        cls.reference = reference_to(cls.scenario)
-        cls.tally = Tally()
-        add_machine(cls, cls.scenario)
+    _kp_machine_run: ClassVar[Link | None] = None
 
     def __init__(self) -> None:
         super().__init__()
         self._kp_cluster: Cluster | None = None
         self._kp_follower: Follower | None = None
         self._kp_finished = False
-        self._kp_log = StepLog(self)
-        self._kp_player: StepPlayer | None = None
+        advance = getattr(type(self), "advance", MachineCore.teardown)
+        self._kp_log = StepLog(self, may_wait=callable(advance) and not is_users(advance))
+        self._kp_is_replay = False
+        """True if a schedule or a pasted program has started the cluster."""
+        self._kp_end_replay: Callable[[], None] | None = None
+        self._kp_late_error: BaseException | None = None
         self._kp_is_watched = False
-        self._kp_failure: FailedRun | None = None
+        self._kp_failure: BaseException | None = None
         self._kp_nemeses: tuple[str, ...] = ()
         self._kp_outer_error = sys.exception()
         # Hypothesis runs @initialize rules in any order, but the user's need a running cluster.
         self._kp_release_initializers = postpone_initializers(self, self._kp_opening_rule)
-        rules = wrap_rules(self, _count_calls)
-        if self._kp_machine_run is not None and self._kp_machine_run.progress is not None:
-            for function in rules:
-                if is_users(function):
-                    self._kp_machine_run.progress.rule_calls.setdefault(function.__name__, 0)
+        self._kp_functions = wrap_rules(self, _count_calls)
 
     @property
     def cluster(self) -> Cluster:
-        """The cluster of this run.  It exists from the first `@initialize` rule on."""
+        """The cluster of this run.  It exists from the first `@initialize` rule on.  A pasted program assigns it instead."""
         if self._kp_cluster is None:
             raise ScenarioError(
                 f"the cluster starts in {self._kp_opening_rule}(): use it in rules or in an @initialize rule, not in __init__"
             )
         return self._kp_cluster
 
+    @cluster.setter
+    def cluster(self, cluster: Cluster) -> None:
+        self._kp_is_replay = True
+        self._kp_is_watched = True
+        self._kp_open(cluster)
+
     def check_invariants(self, *arguments: Any, **keywords: Any) -> None:
         """Run the invariants.  Hypothesis calls this before the first step, and after each."""
-        if self._kp_machine_run is None:
-            offer_machine(self)
-        elif not self._kp_is_watched:
+        if not self._kp_is_watched:
             self._kp_is_watched = True
-            watch_draws(self, self._kp_log.note_draw)
+            self._kp_join_test()
         self._kp_log.note_check()
         super().check_invariants(*arguments, **keywords)
 
+    def _kp_join_test(self) -> None:
+        link = self._kp_machine_run
+        if link is None:
+            return
+        self._kp_log.take_direct_choices = DrawWatcher(self, self._kp_log.note_draw).take_direct_choices
+        for function in filter(is_users, self._kp_functions):
+            link.count_calls(function.__name__, 0)
+
     @staticmethod
     @contextmanager
-    def _kp_link(state: MachineRun | None) -> Iterator[None]:
+    def _kp_link(state: Link | None) -> Iterator[None]:
         """Tie the machines that are created in the block to a test.  A factory may create a new class each time."""
-        before, BaseMachine._kp_machine_run = BaseMachine._kp_machine_run, state
+        before, MachineCore._kp_machine_run = MachineCore._kp_machine_run, state
         try:
             yield
         finally:
-            BaseMachine._kp_machine_run = before
-
-    @classmethod
-    def _kp_make_source(cls) -> MachineSource:
-        return MachineSource(cls, cls)
+            MachineCore._kp_machine_run = before
 
     @classmethod
     def _kp_is_restricted(cls) -> bool:
         """Return True if the user has replaced or removed the rule of a call or a fault."""
         return cls._kp_find_drawn_scenario() is not cls.scenario
-
-    def _kp_may_wait(self) -> bool:
-        """Return True if time can pass without a rule of the user's."""
-        advance = getattr(type(self), "advance", BaseMachine.teardown)
-        return callable(advance) and not is_users(advance)
 
     @classmethod
     def is_stateful(cls) -> bool:
@@ -178,8 +147,12 @@ class BaseMachine(RuleBasedStateMachine):
 
     @classmethod
     def _kp_plans_runs(cls) -> bool:
-        """Return True if the machine takes each run's plan from `MachineRun.plan`."""
+        """Return True if the machine takes each run's plan from `Link.plan`."""
         return False
+
+    @classmethod
+    def _kp_begin_example(cls, link: Link, /) -> None:
+        """Make the first draws of an example, before its machine exists."""
 
     @classmethod
     def _kp_plan_run(cls, earlier: int, /) -> RunPlan:
@@ -212,22 +185,41 @@ class BaseMachine(RuleBasedStateMachine):
 
     def _kp_open(self, cluster: Cluster, *, simplest: bool = False) -> None:
         cluster._kp_hand_over()
-        self._kp_cluster = cluster
+        self._kp_attach(cluster)
+        if self._kp_is_watched and self.invariants:  # a script that calls the rules also calls the invariants that it wants
+            cluster._kp_session._watch_recovery(self._kp_check_recovery)
         self._kp_release_initializers()
         # Hypothesis starts every batch with its simplest example.
         if simplest and self._kp_machine_run is not None and self._kp_machine_run.batch:
             reject()
 
-    def _kp_join_replay(self, player: StepPlayer, cluster: Cluster) -> None:
-        self._kp_player, self._kp_cluster = player, cluster
+    def _kp_attach(self, cluster: Cluster) -> RecoveryCheck:
+        self._kp_cluster = cluster
+        self._kp_log.session = cluster._kp_session
+        is_own = self.scenario is getattr(type(self), "scenario", None)  # `__init__` may have chosen another
+        standard = self._kp_find_drawn_scenario() if is_own else self.scenario
+        self._kp_recovery = RecoveryCheck(self, cluster, self._kp_log, standard.mutant(self.mutant))
+        return self._kp_recovery
+
+    def _kp_check_recovery(self) -> None:
+        """Check the invariants, and keep their failure until the session has ended."""
+        try:
+            self._kp_recovery.check()
+        except BaseException as error:
+            if not is_failure(error):
+                raise
+            self._kp_late_error = error
+            self.cluster._kp_session.world.stop()
 
     def _kp_complete_example(self) -> None:
         """Do the work that is left when Hypothesis ends the example."""
 
     def _kp_finish_run(self) -> None:
-        if self._kp_player is not None:
+        if self._kp_cluster is not None:
+            self._kp_recovery.note_teardown()
+        if self._kp_end_replay is not None:
             if sys.exception() in (None, self._kp_outer_error):
-                self._kp_player.recover()
+                self._kp_end_replay()
             return
         cluster = self._kp_cluster
         if cluster is None or self._kp_finished:
@@ -236,9 +228,7 @@ class BaseMachine(RuleBasedStateMachine):
         error = None if sys.exception() is self._kp_outer_error else sys.exception()
         try:
             if error is None:
-                self._kp_complete_example()
-                cluster._kp_record = repeat_with_catch_up(cluster._kp_finish(), partial(run_schedule, scenario=self.scenario))
-                cluster._kp_conclude()
+                self._kp_judge_run(cluster)
         except BaseException as raised:
             error = raised
             raise
@@ -249,18 +239,23 @@ class BaseMachine(RuleBasedStateMachine):
             if cluster._kp_record is not None and (error is None or is_failure(error)):
                 cluster._kp_record = self._kp_count_run(cluster._kp_record)
 
+    def _kp_judge_run(self, cluster: Cluster) -> None:
+        """Run the recovery phase, and raise the failure of an invariant or a property."""
+        if not self._kp_is_replay:
+            self._kp_complete_example()
+        record = cluster._kp_finish()
+        if self._kp_late_error is not None:
+            raise self._kp_late_error
+        cluster._kp_record = repeat_with_catch_up(record, partial(run_schedule, scenario=self.scenario))
+        cluster._kp_conclude()
+
     def _kp_count_run(self, run: Record) -> Record:
         """Add a run to the statistics, and return it with its nemeses."""
         run = msgspec.structs.replace(run, nemeses=self._kp_nemeses, failover=calibrate(self.scenario).report_failover())
         if self._kp_follower is not None and not self._kp_follower.remaining:
             run = msgspec.structs.replace(run, single_fault=self._kp_follower.single_fault)
-        if currently_in_test_context():
-            for name in events_of(run):
-                event(name)
-        state = self._kp_machine_run
-        if state is not None and state.progress is not None:
-            state.progress.add(run)
-            state.progress.sought.update(self.cluster._kp_sought)
+        if self._kp_machine_run is not None:
+            self._kp_machine_run.count_run(run, self.cluster._kp_sought, self._kp_recovery.doubts.values())
         return run
 
     def _kp_note_failure(self) -> None:
@@ -270,20 +265,18 @@ class BaseMachine(RuleBasedStateMachine):
             return
         if error is None or error is self._kp_outer_error or not is_failure(error):
             return
-        session, failed = self.cluster._kp_session, self._kp_log.failed
+        session = self.cluster._kp_session
         record = self.cluster._kp_record or session._make_record()
         check = WHOLE_MACHINE
         if isinstance(error, PropertyFailedError) and record.failure is not None:
             error = None
         else:
-            if failed is not None and failed[0] is error:
-                check = failed[1]
+            check = self._kp_log.name_check(error) or WHOLE_MACHINE
             violation = make_violation(session, error, check, len(session.world.event_log.history))
             record = msgspec.structs.replace(record, verdicts=(violation, *record.verdicts))
         if self.cluster._kp_record is None:
             record = self._kp_count_run(record)
-        schedule = self._kp_log.complete(record.schedule, state.source.register(check))
-        self._kp_failure = FailedRun(state.source.kind, record, schedule, error, encode_choices())
+        self._kp_failure = state.make_failure(record, self._kp_log, check, error)
 
 
 @cache
@@ -295,10 +288,10 @@ def _count_calls(function: Callable[..., Any]) -> Callable[..., Any]:
     @wraps(function)
     def wrapped(self: Any, /, **arguments: object) -> Any:
         state = getattr(self, "_kp_machine_run", None)  # a mixin's rules may also serve a machine without Killpoint
-        if state is not None and state.progress is not None and function.__name__ != self._kp_opening_rule:
-            state.progress.rule_calls[function.__name__] += 1
+        if state is not None and function.__name__ != self._kp_opening_rule:
+            state.count_calls(function.__name__, 1)
         try:
-            if not isinstance(self, BaseMachine) or not is_users(function):
+            if not isinstance(self, MachineCore) or not is_users(function):
                 return function(self, **arguments)
             strategies = list_strategies(self, function.__name__)
             if strategies is not None:
@@ -311,31 +304,4 @@ def _count_calls(function: Callable[..., Any]) -> Callable[..., Any]:
             raise
 
     wrapped.is_counted = True  # type: ignore[attr-defined]
-    return wrapped
-
-
-def _require_base_init(init: Callable[..., None]) -> Callable[..., None]:
-    """Wrap an `__init__` method, so that it raises ScenarioError if it does not call its base."""
-
-    @wraps(init)
-    def wrapped(self: BaseMachine, /, *arguments: object, **keywords: object) -> None:
-        init(self, *arguments, **keywords)
-        if "_kp_release_initializers" not in vars(self):
-            raise ScenarioError(f"{init.__qualname__} does not set up the state machine: call super().__init__() in its first line")
-
-    return wrapped
-
-
-def _then_finish(teardown: Callable[[Any], None]) -> Callable[[BaseMachine], None]:
-    """Wrap a `teardown` method.  One that forgot to call its base would otherwise skip the final checks and pass."""
-
-    @wraps(teardown)
-    def wrapped(self: BaseMachine) -> None:
-        try:
-            with self._kp_log.watch("teardown"):
-                teardown(self)
-        finally:
-            BaseMachine.teardown(self)
-
-    wrapped.finishes_run = True  # type: ignore[attr-defined]
     return wrapped

@@ -14,15 +14,15 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from ..explore.generate import Generated, generate_named
-from ..explore.nemeses.context import fault_mix
-from ..explore.nemeses.kinds import Kind
-from ..explore.nemeses.selection import is_built_in
-from ..sim.faults.contract import Contract, select_entries
-from ..sim.scenario import Scenario
-from ..sim.scenario.unique_values import renumber_action
-from ..sim.schedule import Action, Inject, Load, pin_choices
-from .cluster import Cluster
+from ...explore.generate import Generated, generate_named
+from ...explore.nemeses.context import fault_mix
+from ...explore.nemeses.kinds import Kind
+from ...explore.nemeses.selection import is_built_in
+from ...sim.faults.contract import Contract, select_entries
+from ...sim.scenario import Scenario
+from ...sim.scenario.unique_values import renumber_action
+from ...sim.schedule import Action, Inject, Load, pin_choices
+from ..cluster import Cluster
 
 __all__ = ["Follower", "draw_followed", "restrict_scenario"]
 

@@ -11,22 +11,23 @@ from typing import Any, NamedTuple, TypeAlias
 from hypothesis import reject
 from hypothesis import strategies as st
 
-from ..explore.generate import calibrate, draw_schedule
-from ..explore.inspection.arguments import draw_argument
-from ..explore.nemeses.base import Nemesis
-from ..explore.nemeses.context import Context
-from ..explore.nemeses.evidence import read_again
-from ..explore.nemeses.keys import KeyDrawer
-from ..explore.nemeses.kinds import Kind
-from ..explore.nemeses.poisson import poisson
-from ..properties.history import Value
-from ..sim.fault import Fault
-from ..sim.scenario import OperationSpec, Scenario
-from ..sim.scenario.placeholders import fill_keys
-from ..sim.schedule import Action, Boundary, Inject, Schedule
-from .hypothesis_adapter import ForcedInteger, WeightedStrategy, draw_now
-from .schedule_strategy import KEEP
-from .stateful import MachineRun
+from ...explore.generate import calibrate, draw_schedule
+from ...explore.inspection.arguments import draw_argument
+from ...explore.nemeses.base import Nemesis
+from ...explore.nemeses.context import Context
+from ...explore.nemeses.evidence import read_again
+from ...explore.nemeses.keys import KeyDrawer
+from ...explore.nemeses.kinds import Kind
+from ...explore.nemeses.poisson import poisson
+from ...properties.history import Value
+from ...sim.fault import Fault
+from ...sim.scenario import OperationSpec, Scenario
+from ...sim.scenario.placeholders import fill_keys
+from ...sim.schedule import Action, Boundary, Inject, Schedule
+from ..hypothesis_adapter.examples import draw_now
+from ..hypothesis_adapter.strategies import ForcedInteger, WeightedStrategy
+from ..schedule_strategy import KEEP
+from .link import Link
 
 __all__ = [
     "NUMBERS",
@@ -82,8 +83,8 @@ def openings(may_follow: Callable[[int], bool]) -> st.SearchStrategy[Opening]:
         search = draw(st.runner())._kp_machine_run
         digits = draw(_DIGITS)
         planned: tuple[int | None, ...] = (None, None, None)
-        if search is not None and search.plan is not None and search.progress is not None:
-            planned = (int(search.plan.follows), search.progress.config.seed % _SEED_END, search.plan.number)
+        if search is not None and search.plan is not None:
+            planned = (int(search.plan.follows), search.seed % _SEED_END, search.plan.number)
         follows, seed, number = [draw(ForcedInteger(end, value)) for end, value in zip((2, _SEED_END, _SEED_END), planned, strict=True)]
         if follows and may_follow(number):
             return Opening(digits * NUMBERS, (seed, number))
@@ -97,7 +98,7 @@ def schedule_parts() -> st.SearchStrategy[list[Action]]:
     return _Built(lambda draw, draw_boolean: draw(st.runner())._kp_follower.take_part(partial(draw_boolean, KEEP)))
 
 
-def skip_repeated_simplest(search: MachineRun) -> None:
+def skip_repeated_simplest(search: Link) -> None:
     """Reject the running example if it is Hypothesis's simplest, with which every batch begins, and this is not the first batch."""
     digits = draw_now(_DIGITS)  # in every batch, so that saved steps have their choices in the same order
     if search.batch and not digits:

@@ -6,24 +6,24 @@ import time
 from collections import Counter
 from collections.abc import Iterator
 
-from ..explore.campaign.check_timeout import CheckTimer
-from ..explore.campaign.coverage import Novelty
-from ..explore.campaign.doubtful_runs import find_first_runs
-from ..properties._support.interruption import check_watcher
-from ..report.campaigns.checked import describe_guesses, describe_judged
-from ..report.campaigns.failover import describe_failover
-from ..report.campaigns.stats import Tally
-from ..report.campaigns.threaded_code import describe_slow_starts
-from ..report.doubts import describe_waived
-from ..report.formatting import format_count
-from ..report.handled import describe_errors
-from ..sim.base.doubts import Doubt, Severity
-from ..sim.record import Record
-from ..sim.scenario import Scenario
+from ...explore.campaign.check_timeout import CheckTimer
+from ...explore.campaign.coverage import Novelty
+from ...explore.campaign.doubtful_runs import find_first_runs
+from ...properties._support.interruption import check_watcher
+from ...report.campaigns.checked import describe_guesses, describe_judged
+from ...report.campaigns.failover import describe_failover
+from ...report.campaigns.stats import Tally
+from ...report.campaigns.threaded_code import describe_slow_starts
+from ...report.doubts import describe_waived
+from ...report.formatting import format_count
+from ...report.handled import describe_errors
+from ...sim.base.doubts import Doubt, Severity
+from ...sim.record import Record
+from ...sim.scenario import Scenario
+from ..doubts import note_doubts, save_doubts
+from ..hypothesis_adapter.statistics import Statistics
+from ..observed_names import check_sought_names
 from .config import Config
-from .doubts import note_doubts, save_doubts
-from .hypothesis_adapter import Statistics
-from .observed_names import check_sought_names
 
 __all__ = ["Progress", "events_of"]
 

@@ -3,29 +3,23 @@
 from __future__ import annotations
 
 from inspect import isfunction
-from typing import TYPE_CHECKING
 
-from ..explore.nemeses.base import Nemesis
-from ..explore.nemeses.context import allows_extra_faults, fault_mix
-from ..explore.nemeses.director.nemesis import hand_overs
-from ..explore.nemeses.selection import select
-from ..sim.scenario import OperationSpec, Scenario
-from .cluster_strategies import (
-    FaultDrawer,
-)
+from ...explore.nemeses.base import Nemesis
+from ...explore.nemeses.context import allows_extra_faults, fault_mix
+from ...explore.nemeses.director.nemesis import hand_overs
+from ...explore.nemeses.selection import select
+from ...sim.scenario import OperationSpec, Scenario
+from ..hypothesis_adapter.rules import is_rule_or_invariant, list_rule_signatures
+from .cluster_strategies import FaultDrawer
+from .core import MachineCore
 from .following import restrict_scenario
-from .hypothesis_adapter import is_rule_or_invariant, list_rule_signatures
-
-if TYPE_CHECKING:
-    from .cluster_machine import ClusterMachine
+from .members import is_generated, is_users
 
 __all__ = [
-    "GENERATED",
     "create_drawer",
     "has_all_calls",
     "has_own_rules",
     "has_user_rules",
-    "is_generated",
     "is_plain",
     "is_standard",
     "list_adding_nemeses",
@@ -35,7 +29,6 @@ __all__ = [
 
 __tracebackhide__ = True  # pytest shows the user's frames only
 
-GENERATED = "killpoint_generated"
 
 _RULES_OF_KIND = {
     "kill": ("kill", "kill_at", "restart"),
@@ -47,63 +40,63 @@ _RULES_OF_KIND = {
 """The rules that begin and end each kind of fault.  The rule `inject` serves all other kinds."""
 
 
-def is_generated(member: object) -> bool:
-    """Return True if a member is a rule that Killpoint has installed."""
-    return getattr(member, GENERATED, False)
+def _find_standard(cls: type[MachineCore], name: str) -> object:
+    """Return the member that the machine would have without the user's classes, or None."""
+    standard = next(base for base in cls.__mro__ if not is_users(base))
+    return getattr(standard, name, None)
 
 
-def is_standard(cls: type[ClusterMachine], name: str) -> bool:
+def is_standard(cls: type[MachineCore], name: str) -> bool:
     """Return True if the user has neither overridden nor removed a standard rule."""
     if not hasattr(cls, name):  # a rule `call_NAME` that is not installed yet
         return True
     member = getattr(cls, name)
-    return is_generated(member) or (member is not None and member is vars(cls._kp_get_base()).get(name))
+    return is_generated(member) or (member is not None and member is _find_standard(cls, name))
 
 
-def has_user_rules(cls: type[ClusterMachine]) -> bool:
+def has_user_rules(cls: type[MachineCore]) -> bool:
     """Return True if the user has added or replaced a rule."""
     return not all(is_generated(getattr(cls, name, None)) for name, _ in list_rule_signatures(cls))
 
 
-def is_plain(cls: type[ClusterMachine]) -> bool:
+def is_plain(cls: type[MachineCore]) -> bool:
     """Return True if no code of the user's would run beside a schedule, and no rule is removed."""
-    standard = cls._kp_get_base()
-    names = [name for base in cls.__mro__ if base not in standard.__mro__ for name in vars(base)]
+    names = [name for base in cls.__mro__ if is_users(base) and base not in MachineCore.__mro__ for name in vars(base)]
     for name in names:
         member = getattr(cls, name, None)
-        is_override = isfunction(getattr(standard, name, None))
+        is_override = isfunction(_find_standard(cls, name))
         if (is_override or is_rule_or_invariant(member)) and not is_standard(cls, name):
             return False
-    return cls._kp_followed_scenario is cls.scenario
+    return cls._kp_find_drawn_scenario() is cls.scenario
 
 
-def has_all_calls(cls: type[ClusterMachine]) -> bool:
+def has_all_calls(cls: type[MachineCore]) -> bool:
     """Return True if the user has left the rule of every drawn operation alone."""
     drawn = [name for name, spec in cls.scenario.mutant(cls.mutant).operations().items() if spec.weight > 0]
     return drawn == list(list_standard_operations(cls))
 
 
-def has_own_rules(cls: type[ClusterMachine], kind: str) -> bool:
+def has_own_rules(cls: type[MachineCore], kind: str) -> bool:
     """Return False if the rule `inject` draws this kind of fault."""
     if kind == "partition":  # its rule cuts only links within the system
         return len(cls.scenario.hosts) > 1 and not cls.scenario.outsiders
     return kind in _RULES_OF_KIND
 
 
-def list_standard_operations(cls: type[ClusterMachine]) -> dict[str, OperationSpec]:
+def list_standard_operations(cls: type[MachineCore]) -> dict[str, OperationSpec]:
     """Return the drawn operations whose rules the user has left alone."""
     operations = cls.scenario.mutant(cls.mutant).operations()
     return {name: spec for name, spec in operations.items() if spec.weight > 0 and is_standard(cls, f"call_{name}")}
 
 
-def list_adding_nemeses(cls: type[ClusterMachine]) -> dict[str, Nemesis]:
+def list_adding_nemeses(cls: type[MachineCore]) -> dict[str, Nemesis]:
     """Return the scenario's nemeses by name, or none if the machine may inject only the kinds in the mix."""
     if not is_standard(cls, "inject_background") or not allows_extra_faults(cls.scenario, cls.mutant):
         return {}
     return select(cls.scenario.mutant(cls.mutant)).named()
 
 
-def create_drawer(cls: type[ClusterMachine]) -> FaultDrawer:
+def create_drawer(cls: type[MachineCore]) -> FaultDrawer:
     """Return a drawer for the kinds of fault whose rules the user has left alone."""
     kinds = []
     for kind in fault_mix(cls.scenario, cls.mutant):
@@ -115,7 +108,7 @@ def create_drawer(cls: type[ClusterMachine]) -> FaultDrawer:
     return FaultDrawer(cls.scenario, cls.mutant, kinds, holds_messages=hand_overs.name in list_adding_nemeses(cls))
 
 
-def restrict_to_standard_rules(cls: type[ClusterMachine]) -> type[Scenario]:
+def restrict_to_standard_rules(cls: type[MachineCore]) -> type[Scenario]:
     """Return the scenario without the faults and calls whose rules the user has overridden or removed."""
     kinds, operations = create_drawer(cls).kinds, list_standard_operations(cls)
     has_all_kinds = kinds == list(fault_mix(cls.scenario, cls.mutant))

@@ -8,19 +8,19 @@ from typing import ClassVar
 from hypothesis import strategies as st
 from hypothesis.stateful import initialize, rule
 
-from ..explore.generate import Generated, check_nemesis
-from ..explore.nemeses.base import NemesisLike
-from ..explore.nemeses.context import find_contract
-from ..explore.support.options import current
-from ..report.campaigns.stats import Tally
-from ..report.formatting import format_count
-from ..sim.scenario import Scenario
+from ...explore.generate import Generated, check_nemesis
+from ...explore.nemeses.base import NemesisLike
+from ...explore.nemeses.context import find_contract
+from ...explore.support.options import current
+from ...report.campaigns.stats import Tally
+from ...report.formatting import format_count
+from ...sim.scenario import Scenario
+from ..cluster import Cluster
+from ..errors import NotDeterministicError, NothingSucceededError, PropertyFailedError
+from ..hypothesis_adapter.rules import is_rule_or_invariant, run_invariants
+from ..schedule_strategy import GeneratedSchedules
 from .base_machine import BaseMachine
-from .cluster import Cluster
-from .errors import NotDeterministicError, NothingSucceededError, PropertyFailedError
 from .following import Follower
-from .hypothesis_adapter import is_rule_or_invariant, run_invariants
-from .schedule_strategy import GeneratedSchedules
 
 __all__ = ["BaseMachine", "NotDeterministicError", "NothingSucceededError", "PropertyFailedError", "ScenarioMachine", "machine"]
 

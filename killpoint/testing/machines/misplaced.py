@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from ..sim.fault import FaultMix
-from ..sim.scenario import Scenario, ScenarioError
-from ..sim.scenario.settings import list_misplaced
-from ..sim.scenario.validation import list_properties_in
-from .errors import warn_without_failing
+from ...sim.fault import FaultMix
+from ...sim.scenario import Scenario, ScenarioError
+from ...sim.scenario.settings import list_misplaced
+from ...sim.scenario.validation import list_properties_in
+from ..errors import warn_without_failing
 
 __all__ = ["refuse_misplaced_checks"]
 

@@ -6,59 +6,37 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from random import Random
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from hypothesis import strategies as st
 from hypothesis.stateful import initialize, precondition, rule
 
-from ..explore.generate import calibrate
-from ..explore.nemeses.base import BACKGROUND
-from ..explore.nemeses.context import fault_mix, find_contract
-from ..explore.nemeses.director.nemesis import hand_overs
-from ..explore.nemeses.selection import is_built_in
-from ..properties.history import Value
-from ..sim import faults
-from ..sim.fault import ANY, Fault, FaultMix, draw_from_mix
-from ..sim.scenario import Failed, OperationSpec, ScenarioError, Unique, Unknown, any_key
-from ..sim.scenario.keys import is_pool
-from ..sim.scenario.placeholders import find_layout
-from ..sim.schedule import BUDGETS, QUORUM_SAFE, Inject
-from .cluster_strategies import (
-    SEEDS,
-    Opening,
-    keys,
-    nested_keys,
-    openings,
-    schedule_parts,
-)
-from .overrides import (
-    GENERATED,
-    create_drawer,
-    has_own_rules,
-    is_generated,
-    is_standard,
-    list_adding_nemeses,
-    list_standard_operations,
-)
-from .run_plans import (
-    list_rehearsed,
-    may_follow,
-    plan_header,
-)
-from .schedule_strategy import uniform_integers
+from ...explore.generate import calibrate
+from ...explore.nemeses.base import BACKGROUND
+from ...explore.nemeses.context import fault_mix, find_contract
+from ...explore.nemeses.director.nemesis import hand_overs
+from ...explore.nemeses.selection import is_built_in
+from ...properties.history import Value
+from ...sim import faults
+from ...sim.fault import ANY, Fault, FaultMix, draw_from_mix
+from ...sim.scenario import Failed, OperationSpec, ScenarioError, Unique, Unknown, any_key
+from ...sim.scenario.keys import is_pool
+from ...sim.scenario.placeholders import find_layout
+from ...sim.schedule import BUDGETS, QUORUM_SAFE, Inject
+from ..schedule_strategy import uniform_integers
+from .cluster_strategies import SEEDS, Opening, keys, nested_keys, openings, schedule_parts
+from .members import GENERATED, is_generated
+from .overrides import create_drawer, has_own_rules, is_standard, list_adding_nemeses, list_standard_operations
+from .run_plans import list_rehearsed, may_follow, plan_header
+from .standard_steps import ENOUGH_PHASES, StandardSteps
 
-if TYPE_CHECKING:
-    from .cluster_machine import ClusterMachine
-
-__all__ = ["ENOUGH_PHASES", "install_rules", "prefer_mixin"]
+__all__ = ["install_rules", "prefer_mixin"]
 
 __tracebackhide__ = True  # pytest shows the user's frames only
 
 DURATIONS = (1.0, 0.1, 0.01, 0.001, 0.3, 3.0)
 """The seconds that `advance` draws.  The first is the simplest."""
 
-ENOUGH_PHASES = 16
-"""After this many phases, Hypothesis no longer picks `hand_over` in a run.  Apps and servers get fewer."""
 PHASES = st.integers(1, ENOUGH_PHASES)
 """The phases of one call of the rule `hand_over`."""
 
@@ -69,27 +47,27 @@ _RESERVED = ("self", "wait", "target", "targets")
 """An operation's argument with one of these names gets a trailing underscore in its rule."""
 
 
-def install_rules(cls: type[ClusterMachine]) -> None:
+def install_rules(cls: type[StandardSteps]) -> None:
     """Turn the methods that fit the scenario into rules, leaving alone those that the user has overridden."""
     rules = _standard_rules(cls)
     inherited = [name for name in dir(cls) if is_generated(getattr(cls, name, None))]
     for name in dict.fromkeys([*inherited, *rules]):
-        plain = vars(cls._kp_get_base()).get(name)
+        plain = vars(StandardSteps).get(name)
         if name in inherited or not hasattr(cls, name) or (plain is not None and getattr(cls, name) is plain):
             if name in rules:
                 setattr(rules[name], GENERATED, True)
             setattr(cls, name, rules.get(name, plain))
 
 
-def prefer_mixin(cls: type[ClusterMachine], name: str) -> None:
-    """Let a mixin that comes after `cls._kp_get_base()` among the bases keep a member whose name was free in an earlier release."""
-    later = cls.__mro__[cls.__mro__.index(cls._kp_get_base()) + 1 :]
+def prefer_mixin(cls: type[StandardSteps], name: str) -> None:
+    """Let a mixin that comes after `ClusterMachine` among the bases keep a member whose name was free in an earlier release."""
+    later = cls.__mro__[cls.__mro__.index(StandardSteps) + 1 :]
     members = [vars(base)[name] for base in later if name in vars(base)]
     if members and is_standard(cls, name):
         setattr(cls, name, members[0])
 
 
-def _start_rule(cls: type[ClusterMachine]) -> Callable[..., Any]:
+def _start_rule(cls: type[StandardSteps]) -> Callable[..., Any]:
     def plan_arguments(opening: Opening) -> dict[str, object]:
         if opening.schedule is not None:
             return {"budget": QUORUM_SAFE, "noise_variant": None, "settings": None}
@@ -113,11 +91,11 @@ def _start_rule(cls: type[ClusterMachine]) -> Callable[..., Any]:
         settings=unless_planned("settings", settings),
         schedule=opening.map(lambda drawn: drawn.schedule),
         variant=opening.map(lambda drawn: drawn.variant),
-    )(cls._kp_get_base().start)
+    )(StandardSteps.start)
 
 
-def _standard_rules(cls: type[ClusterMachine]) -> dict[str, Callable[..., Any]]:
-    scenario, base = cls.scenario, cls._kp_get_base()
+def _standard_rules(cls: type[StandardSteps]) -> dict[str, Callable[..., Any]]:
+    scenario, base = cls.scenario, StandardSteps
     mix = fault_mix(scenario, cls.mutant)
     kinds = set(mix.names())
     rules = [
@@ -154,7 +132,7 @@ def _standard_rules(cls: type[ClusterMachine]) -> dict[str, Callable[..., Any]]:
     return {each.__name__: each for each in rules}
 
 
-def _targets(cls: type[ClusterMachine], kind: Callable[..., Fault]) -> st.SearchStrategy[str]:
+def _targets(cls: type[StandardSteps], kind: Callable[..., Fault]) -> st.SearchStrategy[str]:
     """Return a strategy for the hosts and roles that the mix lets a kind of fault hit."""
     scenario = cls.scenario
     contract = find_contract(scenario, cls.mutant)
@@ -163,9 +141,9 @@ def _targets(cls: type[ClusterMachine], kind: Callable[..., Fault]) -> st.Search
     return st.sampled_from(allowed or [*scenario.outsiders] or names)
 
 
-def _nemesis_rules(cls: type[ClusterMachine]) -> list[Callable[..., Any]]:
+def _nemesis_rules(cls: type[StandardSteps]) -> list[Callable[..., Any]]:
     """Return the rules whose faults the nemeses draw."""
-    base = cls._kp_get_base()
+    base = StandardSteps
     drawer = create_drawer(cls)
     if not drawer.kinds:
         return []
@@ -184,14 +162,14 @@ def _nemesis_rules(cls: type[ClusterMachine]) -> list[Callable[..., Any]]:
     return rules
 
 
-def _shapes(mix: FaultMix, cls: type[ClusterMachine]) -> list[str]:
+def _shapes(mix: FaultMix, cls: type[StandardSteps]) -> list[str]:
     """Return the shapes of partition that the mix draws, the plainest first.  The system may not promise to survive others."""
     samples = [draw_from_mix(kind, Random(number), cls.scenario.cast()) for kind in mix if kind[0] == "partition" for number in range(50)]
     shapes = [getattr(sample, "shape", "isolate") for sample in samples]
     return sorted(dict.fromkeys(shapes), key=lambda shape: (shape != "isolate", shape))
 
 
-def _undo_rule(method: Callable[..., None], argument: str, affected: Callable[[ClusterMachine], Sequence[str]]) -> Callable[..., Any]:
+def _undo_rule(method: Callable[..., None], argument: str, affected: Callable[[StandardSteps], Sequence[str]]) -> Callable[..., Any]:
     """Return a rule that ends a fault.  It is enabled while the fault affects any host or key, and picks among those."""
     choices = st.runner().flatmap(lambda state: st.sampled_from(affected(state)))
     return precondition(lambda state: bool(affected(state)))(rule(**{argument: choices})(method))  # type: ignore[call-overload, no-any-return]
@@ -205,7 +183,7 @@ def _call_rule(spec: OperationSpec) -> Callable[..., Any]:
         if not isinstance(description, Unique)
     }
 
-    def call(self: ClusterMachine, *, wait: bool = True, **arguments: Value) -> None:
+    def call(self: StandardSteps, *, wait: bool = True, **arguments: Value) -> None:
         pending = self.cluster._kp_start(spec.name, None, {names.get(name, name): value for name, value in arguments.items()})
         if wait:
             with suppress(Failed, Unknown):  # the history has the outcome, and the properties check it

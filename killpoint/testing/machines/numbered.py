@@ -8,23 +8,20 @@ from __future__ import annotations
 
 import time
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from hypothesis import Verbosity
 
-from ..explore.campaign.loop import search
-from ..report.formatting import format_count
-from ..sim.record import Record
-from .cluster import find_reference
+from ...explore.campaign.loop import search
+from ...report.formatting import format_count
+from ...sim.record import Record
+from ..cluster import find_reference
+from .core import MachineCore
 from .progress import Progress, events_of
-
-if TYPE_CHECKING:
-    from .base_machine import BaseMachine
 
 __all__ = ["explore_numbered"]
 
 
-def explore_numbered(kind: type[BaseMachine], progress: Progress, only: int | None = None) -> Record | None:
+def explore_numbered(kind: type[MachineCore], progress: Progress, only: int | None = None) -> Record | None:
     """Run schedules until the configuration is satisfied, or `only` the one with that number.  Return the first failing run, or None."""
     config = progress.config
     previous = time.perf_counter()

@@ -4,32 +4,22 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING
 
-from ..explore.nemeses.context import Context
-from ..explore.nemeses.default import find_share
-from ..explore.nemeses.director.nemesis import hand_overs, play_phases
-from ..explore.nemeses.lasting_fault import lasting_fault
-from ..explore.nemeses.long_runs.nemesis import long_runs
-from ..explore.nemeses.rehearsed.nemesis import REHEARSED, play_rounds
-from ..sim.recovery import list_promises
-from ..sim.scenario import ScenarioError
-from ..sim.schedule import QUORUM_SAFE, Schedule
-from .cluster_strategies import (
-    NUMBERS,
-)
+from ...explore.nemeses.context import Context
+from ...explore.nemeses.default import find_share
+from ...explore.nemeses.director.nemesis import hand_overs, play_phases
+from ...explore.nemeses.lasting_fault import lasting_fault
+from ...explore.nemeses.long_runs.nemesis import long_runs
+from ...explore.nemeses.rehearsed.nemesis import REHEARSED, play_rounds
+from ...sim.recovery import list_promises
+from ...sim.scenario import ScenarioError
+from ...sim.schedule import QUORUM_SAFE, Schedule
+from .cluster_strategies import NUMBERS
+from .core import MachineCore
 from .following import Follower
-from .overrides import (
-    create_drawer,
-    has_all_calls,
-    has_user_rules,
-    is_generated,
-    is_plain,
-)
-from .stateful import RunPlan
-
-if TYPE_CHECKING:
-    from .cluster_machine import ClusterMachine
+from .link import RunPlan
+from .members import keeps_rule
+from .overrides import create_drawer, has_all_calls, has_user_rules, is_plain
 
 __all__ = [
     "find_player",
@@ -68,11 +58,11 @@ _BETWEEN_SHARE = 0.5
 """The share of the steps that the user's rules get between the parts of a schedule."""
 
 
-def plan_run(cls: type[ClusterMachine], earlier: int) -> RunPlan:
+def plan_run(cls: type[MachineCore], earlier: int) -> RunPlan:
     """Return the plan of the run that comes after `earlier` others."""
     has_own_rules = has_user_rules(cls)
     free = range(2, earlier + 1, 2) if has_own_rules else range(_FIRST_FREE, earlier + 1, _FREE_ONE_IN)
-    if earlier in free or not is_generated(cls.follow_schedule):
+    if earlier in free or not keeps_rule(cls, "follow_schedule"):
         return RunPlan(earlier, steps=_limit_steps(cls, earlier))
     number = earlier - len(free) - 1  # run 0 is free too
     if has_own_rules or not may_follow(cls, number):
@@ -80,11 +70,11 @@ def plan_run(cls: type[ClusterMachine], earlier: int) -> RunPlan:
     return RunPlan(number, follows=True, steps=0 if is_plain(cls) else 2)  # `start` and `follow_schedule`
 
 
-def _limit_steps(cls: type[ClusterMachine], number: int) -> int | None:
+def _limit_steps(cls: type[MachineCore], number: int) -> int | None:
     """Return the steps of a free run, if it should have fewer than Hypothesis's default."""
-    if hands_over(number) and is_generated(cls.hand_over):
+    if hands_over(number) and keeps_rule(cls, "hand_over"):
         return _NEMESIS_STEPS
-    if is_long(number % NUMBERS) and is_generated(cls.run_long):
+    if is_long(number % NUMBERS) and keeps_rule(cls, "run_long"):
         return _NEMESIS_STEPS
     return None if plan_header(cls, number) is None else _NEMESIS_STEPS
 
@@ -101,19 +91,19 @@ def find_shares(number: int, follower: Follower | None) -> tuple[float, float, f
     return long, directed, own, 0.0
 
 
-def may_follow(cls: type[ClusterMachine], number: int) -> bool:
+def may_follow(cls: type[MachineCore], number: int) -> bool:
     """Return True if the machine can follow the schedule with this number without bypassing the user's rules."""
-    if is_long(number) and not is_generated(cls.run_long):
+    if is_long(number) and not keeps_rule(cls, "run_long"):
         return False
     is_lasting = number in _LASTING_RUNS
     if is_lasting and list_promises(cls.scenario.mutant(cls.mutant)) and not has_all_calls(cls):  # `Available` calls every operation
         return False
-    return is_generated(cls.follow_schedule)
+    return keeps_rule(cls, "follow_schedule")
 
 
-def list_unfollowed(cls: type[ClusterMachine]) -> tuple[str, ...]:
+def list_unfollowed(cls: type[MachineCore]) -> tuple[str, ...]:
     """Return the names of the nemeses whose schedules would bypass the user's rules."""
-    names = () if is_generated(cls.run_long) else (long_runs.name,)
+    names = () if keeps_rule(cls, "run_long") else (long_runs.name,)
     return names if has_all_calls(cls) else (*names, lasting_fault.name)
 
 
@@ -127,7 +117,7 @@ def is_long(number: int) -> bool:
     return bool(find_share(long_runs.name).share) and number in _LONG_RUNS
 
 
-def make_lasting_context(cls: type[ClusterMachine], variant: int) -> Context | None:
+def make_lasting_context(cls: type[MachineCore], variant: int) -> Context | None:
     """Return the context that draws the lasting fault of a run, or None if the run ends without one."""
     scenario = cls.scenario.mutant(cls.mutant)
     if variant % NUMBERS not in _LASTING_RUNS or not list_promises(scenario):
@@ -140,7 +130,7 @@ def make_lasting_context(cls: type[ClusterMachine], variant: int) -> Context | N
     return ctx
 
 
-def plan_header(cls: type[ClusterMachine], variant: int) -> Schedule | None:
+def plan_header(cls: type[MachineCore], variant: int) -> Schedule | None:
     """Return the header that the lasting fault of a run needs, or None if Hypothesis is free to draw one."""
     ctx = make_lasting_context(cls, variant)
     if ctx is None or cls.budget not in (None, QUORUM_SAFE) or lasting_fault(ctx) is None:

@@ -5,31 +5,31 @@ from __future__ import annotations
 import unittest
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from hypothesis import Phase
 
-from ..explore.campaign.doubtful_runs import repeat_saved_doubts
-from ..explore.catalog import refers_to
-from ..explore.explain.failure import FailureReport
-from ..explore.findings.finding import explain_in_time
-from ..explore.findings.regressions import SavedFailure, saved_failures
-from ..explore.storage.unchanged import list_replay_doubts
-from ..properties.verdict import Status
-from ..report.doubts import make_stale_doubt
-from ..sim import codec
-from ..sim.base.doubts import Doubt, Severity, list_waived
-from ..sim.record import Record
-from ..sim.schedule import EXT4, Schedule
-from ..sim.session import run
+from ...explore.campaign.doubtful_runs import repeat_saved_doubts
+from ...explore.catalog import refers_to
+from ...explore.explain.failure import FailureReport
+from ...explore.findings.finding import explain_in_time
+from ...explore.findings.regressions import SavedFailure, saved_failures
+from ...explore.storage.unchanged import list_replay_doubts
+from ...properties.verdict import Status
+from ...report.doubts import make_stale_doubt
+from ...sim import codec
+from ...sim.base.doubts import Doubt, Severity, list_waived
+from ...sim.record import Record
+from ...sim.schedule import EXT4, Schedule
+from ...sim.session import run
+from ..doubts import list_failing, make_doubt_error, note_doubts
+from ..errors import PropertyFailedError
+from ..reports import Reporter, attach_notes, attach_report
+from .action_player import ALL_INVARIANTS
 from .config import Config
-from .doubts import list_failing, make_doubt_error, note_doubts
-from .errors import PropertyFailedError
-from .reports import Reporter, attach_notes, attach_report
-from .stateful import STEPS, FailedRun, replay_steps
-
-if TYPE_CHECKING:
-    from .base_machine import BaseMachine
+from .core import MachineCore
+from .failed_run import STEPS, FailedRun, hash_rules
+from .stateful import replay_steps
+from .step_log import WHOLE_MACHINE
 
 __all__ = ["Regressions"]
 
@@ -39,7 +39,7 @@ __tracebackhide__ = True  # pytest shows the user's frames only
 class Regressions:
     """The saved schedules of one test.  Each replaying method returns the exception of the first that fails, or None."""
 
-    def __init__(self, kind: type[BaseMachine], config: Config) -> None:
+    def __init__(self, kind: type[MachineCore], config: Config) -> None:
         self._kind = kind
         self._config = config
         self._options = config.options
@@ -106,7 +106,8 @@ class Regressions:
         """Run a schedule with this test's machine in place of its own, or without any if it belongs to another test."""
         kind, saved = self._kind, schedule.machine
         if saved is not None:
-            fits = hasattr(kind, saved.check) and (saved.is_restricted or not kind._kp_is_restricted())
+            has_check = saved.check == WHOLE_MACHINE or hasattr(kind, saved.check)
+            fits = has_check and (saved.is_restricted or not kind._kp_is_restricted())
             fits = fits and all(hasattr(kind, step.rule) for step in saved.steps if step.rule)
             is_own = fits or saved.name == kind.__name__ or self._options.replay is not None
             machine = self._config.source.register(saved.check) if is_own else None
@@ -119,7 +120,7 @@ class Regressions:
 
     def _replay(self, saved: SavedFailure) -> BaseException | None:
         """Replay a file.  If it still fails and has not been shrunk, shrink it now."""
-        kind, filed = self._kind, saved.filed
+        filed = saved.filed
         self.replayed += 1
         self._options.notes["summary"] = f"replayed {saved.path}"
         if saved.notice and saved.record.failure is None:
@@ -132,13 +133,10 @@ class Regressions:
                 return None
             if saved.record.verdicts[0].status is Status.UNKNOWN:
                 stale = str(saved.record.verdicts[0])
-        needs_steps = filed.failure is None or filed.schedule.machine is not None  # the schedule alone cannot show the failure
-        if STEPS in filed.made_by and kind.is_stateful() and (needs_steps or saved.record.failure is None):
-            outcome = replay_steps(kind, self._config, filed.made_by[STEPS])
-            if isinstance(outcome, FailedRun):
-                return self._report_steps(outcome, saved)
-            if outcome is not None and needs_steps:
-                stale = f"its steps cannot be repeated, because {outcome}, so it no longer tests anything."
+        outcome = self._replay_choices(saved)
+        if isinstance(outcome, BaseException):
+            return outcome
+        stale = outcome or stale
         if saved.record.failure is None:
             stale = stale or saved.stale
             if stale is not None and "stale-schedule" not in list_waived(self._kind.scenario.waive):
@@ -152,6 +150,31 @@ class Regressions:
         if not self._reporter.unsaved:
             saved.discard_draft()
         return failed
+
+    def _replay_choices(self, saved: SavedFailure) -> BaseException | str | None:
+        """Check a file that has Hypothesis's choices instead of usable steps.  Return its failure, or the reason why it is stale."""
+        kind, filed = self._kind, saved.filed
+        steps = filed.made_by.get(STEPS)
+        if steps is None or not kind.is_stateful():
+            return None
+        needs_steps = filed.failure is None or filed.schedule.machine is not None  # the schedule alone cannot show the failure
+        if saved.record.failure is not None and not needs_steps:
+            return None
+        has_same_rules = hash_rules(kind) in steps.split(" ")
+        # A restricted machine may be unable to make the actions of another.
+        if filed.failure is None and (has_same_rules or not kind._kp_is_restricted()):
+            record = run(filed.schedule.replace(machine=self._config.source.register(ALL_INVARIANTS)), kind.scenario)
+            if record.failure is not None:
+                saved.record = record
+                return self._reporter.report_saved(saved)
+            if has_same_rules and record.verdicts[0].status is Status.VALID:
+                return None
+        outcome = replay_steps(kind, self._config, steps, filed.schedule)
+        if isinstance(outcome, FailedRun):
+            return self._report_steps(outcome, saved)
+        if outcome is not None and needs_steps:
+            return f"its steps cannot be repeated, because {outcome}, so the check that once failed may not have run."
+        return None
 
     def _report_steps(self, found: FailedRun, saved: SavedFailure) -> BaseException:
         """Report a file whose failure Hypothesis has repeated."""
@@ -181,6 +204,8 @@ class Regressions:
                 self.replayed += 1
                 if record.failure is not None:
                     return self._reporter.report_unshrunk(record, "Found in Hypothesis's example database")
+                if filed.schedule.machine is not None and record.schedule.machine is None:  # the same test runs its machine too
+                    continue
                 if not self.doubts:  # a file in the folder usually has the same schedule
                     self.doubts += list_replay_doubts(filed, record, kind.scenario, "A schedule in Hypothesis's example database")
                     note_doubts(self._options, self.doubts)

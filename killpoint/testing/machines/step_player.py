@@ -5,71 +5,36 @@ The standard rules have become the schedule's actions.  The user's rules run aga
 
 from __future__ import annotations
 
-import sys
-from ast import literal_eval
 from collections import Counter, deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass, field
 from itertools import count
-from pathlib import Path
-from traceback import extract_tb
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from hypothesis.errors import HypothesisException
-from hypothesis.strategies import DataObject
 from msgspec.structs import replace
 
-from ..explore.support.user_modules import short_path
-from ..properties.history import Complete, Observe
-from ..properties.verdict import Evidence, Status, Verdict
-from ..sim.base.user_errors import AuthorError
-from ..sim.record import Record
-from ..sim.scenario.unique_values import count_unused, renumber_action
-from ..sim.schedule import Action, Drawn, MachineSteps, Schedule, Step, is_rule_action
-from ..sim.session import PLAYERS, Player, Session
-from .cluster import Cluster
-from .errors import is_failure
-from .hypothesis_adapter import ManualEngine, StaleStepsError, list_strategies
+from ...properties.verdict import Status, Verdict
+from ...sim.base.user_errors import AuthorError
+from ...sim.record import Record
+from ...sim.scenario.unique_values import count_unused, renumber_action
+from ...sim.schedule import Action, Drawn, MachineSteps, Schedule, Step, is_rule_action
+from ...sim.session import Player, Session
+from ..cluster import Cluster
+from ..errors import is_failure
+from ..hypothesis_adapter.examples import Draw
+from ..hypothesis_adapter.internals import StaleStepsError
+from ..hypothesis_adapter.manual_engine import ManualEngine
+from ..hypothesis_adapter.rules import Invariant, list_due_invariants, list_strategies
+from .core import MachineCore
+from .members import is_users
+from .program import Program
+from .saved_draws import parse_choices, restore_draw
+from .violations import make_violation
 
-if TYPE_CHECKING:
-    from .base_machine import BaseMachine
-
-__all__ = ["MachineSource", "StepPlayer", "make_violation"]
+__all__ = ["StepPlayer"]
 
 __tracebackhide__ = True  # pytest shows the user's frames only
-
-
-@dataclass
-class MachineSource:
-    """Creates the instances of a machine.  `errors` has the latest exception of a replay for each signature of a failure."""
-
-    kind: type[BaseMachine]
-    create: Callable[[], BaseMachine]
-    node: str = ""
-    needs_test: bool = False
-    position: int = 0
-    errors: dict[tuple[str, str], BaseException] = field(default_factory=dict)
-    first_failure: Record | None = None
-    """The failing run as Hypothesis has played it."""
-
-    def __call__(self, saved: MachineSteps) -> StepPlayer:
-        """Return the player of one run."""
-        return StepPlayer(saved, self)
-
-    def register(self, check: str) -> MachineSteps:
-        """Let the runs of this process play the machine, and return its entry for a schedule."""
-        kind = self.kind
-        module = sys.modules.get(kind.__module__)
-        file = getattr(module, "__file__", None)
-        place = kind.__module__ if file is None or "." in kind.__module__ else short_path(file)
-        is_global = getattr(module, kind.__name__, None) is kind and self.create is kind
-        if self.node and (self.needs_test or not is_global):
-            reference = self.node
-        else:
-            reference = f"{place}:{'' if is_global else '<locals>.'}{kind.__name__}"
-        PLAYERS[reference, kind.__name__] = self
-        return MachineSteps(reference, kind.__name__, check, kind._kp_is_restricted(), position=self.position)
 
 
 class _RunStopped(BaseException):
@@ -79,7 +44,7 @@ class _RunStopped(BaseException):
 class _PlayedCluster(Cluster):
     """A cluster whose session belongs to a replay."""
 
-    def __init__(self, machine: BaseMachine, session: Session) -> None:
+    def __init__(self, machine: MachineCore, session: Session) -> None:
         self._kp_machine = machine
         self._kp_attach(machine.scenario, session, check=False)
 
@@ -96,30 +61,27 @@ class _PlayedCluster(Cluster):
             raise _RunStopped
 
 
-class _SavedData(DataObject):
-    """The value of `st.data()` in a replay."""
-
-    def __init__(self, take: Callable[[Any], Any]) -> None:
-        self._take = take
-
-    def draw(self, strategy: Any, label: Any = None) -> Any:  # noqa: ARG002
-        return self._take(strategy)
-
-    __call__ = draw
-
-
 class StepPlayer(Player):
     """One instance of a machine in one run.  A step is left out if its precondition is false or its variable does not exist."""
 
-    def __init__(self, saved: MachineSteps, source: MachineSource) -> None:
+    def __init__(
+        self,
+        saved: MachineSteps,
+        create: Callable[[], MachineCore],
+        engine: ManualEngine,
+        errors: dict[tuple[str, str], BaseException],
+        program: Program | None,
+    ) -> None:
         super().__init__(saved)
-        self._source = source
-        self._engine = ManualEngine()
-        with self._engine.activate(), source.kind._kp_link(None):
-            self._machine = machine = source.create()
+        self._engine = engine
+        self._errors = errors
+        self._program = program
+        with engine.activate(), MachineCore._kp_link(None):
+            self._machine = machine = create()
         self._log = machine._kp_log
         machine._kp_release_initializers()
-        self._engine.attach(machine, self._log.note_draw)
+        engine.attach(machine, is_users, self._restore_next)
+        self._log.take_direct_choices = engine.take_direct_choices
         self._steps = deque(saved.steps)
         self._draws: deque[Drawn] = deque()
         self._variables: dict[str, str] = {}
@@ -135,7 +97,18 @@ class StepPlayer(Player):
         """Give the machine the session as its cluster."""
         self._session = session
         self._cluster = _PlayedCluster(self._machine, session)
-        self._machine._kp_join_replay(self, self._cluster)
+        self._machine._kp_is_replay = True
+        self._machine._kp_end_replay = self.recover
+        self._recovery = self._machine._kp_attach(self._cluster)
+        if self._machine.invariants:
+            session._watch_recovery(self._check_recovery)
+
+    def _check_recovery(self) -> None:
+        with self._judging():
+            self._recovery.check(self._is_wanted)
+
+    def _is_wanted(self, _invariant: Invariant, /) -> bool:
+        return True
 
     def apply(self, action: Action, execute: Callable[[Action], None]) -> None:
         """Play the steps that come before an action, execute it, and check the invariants."""
@@ -154,7 +127,10 @@ class StepPlayer(Player):
         if 0 < next(count_unused(session.operations, [action])) - 1 <= self._rule_unique:  # a rule may have taken its value
             action = renumber_action(session.operations, action, count(self._cluster._kp_unique + 1))
         self._cluster._kp_reserve_unique(action)
-        execute(replace(action, at=max(action.at, session.now)))
+        action = replace(action, at=max(action.at, session.now))
+        if self._program is not None and not session.stopped:
+            self._program.add_action(action)
+        execute(action)
         self._check()
 
     def play_rest(self) -> None:
@@ -165,7 +141,7 @@ class StepPlayer(Player):
 
     def check_after_wait(self) -> None:
         """Check the invariants as the rule `advance` would, unless that would change the run."""
-        if self._invariants_act or self._log.is_busy or not self._machine._kp_may_wait():
+        if self._invariants_act or self._log.is_busy or not self._log.may_wait:
             return
         if self._checked_at != self._session.now:
             self._check()
@@ -248,22 +224,33 @@ class StepPlayer(Player):
             return
         if any(value.source == "bundle" and value.text not in self._variables for value in step.values):
             return
-        self._draws = deque(value for value in step.values if not value.name)
+        inside = [value for value in step.values if not value.name]
+        self._draws = deque(value for value in inside if value.text)
+        direct = [choice for value in inside if not value.text for choice in parse_choices(value)]
         arguments = {name: self._restore(strategy, saved.get(name)) for name, strategy in strategies.items()}
-        self._variables.update(zip(step.results, self._engine.call(step.rule, arguments), strict=False))
+        if self._program is not None:
+            self._program.add_call(self._session.now, step.rule, arguments)
+        results = self._engine.call(step.rule, {name: draw.value for name, draw in arguments.items()}, direct)
+        self._variables.update(zip(step.results, results.variables, strict=False))
+        if self._program is not None:
+            self._program.end_call(self._session.now, results)
 
-    def _restore(self, strategy: Any, saved: Drawn | None) -> Any:
+    def _restore(self, strategy: Any, saved: Drawn | None) -> Draw:
         """Return a saved value, or the strategy's simplest."""
         saved = saved or Drawn("", "", "choices")
         if saved.source == "bundle":
-            return self._engine.take_variable(strategy, self._variables[saved.text])
-        choices = tuple(map(_parse, saved.choices))
-        if saved.source == "literal":
-            return self._engine.force(strategy, _parse(saved.text), choices)
-        value = self._engine.draw(strategy, choices)
-        if isinstance(value, DataObject):
-            return _SavedData(lambda inner: self._restore(inner, self._draws.popleft() if self._draws else None))
-        return value
+            draw = self._engine.take_variable(strategy, self._variables[saved.text])
+        else:
+            draw = restore_draw(self._engine, strategy, saved, type(self._machine))
+        self._log.note_draw(draw)
+        return draw
+
+    def _restore_next(self, strategy: Any) -> object:
+        """Return the value of the next draw inside a rule."""
+        draw = self._restore(strategy, self._draws.popleft() if self._draws else None)
+        if self._program is not None:
+            self._program.add_draw(draw)
+        return draw.value
 
     def _check(self) -> None:
         session = self._session
@@ -271,9 +258,19 @@ class StepPlayer(Player):
             return
         before = session.applied, session.now
         with self._judging():
-            self._engine.check_invariants()
+            for invariant in filter(self._is_wanted, list_due_invariants(self._machine)):
+                self._check_one(invariant)
         self._invariants_act |= before != (session.applied, session.now)
         self._checked_at = session.now
+
+    def _check_one(self, invariant: Invariant) -> None:
+        if not all(holds(self._machine) for holds in invariant.preconditions):
+            return
+        if self._program is not None:
+            self._program.add_call(self._session.now, invariant.function.__name__, {})
+        invariant.function(self._machine)
+        if self._program is not None:
+            self._program.end_call(self._session.now)
 
     @contextmanager
     def _judging(self) -> Iterator[None]:
@@ -289,35 +286,13 @@ class StepPlayer(Player):
                 raise
             if session.stopped or not session.properties:
                 return
-            failed = self._log.failed
-            if is_stale or failed is None or failed[0] is not error:
+            check = self._log.name_check(error)
+            if is_stale or check is None:
                 self.problem = str(error) if isinstance(error, StaleStepsError) else f"a step cannot be repeated: {error!r}"
             else:
-                self._source.errors[failed[1], type(error).__name__] = error
-                self._violation = make_violation(session, error, failed[1], start)
+                self._errors[check, type(error).__name__] = error
+                self._violation = make_violation(session, error, check, start)
             session.world.stop()
         finally:
             if self._cluster._kp_unique != unique:
                 self._rule_unique = self._cluster._kp_unique
-
-
-def make_violation(session: Session, error: BaseException, name: str, start: int) -> Verdict:
-    """Return a verdict whose evidence has the check's own calls from position `start` of the history, or else the latest events."""
-    history = session.world.event_log.history
-    calls = [event.operation for event in history[start:] if isinstance(event, Complete)]
-    events = [] if calls else [event.index for event in history if isinstance(event, Observe)][-1:]
-    if not calls and not events:
-        calls = [event.operation for event in history if isinstance(event, Complete)][-1:]
-    frames = [frame for frame in extract_tb(error.__traceback__) if frame.name == name]
-    lines = tuple(f"{Path(frame.filename).name}:{frame.lineno}: {frame.line}" for frame in frames[-1:])
-    kind, message = type(error).__name__, str(error).partition("\n")[0]
-    reason = f"{kind} at {session.now:g} s" + (f": {message}" if message else "")
-    return Verdict(name, Status.INVALID, reason, Evidence(kind, lines, tuple(calls[-3:]), tuple(events)))
-
-
-def _parse(text: str) -> Any:
-    """Return the value of a literal.  No code is run."""
-    try:
-        return float(text) if text in ("nan", "inf", "-inf") else literal_eval(text)
-    except (ValueError, TypeError, SyntaxError, MemoryError, RecursionError):
-        raise StaleStepsError(f"the saved value {text[:40]!r} is not a literal") from None

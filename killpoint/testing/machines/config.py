@@ -6,18 +6,15 @@ import warnings
 from dataclasses import dataclass
 from datetime import timedelta
 from math import inf
-from typing import TYPE_CHECKING
 
 from hypothesis import HealthCheck, Phase, settings
 from hypothesis.database import ExampleDatabase
 
-from ..explore.support.options import DEFAULT_LIMIT, DEFAULT_MOST, DEFAULT_SECONDS, PROFILES, ExploreOptions, as_seed
-from .errors import KillpointWarning, warn_without_failing
-from .hypothesis_adapter import get_seed, has_own_profile, has_reproduce_failure
-from .step_player import MachineSource
-
-if TYPE_CHECKING:
-    from .base_machine import BaseMachine
+from ...explore.support.options import DEFAULT_LIMIT, DEFAULT_MOST, DEFAULT_SECONDS, PROFILES, ExploreOptions, as_seed
+from ..errors import KillpointWarning, warn_without_failing
+from ..hypothesis_adapter.machine_tests import get_seed, has_own_profile, has_reproduce_failure
+from .core import MachineCore
+from .source import MachineSource
 
 __all__ = ["NO_SETTINGS", "Config", "configure"]
 
@@ -75,13 +72,13 @@ class Config:
         return self.options.again or f"--killpoint-seed={self.seed}{f' --killpoint-examples={count}' if count else profile}"
 
 
-def configure(kind: type[BaseMachine], assigned: settings, options: ExploreOptions, source: MachineSource | None = None) -> Config:
+def configure(kind: type[MachineCore], assigned: settings, options: ExploreOptions, source: MachineSource | None = None) -> Config:
     """Return the configuration of a test, and warn about each setting that cannot apply to it."""
     source = source or MachineSource(kind, kind, options.node)
     own = assigned is not NO_SETTINGS
     chosen = assigned if own else settings()
     name = options.test or f"Test{kind.scenario.__name__}"
-    for problem in _inapplicable(kind, chosen):
+    for problem in _inapplicable(kind, chosen, is_function=source.needs_test):
         _warn(f"{name}: {problem}", own=own)
 
     decorated = get_seed(source.create)
@@ -100,7 +97,7 @@ def configure(kind: type[BaseMachine], assigned: settings, options: ExploreOptio
     return Config(options, name, chosen, as_seed(seed), least, most, DEFAULT_SECONDS, chosen.database, reuses, limit, source)
 
 
-def _count(kind: type[BaseMachine], chosen: settings, options: ExploreOptions, *, own: bool) -> int | None:
+def _count(kind: type[MachineCore], chosen: settings, options: ExploreOptions, *, own: bool) -> int | None:
     """Return the number of schedules that the user has asked for, or None for the default, which depends on the time."""
     if options.examples is not None:
         return options.examples
@@ -113,9 +110,10 @@ def _count(kind: type[BaseMachine], chosen: settings, options: ExploreOptions, *
     return chosen.max_examples if chosen.max_examples != _MAX_EXAMPLES or has_own_profile() else None
 
 
-def _inapplicable(kind: type[BaseMachine], chosen: settings) -> list[str]:
+def _inapplicable(kind: type[MachineCore], chosen: settings, *, is_function: bool) -> list[str]:
     problems = []
-    if chosen.deadline not in (None, _DEADLINE):
+    # Hypothesis's own function enforces a deadline, so its callers set a long one only to be rid of it.
+    if chosen.deadline not in (None, _DEADLINE) and not is_function:
         problems.append("the setting `deadline` has no effect on a simulation; limit virtual time with @operation(timeout=...)")
     if Phase.explain in chosen.phases and set(chosen.phases) != set(Phase) and Phase.shrink in chosen.phases and kind.is_stateful():
         problems.append("Phase.explain has no effect, because it would trace the simulator; use killpoint.load(FILE).explain()")

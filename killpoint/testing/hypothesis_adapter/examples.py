@@ -1,0 +1,124 @@
+"""Observe the running example: its draws, its choices and its notes."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from functools import partial
+from typing import Any, NamedTuple, TypeVar
+
+from hypothesis.stateful import RuleBasedStateMachine
+from hypothesis.strategies import SearchStrategy
+
+from .internals import (
+    Variable,
+    current_build_context,
+    encode_failure,
+    override,
+    with_reporter,
+)
+
+_T = TypeVar("_T")
+
+_notes: ContextVar[list[str] | None] = ContextVar("notes", default=None)
+
+
+def is_final_example() -> bool:
+    """Return True if the running example is the one that Hypothesis reports."""
+    return bool(current_build_context().is_final)
+
+
+def draw_now(strategy: SearchStrategy[_T]) -> _T:
+    """Draw a value in the running example, outside any rule."""
+    value: _T = current_build_context().data.draw(strategy)
+    return value
+
+
+def encode_choices() -> str:
+    """Return the choices of the running example so far, in the format of `@reproduce_failure`."""
+    return str(encode_failure(current_build_context().data.choices).decode())
+
+
+@contextmanager
+def collect_notes() -> Iterator[list[str]]:
+    """Yield a list that receives the text of each `hypothesis.note` under `forward_notes`."""
+    notes: list[str] = []
+    token = _notes.set(notes)
+    try:
+        yield notes
+    finally:
+        _notes.reset(token)
+
+
+@contextmanager
+def forward_notes() -> Iterator[None]:
+    """Pass the block's notes to `collect_notes`, if that is active.  Other runs do not pay for formatting them."""
+    __tracebackhide__ = True
+    notes = _notes.get()
+    if notes is None:
+        yield
+        return
+    with override(current_build_context(), "is_final", True), with_reporter(partial(_add_note, notes)):
+        yield
+
+
+def _add_note(notes: list[str], text: str) -> None:
+    if not re.match(r"Draw \d+( \(.*\))?: ", text):  # the steps show each `data.draw`, without hidden fields
+        notes.append(text)
+
+
+class Draw(NamedTuple):
+    """A value from a strategy.  `variable` is its name in a bundle, if Hypothesis has drawn it by name."""
+
+    strategy: object
+    value: object
+    variable: str | None = None
+    choices: tuple[object, ...] = ()
+    is_outermost: bool = True
+    uses_machine: bool = False
+
+
+class DrawWatcher:
+    """Calls `note` after each further draw of `data`, by default of the running example."""
+
+    def __init__(self, machine: RuleBasedStateMachine, note: Callable[[Draw], None], data: Any = None) -> None:
+        self._machine = machine
+        self._note = note
+        self._data = data or current_build_context().data
+        self._original = self._data.draw
+        self._data.draw = self.draw
+        self._uses = 0
+        self._direct: list[object] = []
+        self._seen = 0
+        self.depth = 0
+
+    def draw(self, strategy: Any, *arguments: Any, **keywords: Any) -> Any:
+        """Draw a value, and report it."""
+        if not self.depth:
+            self._direct += self._take_new_choices()
+        start, earlier_uses = len(self._data.nodes), self._uses
+        self.depth += 1
+        try:
+            raw = self._original(strategy, *arguments, **keywords)
+        finally:
+            self.depth -= 1
+        self._uses += raw is self._machine
+        self._seen = start
+        draw = Draw(strategy, raw, None, self._take_new_choices(), self.depth == 0, self._uses > earlier_uses)
+        if isinstance(raw, Variable):
+            draw = draw._replace(value=self._machine.names_to_values[raw.name], variable=raw.name)
+        self._note(draw)
+        return raw
+
+    def take_direct_choices(self) -> tuple[object, ...]:
+        """Return the choices since the last call that no strategy has made, such as those of a value of `st.randoms()`."""
+        choices = (*self._direct, *self._take_new_choices())
+        self._direct.clear()
+        return choices
+
+    def _take_new_choices(self) -> tuple[object, ...]:
+        nodes = self._data.nodes[self._seen :]
+        self._seen += len(nodes)
+        return tuple(node.value for node in nodes)

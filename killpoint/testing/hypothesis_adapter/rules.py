@@ -1,0 +1,116 @@
+"""Read and change the rules and invariants of a state machine."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Callable, Sequence
+from typing import Any, NamedTuple
+
+import hypothesis
+from hypothesis.stateful import RuleBasedStateMachine
+from hypothesis.strategies import sampled_from
+
+from .internals import (
+    MARKS,
+    Function,
+)
+from .strategies import WeightedStrategy
+
+
+def is_rule_or_invariant(member: object) -> bool:
+    """Return True if a member of a class has a decorator of `hypothesis.stateful`, such as `@rule` or `@invariant`."""
+    return any(hasattr(member, mark) for mark in MARKS)
+
+
+def list_rule_signatures(kind: type[RuleBasedStateMachine]) -> list[tuple[str, list[str]]]:
+    """Return the name and the argument names of each rule and `@initialize` rule, sorted."""
+    setup = kind.setup_state()
+    return sorted((each.function.__name__, sorted(each.arguments)) for each in (*setup.rules, *setup.initializers))
+
+
+def wrap_rules(machine: RuleBasedStateMachine, wrap: Callable[[Function], Function]) -> list[Function]:
+    """Pass each rule and invariant through `wrap`, and return the results.  Machines share their rules, so `wrap` must be idempotent."""
+    for each in (*machine.rules, *machine.setup_state().initializers):
+        each.function = wrap(each.function)
+    machine.invariants = [dataclasses.replace(each, function=wrap(each.function)) for each in machine.invariants]
+    return [each.function for each in machine.rules] + [each.function for each in machine.invariants]
+
+
+def postpone_initializers(machine: RuleBasedStateMachine, first: str) -> Callable[[], None]:
+    """Hold back every `@initialize` rule but the one named `first`.  Return the function that releases them."""
+    pending = machine._initialize_rules_to_run
+    later = [each for each in pending if each.function.__name__ != first]
+    pending[:] = [each for each in pending if each.function.__name__ == first]
+    return lambda: pending.extend(later)
+
+
+def prefer_rules(machine: RuleBasedStateMachine, groups: Sequence[Sequence[str]], find_shares: Callable[[], Sequence[float]]) -> None:
+    """Give each group of rules a share of the steps that the groups before it leave.  Hypothesis picks the other steps among all rules.
+
+    Hypothesis alone disables half of the rules in an average example, and gives the rest equal shares.
+    """
+    machine._rules_strategy = _PreferredRules(machine._rules_strategy, groups, find_shares)  # type: ignore[assignment]
+
+
+class Invariant(NamedTuple):
+    """The function of an `@invariant`, and its preconditions."""
+
+    function: Function
+    preconditions: Sequence[Function]
+
+    def check(self, machine: RuleBasedStateMachine) -> None:
+        """Call the function if the preconditions hold."""
+        __tracebackhide__ = True
+        if all(holds(machine) for holds in self.preconditions):
+            self.function(machine)
+
+
+def list_due_invariants(machine: RuleBasedStateMachine) -> list[Invariant]:
+    """Return the invariants that do not wait for an `@initialize` rule."""
+    due = machine.invariants
+    if machine._initialize_rules_to_run and hypothesis.currently_in_test_context():  # pasted steps leave the list as it is
+        due = [each for each in due if each.check_during_init]
+    return [Invariant(each.function, each.preconditions) for each in due]
+
+
+def run_invariants(machine: RuleBasedStateMachine) -> None:
+    """Check the invariants that are due."""
+    __tracebackhide__ = True
+    for each in list_due_invariants(machine):
+        each.check(machine)
+
+
+def find_rule(machine: RuleBasedStateMachine, name: str) -> Any:
+    """Return Hypothesis's description of a rule or an `@initialize` rule, or None."""
+    return next((each for each in (*machine.rules, *machine.setup_state().initializers) if each.function.__name__ == name), None)
+
+
+def get_variables(machine: RuleBasedStateMachine) -> dict[str, Any]:
+    """Return all values that rules have added to bundles, by name and in order."""
+    return machine.names_to_values
+
+
+def list_strategies(machine: RuleBasedStateMachine, name: str) -> dict[str, Any] | None:
+    """Return the strategies of a rule's arguments, or None if there is no such rule."""
+    found = find_rule(machine, name)
+    return None if found is None else dict(found.arguments_strategies)
+
+
+class _PreferredRules(WeightedStrategy[Any]):
+    """The next rule of a machine and its arguments, in the format of Hypothesis's `RuleStrategy`."""
+
+    def __init__(self, usual: Any, groups: Sequence[Sequence[str]], find_shares: Callable[[], Sequence[float]]) -> None:
+        super().__init__()
+        self._usual = usual
+        self._flags = usual.enabled_rules_strategy
+        self._is_valid = usual.is_valid
+        self._groups = [[each for each in usual.rules if each.function.__name__ in names] for names in groups]
+        self._find_shares = find_shares
+
+    def build(self, draw: Function, draw_boolean: Callable[[float], bool]) -> Any:
+        draw(self._flags)  # only the first draw makes a choice, and a later step that made it could not be deleted
+        for rules, share in zip(self._groups, self._find_shares(), strict=True):
+            if rules and draw_boolean(share) and any(map(self._is_valid, rules)):
+                chosen = draw(sampled_from(rules).filter(self._is_valid))
+                return chosen, {name: draw(strategy) for name, strategy in chosen.arguments_strategies.items()}
+        return draw(self._usual)

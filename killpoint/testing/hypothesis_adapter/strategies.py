@@ -1,0 +1,42 @@
+"""Strategies that make the primitive choices of Hypothesis themselves."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, Generic, TypeVar
+
+from hypothesis.strategies import SearchStrategy
+
+from .internals import (
+    Function,
+)
+
+_T = TypeVar("_T")
+
+
+class WeightedStrategy(SearchStrategy[_T], Generic[_T]):
+    """The base of a strategy that needs booleans of a given probability, which `st.composite` cannot draw."""
+
+    def build(self, draw: Function, draw_boolean: Callable[[float], bool]) -> _T:
+        """Return one value.  `draw` takes a strategy, and `draw_boolean` the probability of True."""
+        raise NotImplementedError
+
+    def do_draw(self, data: Any) -> _T:
+        """Draw one value for Hypothesis's engine."""
+        return self.build(data.draw, data.draw_boolean)
+
+
+class ForcedInteger(SearchStrategy[int]):
+    """An integer below `end`, or `forced` unless that is None.  Saved steps repeat a forced value even where it is no longer forced.
+
+    Hypothesis calls a test flaky unless all examples of one batch force the same value.
+    """
+
+    def __init__(self, end: int, forced: int | None) -> None:
+        super().__init__()
+        self._end = end
+        self._forced = forced
+
+    def do_draw(self, data: Any) -> int:
+        """Draw one value for Hypothesis's engine."""
+        return data.draw_integer(0, self._end - 1, forced=self._forced)

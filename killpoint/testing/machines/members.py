@@ -1,0 +1,35 @@
+"""Distinguish the user's members of a machine from Killpoint's."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from hypothesis.stateful import RuleBasedStateMachine
+
+from ..hypothesis_adapter.rules import list_rule_signatures
+
+__all__ = ["GENERATED", "is_generated", "is_users", "keeps_rule", "list_user_rules"]
+
+GENERATED = "killpoint_generated"
+
+
+def is_users(member: Callable[..., Any]) -> bool:
+    """Return False for a function or a class of this package."""
+    return not (member.__module__ or "").startswith(f"{__package__}.")
+
+
+def is_generated(member: object) -> bool:
+    """Return True if a member is a rule that Killpoint has installed."""
+    return getattr(member, GENERATED, False)
+
+
+def keeps_rule(kind: type, name: str) -> bool:
+    """Return True if a machine has the standard rule of this name."""
+    return is_generated(getattr(kind, name, None))
+
+
+def list_user_rules(kind: type[RuleBasedStateMachine]) -> list[str]:
+    """Return the names of the rules and `@initialize` rules that the user has added or replaced."""
+    members = {name: getattr(kind, name, None) for name, _ in list_rule_signatures(kind)}
+    return [name for name, member in members.items() if member is None or is_users(member)]
