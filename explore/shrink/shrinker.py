@@ -27,6 +27,7 @@ from .passes.deletion import delete_after_failure, delete_idle, delete_large_chu
 from .passes.long_runs import is_long_run
 from .passes.stalls import delete_after_last_success
 from .passes.steps import delete_steps, simplify_values, space_steps
+from .passes.strategies import shrink_drawn_arguments
 from .passes.table import (
     LONG_OPENING,
     ONE_FAULT_ROUND,
@@ -49,6 +50,9 @@ BUDGET = 10_000
 
 _UNPROVED_RUNS = 100
 """The candidates after which a stall may get a full run before the final one.  That run costs about as much as 20 of them."""
+
+_ARGUMENT_RUNS, _COSTLY_ARGUMENT_RUNS = 500, 20
+"""The most runs for the arguments from strategies, in a cheap scenario and in an expensive one."""
 
 _MANY_EVENTS = 10_000
 """The events above which a run is costly even without an app.  They take up to a second or two."""
@@ -137,6 +141,7 @@ class Shrinker(CandidateRunner):
                 if not self._confirm():
                     self._position = 0
                     self._run_rounds()
+                self._shrink_arguments()
                 self._drop_choice_keys()
             except (BudgetSpent, RunAbandoned):
                 with suppress(RunAbandoned), spare_runs():
@@ -203,6 +208,12 @@ class Shrinker(CandidateRunner):
         if record is not None:
             self._original = record.schedule
             self.keep(record)
+
+    def _shrink_arguments(self) -> None:
+        """Shrink the drawn arguments of the final schedule.  Only Hypothesis can order values, so this is not part of the rounds."""
+        runs = _ARGUMENT_RUNS if self._round is ROUND else _COSTLY_ARGUMENT_RUNS
+        self.run_limited(shrink_drawn_arguments, runs)
+        self._confirm()
 
     def _drop_choice_keys(self) -> None:
         """Continue without the keys of the faults if the run is the same, as it is when a user's fault chooses nothing."""

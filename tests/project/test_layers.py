@@ -96,6 +96,15 @@ def test_the_files_have_no_import_cycle(package, lower):
             sort_files(trees | {f"sim/{package}/{lower}.py": ast.parse(source)})
 
 
+@pytest.mark.medium
+def test_the_machines_have_no_import_cycle():
+    trees = {path.removeprefix("killpoint/"): tree for path, tree in modules("killpoint").items() if part_of(path) == "testing"}
+    order = sort_files(trees)
+    assert order.index("testing.machines.core") < order.index("testing.machines.case")
+    with pytest.raises(CycleError):
+        sort_files(trees | {"testing/machines/members.py": ast.parse("if TYPE_CHECKING:\n    from .core import MachineCore")})
+
+
 def find_hook_imports(trees: dict[str, ast.Module]) -> list[str]:
     """Return the files that import the module of pytest's hooks."""
     return [path for path, tree in trees.items() if "_killpoint_pytest" in imports(path, tree)]

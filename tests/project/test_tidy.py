@@ -205,7 +205,7 @@ def test_private_names_of_trio_are_used_in_few_modules() -> None:
 
 
 @pytest.mark.medium
-def test_private_names_and_messages_of_hypothesis_are_used_in_one_module() -> None:
+def test_private_names_and_messages_of_hypothesis_are_used_in_one_package() -> None:
     private = re.compile(
         r"\bhypothesis\.(?:internal|core|control|reporting|statistics|_(?!_version))|from hypothesis\S* import [^\n]*\b_\w"
         r"|_hypothesis_internal|hypothesis_stateful_|\.hypothesis_statistics|_initialize_rules_to_run|\.setup_state\b|\bdo_draw\b"
@@ -214,7 +214,8 @@ def test_private_names_and_messages_of_hypothesis_are_used_in_one_module() -> No
     using = {name for name in modules(*LINKED, "killpoint") if private.search((ROOT / name).read_text("utf-8"))}
     using.remove("sim/base/hypothesis_constants.py")  # the simulator draws arguments too, and cannot import the adapter
     # The other two must not import Hypothesis.  They only set or look for an attribute, so a renamed one cannot make them raise.
-    assert using == {"killpoint/testing/hypothesis_adapter.py", "killpoint/pytest_plugin/reports.py", "sim/scenario/validation.py"}
+    outside = {name for name in using if not name.startswith("killpoint/testing/hypothesis_adapter/")}
+    assert outside == {"killpoint/pytest_plugin/reports.py", "sim/scenario/validation.py"}
 
 
 @pytest.mark.medium

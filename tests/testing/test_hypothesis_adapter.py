@@ -8,7 +8,8 @@ import hypothesis
 import pytest
 from hypothesis.errors import DidNotReproduce
 
-from killpoint.testing import hypothesis_adapter as adapter
+from killpoint.testing.hypothesis_adapter import internals as adapter
+from killpoint.testing.hypothesis_adapter.machine_tests import repeat_steps
 
 
 def import_error():
@@ -35,7 +36,7 @@ def test_a_renamed_mark_is_refused_because_rules_would_be_skipped(monkeypatch):
 
 def test_a_replay_that_ends_with_an_unknown_message_does_not_pass():
     blob = hypothesis.core.encode_failure([False]).decode()
-    with pytest.raises(adapter.UnsupportedHypothesisError, match="new words"), adapter.repeat_steps(type("Machine", (), {}), blob):
+    with pytest.raises(adapter.UnsupportedHypothesisError, match="new words"), repeat_steps(type("Machine", (), {}), blob):
         raise DidNotReproduce("new words")
 
 

@@ -39,4 +39,4 @@ class ForcedInteger(SearchStrategy[int]):
 
     def do_draw(self, data: Any) -> int:
         """Draw one value for Hypothesis's engine."""
-        return data.draw_integer(0, self._end - 1, forced=self._forced)
+        return int(data.draw_integer(0, self._end - 1, forced=self._forced))
