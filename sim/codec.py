@@ -233,6 +233,8 @@ def _imply_jobs(schedule: Schedule) -> tuple[str, ...] | None:
 
 def _choose_format(schedule: Schedule) -> str:
     """Return the oldest format that can hold the schedule."""
+    if any(value.source == "value" or not value.text for step in schedule.steps for value in step.values):
+        return FORMAT_WITH_VALUES
     if schedule.machine is not None:
         return FORMAT_WITH_MACHINE
     if any(isinstance(action, Inject) and action.choice_key is not None for action in schedule.actions):

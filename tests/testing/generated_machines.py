@@ -137,8 +137,10 @@ ITEMS = [
 DEPOSITS = [
     "@rule(target=tickets, item={item})\ndef give(self, item):\n    return self.deposit(item)",
     "@rule(target=tickets, data=st.data())\ndef give(self, data):\n    return self.deposit(data.draw({item}))",
-    "@rule(target=tickets, items=st.lists({item}, min_size=1, max_size=2))\ndef give(self, items):\n"
-    "    return multiple(*(each for each in map(self.deposit, items) if isinstance(each, str)))",
+    (
+        "@rule(target=tickets, items=st.lists({item}, min_size=1, max_size=2))\ndef give(self, items):\n"
+        "    return multiple(*(each for each in map(self.deposit, items) if isinstance(each, str)))"
+    ),
 ]
 HELD = "@precondition(lambda self: self.held)\n"
 CHECKS = [
