@@ -35,7 +35,7 @@ from ..support.reasons import same_reason
 from .machine_fit import fit_machine
 from .ordering import is_smaller, size
 
-__all__ = ["BudgetSpent", "CandidateRunner", "Pass"]
+__all__ = ["ActionsChanged", "BudgetSpent", "CandidateRunner", "Pass"]
 
 SLOW, SLOW_RUNS = ("crash:NeverYields", "crash:Flood"), 2
 """The kinds of evidence whose runs take ten seconds or more, and the number of such runs that ends shrinking."""
@@ -50,6 +50,10 @@ _Item = TypeVar("_Item")
 
 class BudgetSpent(Exception):  # noqa: N818
     """Shrinking must end, because the run budget is used up or a stop was requested."""
+
+
+class ActionsChanged(Exception):  # noqa: N818
+    """The current pass must end, because its positions no longer fit the schedule.  The next round repeats it."""
 
 
 class _AllowanceSpent(Exception):  # noqa: N818
@@ -115,7 +119,18 @@ class CandidateRunner:
         return self._confirmed is not None and self._confirmed is not self.record
 
     def attempt(self, candidate: Schedule) -> bool:
-        """Run a candidate if it is smaller.  Keep it and return True if it fails in the same way."""
+        """Run a candidate if it is smaller.  Keep it and return True if it fails in the same way.
+
+        Raises:
+            ActionsChanged: it was kept, but a machine's rules have made other actions in its run.
+        """
+        if not self._keep_if_failing(candidate):
+            return False
+        if candidate.machine is not None and _list_kinds(candidate) != _list_kinds(self.schedule):
+            raise ActionsChanged
+        return True
+
+    def _keep_if_failing(self, candidate: Schedule) -> bool:
         candidate = self._limit(candidate)
         record = self._reproduce_once(candidate) if is_smaller(candidate, self.schedule, self.scenario) else None
         if record is None:
@@ -306,11 +321,15 @@ class CandidateRunner:
             start = 0
             while start < len(kept):
                 rest = kept[:start] + kept[start + chunk :]
-                if self.attempt(apply(rest)):
+                if self._keep_if_failing(apply(rest)):
                     kept = rest
                 else:
                     start += chunk
             chunk //= 2
+
+
+def _list_kinds(schedule: Schedule) -> list[type]:
+    return [type(action.fault if isinstance(action, Inject) else action) for action in schedule.actions]
 
 
 def _pin(schedule: Schedule) -> Schedule:

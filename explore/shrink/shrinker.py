@@ -41,7 +41,7 @@ from .passes.table import (
     list_large_cuts,
     shape_of,
 )
-from .runner import BudgetSpent, CandidateRunner, Pass
+from .runner import ActionsChanged, BudgetSpent, CandidateRunner, Pass
 
 __all__ = ["BUDGET", "Shrinker", "Shrunk", "shrink"]
 
@@ -158,7 +158,8 @@ class Shrinker(CandidateRunner):
 
     def run_pass(self, function: Pass) -> None:
         """Run one pass of the table.  `benchmarks/search/shrinker.py` overrides this method to measure a pass or to switch it off."""
-        function(self)
+        with suppress(ActionsChanged):
+            function(self)
 
     def _list_groups(self) -> list[PassGroup]:
         """Return the groups of one round for the current schedule."""
