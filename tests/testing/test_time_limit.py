@@ -8,7 +8,7 @@ import pytest
 
 from killpoint import Scenario, operation
 from killpoint.explore.support.options import ExploreOptions, use
-from killpoint.testing import config
+from killpoint.testing.machines import config
 from killpoint.testing.machines.scenario_machine import machine
 
 
