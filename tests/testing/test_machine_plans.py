@@ -46,6 +46,7 @@ def watch(system, examples, base=Free, **values):
 
         def teardown(self):
             self.header = self.cluster.schedule
+            self.steps = self.counts["steps"]  # the recovery phase checks the invariant too
             if sys.exception() is None:  # Hypothesis discards an example in which it has disabled every possible rule
                 runs.append(self)
 
@@ -57,11 +58,11 @@ def watch(system, examples, base=Free, **values):
 def test_runs_count_up_and_share_their_steps_between_the_user_and_the_nemeses():
     runs = watch(Correct, 33)
     assert [state.header.seed % NUMBERS for state in runs] == list(range(33))
-    assert sum(state.counts["own"] for state in runs[1:]) > sum(state.counts["steps"] for state in runs[1:]) / 5
+    assert sum(state.counts["own"] for state in runs[1:]) > sum(state.steps for state in runs[1:]) / 5
     assert sum(bool(state._kp_phases) for state in runs[1::2]) >= 14
     assert not any(state._kp_phases for state in runs[::2])
     assert max(state._kp_phases for state in runs) < 32
-    assert [state.counts["steps"] for state in runs[1:3]] == [15, 50]
+    assert [state.steps for state in runs[1:3]] == [15, 50]
 
 
 @pytest.mark.slow
@@ -71,7 +72,7 @@ def test_the_first_long_run_has_the_same_number_as_in_a_search():
 
 @pytest.mark.medium
 def test_a_step_count_applies_to_every_run():
-    assert [state.counts["steps"] for state in watch(Correct, 3, stateful_step_count=20)[1:]] == [20, 20]
+    assert [state.steps for state in watch(Correct, 3, stateful_step_count=20)[1:]] == [20, 20]
 
 
 @pytest.mark.medium
