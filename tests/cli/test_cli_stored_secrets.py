@@ -16,11 +16,14 @@ from hypothesis.stateful import initialize
 from killpoint import ClusterMachine, Failed, Scenario, faults, load, operation
 from killpoint.explore.campaign.batch import Campaign, run_batch
 from killpoint.explore.crashes.results import SweepTally, SweepViolation, save_sweep_state
+from killpoint.explore.safeguards.jobs import _summarize
+from killpoint.explore.safeguards.progress import Progress
 from killpoint.explore.storage.secret_check import find_needed_secret, find_secret, mask_results, strip_secrets
 from killpoint.properties._secrets import masking
 from killpoint.properties.values import to_json
 from killpoint.sim import codec
-from killpoint.sim.schedule import Drawn, MachineSteps, Schedule, Step
+from killpoint.sim.schedule import Call, Drawn, MachineSteps, Schedule, Step
+from killpoint.sim.session import run
 
 WORD = "inVented41Kq77zP"
 
@@ -105,6 +108,16 @@ def test_a_stored_value_with_a_secret_gives_way_to_its_choices(value, is_kept):
 
 def test_messages_that_differ_only_in_secrets_both_count():
     assert mask_results({"password=one1111": 1, "password=two2222": 2}) == {"password=***": 1, "password=****": 2}
+
+
+@pytest.mark.parametrize("item", ["plain", WORD])
+def test_safeguards_store_their_search_only_without_a_secret(item):
+    record = run(Schedule("", 1, (Call(0.1, "c1", "send", {"item": item}),)), Service)
+    progress = Progress.load(Path("progress"), "", "", may_discard=False)
+    progress.runs, progress.is_searched = [_summarize(0, record, Service, None)], True
+    progress.save(Path("progress"))
+    assert Progress.load(Path("progress"), "", "", may_discard=False).is_searched == (item != WORD)
+    assert list_leaks() == []
 
 
 def test_the_state_of_a_sweep_is_masked():
