@@ -21,6 +21,8 @@ from .kinds import SCALARS, list_fields
 __all__ = ["Fingerprints"]
 
 _MOST_REMEMBERED = 2000
+_BUILT_IN = SCALARS | {tuple, frozenset}
+_EMPTY = blake2b(digest_size=16)
 
 
 class Fingerprints:
@@ -37,12 +39,14 @@ class Fingerprints:
 
     def compute(self, state: Any) -> bytes:
         """Return the hash of a state.  Raise TypeError if a part has an unsupported type."""
-        if type(state) in (tuple, frozenset, int, str):
-            try:
+        try:
+            if type(state) in _BUILT_IN:
                 hash(state)  # refuses dicts, which `marshal` does not sort
-                return blake2b(marshal.dumps(state, 2), digest_size=16).digest()
-            except (TypeError, ValueError):
-                pass
+                digest = _EMPTY.copy()
+                digest.update(marshal.dumps(state, 2))
+                return digest.digest()
+        except (TypeError, ValueError):
+            pass
         if len(self._alive) > _MOST_REMEMBERED:
             self._recent.clear()
             self._alive.clear()

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from operator import attrgetter, lt
 from typing import Any, get_type_hints
 
-from ...properties.values.kinds import SCALARS, is_atomic, is_frozen_record, is_value, list_fields
+from ...properties.values.kinds import SCALARS, is_atomic, is_frozen_record, list_fields
 from ..base.platform import UnsupportedPlatformError
 
 try:
@@ -25,7 +25,7 @@ except UnsupportedPlatformError:  # `killpoint check` imports this package on an
         return struct.pack(f"{len(items)}P", *map(id, items))
 
 
-__all__ = ["is_deeply_immutable", "is_ordinary"]
+__all__ = ["is_ordinary"]
 
 _ORDERED = frozenset({str, int, bytes})
 
@@ -50,11 +50,6 @@ _remembered: dict[bytes, tuple[bytes, tuple[object, ...]]] = {}
 Keeping a tuple prevents the reuse of these addresses.  No run can notice that, because it holds only scalars and plain tuples.  Other
 objects can have finalizers or weak references, and `object.__setattr__` can change a frozen one.
 """
-
-
-def is_deeply_immutable(value: object) -> bool:
-    """Return True if the object is a value.  Unlike `is_value`, trust the fields that are annotated as scalars."""
-    return is_ordinary(value) or is_value(value)
 
 
 def is_ordinary(value: Any) -> bool:

@@ -8,7 +8,7 @@ from typing import Any
 from ...properties.history import Value
 from ...properties.values import SCALARS
 from ...properties.values.parts import identify
-from .immutability import is_deeply_immutable
+from .immutability import is_ordinary
 from .payload import encode_recorded
 
 __all__ = ["freeze_result"]
@@ -39,11 +39,12 @@ def _refuse_pairs_as_items(operation: str, properties: Iterable[object]) -> None
 
 
 def _rank_pair(pair: Any) -> str:
-    return identify(pair[0]) + ","
+    key = pair[0]
+    return repr(key) if type(key) is str else identify(key) + ","
 
 
 def _freeze(value: Any) -> Value:
-    if type(value) in SCALARS or is_deeply_immutable(value):
+    if type(value) in SCALARS or is_ordinary(value):
         return value
     if isinstance(value, Mapping):
         return tuple(sorted(map(_freeze, value.items()), key=_rank_pair))

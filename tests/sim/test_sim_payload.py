@@ -15,7 +15,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from sim_worlds import STEADY, idle, open_world
 
-from killpoint.sim.recording.immutability import is_deeply_immutable
+from killpoint.sim.recording.immutability import is_ordinary
 from killpoint.sim.recording.payload import encode, encode_recorded
 from killpoint.sim.scenario import Scenario, ScenarioError, operation
 from killpoint.sim.schedule import Call, Schedule
@@ -127,7 +127,7 @@ def test_one_mutable_item_is_found_anywhere_in_a_large_message_that_was_sent_bef
     encode((*log, *map(wrap, GOOD)), "n1", "n2")
     for bad in (*BAD, memoryview(b"x")):
         for place in (0, size // 2, size - 1, size):
-            assert not is_deeply_immutable((*log[:place], wrap(bad), *log[place + 1 :]))
+            assert not is_ordinary((*log[:place], wrap(bad), *log[place + 1 :]))
 
 
 def test_a_mutable_item_does_not_pass_for_an_equal_one_that_was_sent_before():
@@ -139,16 +139,16 @@ def test_a_mutable_item_does_not_pass_for_an_equal_one_that_was_sent_before():
 
 def test_a_frozen_object_in_a_resent_message_is_checked_again():
     log = tuple(map(Frozen, range(200)))
-    assert is_deeply_immutable(log)
+    assert is_ordinary(log)
     object.__setattr__(log[100], "anything", [])
-    assert not is_deeply_immutable(log)
+    assert not is_ordinary(log)
 
 
 @pytest.mark.parametrize("create", [Frozen, lambda number: frozenset({number})], ids=["dataclass", "frozenset"])
 def test_the_check_keeps_no_object_alive_that_a_program_can_watch(create):
     log = tuple(map(create, range(200)))
     reference = weakref.ref(log[0])
-    assert is_deeply_immutable(log)
+    assert is_ordinary(log)
     del log
     assert reference() is None
 
@@ -157,7 +157,7 @@ def test_a_large_message_that_contains_itself_does_not_exhaust_memory():
     parent = Frozen(0)
     object.__setattr__(parent, "anything", (parent,) * 100)
     with pytest.raises(RecursionError):
-        is_deeply_immutable(parent)
+        is_ordinary(parent)
 
 
 def test_sending_an_invalid_body_raises_in_the_sender():
