@@ -20,6 +20,7 @@ _COMMAND = re.compile(r"^( *|[A-Za-z ]+: +)killpoint ((?:replay|shrink|ask) .+)$
 _MENTIONS = {
     "`killpoint shrink`": "`Run.shrink`",
     "`killpoint replay --all`": "`Run.record.logs`",
+    "replay the file with pytest -v": "run the test again with KILLPOINT_VERBOSE=1",
     "-v shows ": "KILLPOINT_VERBOSE=1 shows ",
 }
 

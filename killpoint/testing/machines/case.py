@@ -28,6 +28,7 @@ from ..doubts import list_failing, make_doubt_error
 from ..errors import NotDeterministicError, PropertyFailedError
 from ..guard_warnings import warn_about_guards
 from ..reports import Reporter, attach_notes, attach_report
+from ..standalone import StandaloneReport
 from .appendix import attach_blob, complete_report
 from .config import NO_SETTINGS, Config, configure
 from .core import MachineCore
@@ -63,15 +64,16 @@ def run_machine(source: MachineSource, assigned: Settings) -> None:
     if options.take_machine is not None:
         options.take_machine(source)
         return
-    config = configure(kind, assigned, options, source)
-    warn_about_guards(kind.scenario)
-    prepare_folder(options.folder, kind.scenario)
-    with enforce_ctrl_c(), monitor_checks(CheckTimer(_throttle(options.tell), limit=check_time_limit())):
-        failed = _run_test(kind, config)
-        if isinstance(failed, PropertyFailedError):
-            failed = complete_report(failed, config)
-    if failed is not None:
-        raise failed
+    with StandaloneReport(kind.__name__, kind.scenario) as options:
+        config = configure(kind, assigned, options, source)
+        warn_about_guards(kind.scenario)
+        prepare_folder(options.folder, kind.scenario)
+        with enforce_ctrl_c(), monitor_checks(CheckTimer(_throttle(options.tell), limit=check_time_limit())):
+            failed = _run_test(kind, config)
+            if isinstance(failed, PropertyFailedError):
+                failed = complete_report(failed, config)
+        if failed is not None:
+            raise failed
 
 
 def _throttle(tell: Callable[[str], None]) -> Callable[[str], None]:
