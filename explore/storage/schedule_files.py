@@ -139,7 +139,8 @@ def encode_run(record: Record, scenario: type[Scenario], notes: Mapping[str, str
     code = scenario.mutant(record.schedule.mutant)._kp_private_hooks().digest_shared_code()
     if OWN_SEED is not None:
         notes = {HASH_SEED: str(OWN_SEED), **notes}
-    return codec.encode(schedule, failure=failure, code=code, notes={**strike_notes(record), **note_import_path(), **notes})
+    notes = {**strike_notes(record), **note_import_path(), **notes}
+    return codec.encode(schedule, failure=failure, code=code, notes=notes, scenario=scenario, strict=path is not None)
 
 
 def write_failure(path: Path, record: Record, scenario: type[Scenario], notes: Mapping[str, str] = MappingProxyType({})) -> None:
