@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
+from enum import Enum
 from itertools import islice
 from types import MappingProxyType, MemberDescriptorType
 from typing import NamedTuple
@@ -67,6 +68,8 @@ def _split(value: object) -> list[Part] | None:
     kind = type(value)
     if value is None or kind in (str, bytes, int, float, bool):
         return None
+    if isinstance(value, Enum):
+        return [Part(value._value_)]
     if isinstance(value, dict | MappingProxyType):
         return [*map(Part, value), *(Part(item, key if isinstance(key, str) else "") for key, item in value.items())]
     if isinstance(value, tuple | list | set | frozenset) and not hasattr(kind, "_fields"):

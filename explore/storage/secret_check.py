@@ -12,6 +12,7 @@ from collections.abc import Callable
 from copy import copy
 from decimal import Decimal
 from functools import cache
+from pathlib import PurePath
 from typing import Any, TypeVar, cast
 from uuid import UUID
 
@@ -108,7 +109,7 @@ def _read_text(part: Part) -> tuple[str, str]:
         return str.__str__(value), part.name
     if isinstance(value, bytes):
         return value.decode(errors="surrogateescape"), part.name
-    if isinstance(value, UUID):
+    if isinstance(value, UUID | PurePath):
         return str(value), part.name
     return (render(value) if isinstance(value, int | Decimal) else ""), ""
 

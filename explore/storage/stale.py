@@ -7,6 +7,8 @@ that were injected, the digest of the scenario's source files, and the version o
 
 from __future__ import annotations
 
+from collections import Counter
+
 from ...report.formatting import clean, idle_text
 from ...report.text import action_text
 from ...sim import codec
@@ -94,6 +96,8 @@ def stale_warning(filed: Filed, record: Record, scenario: type[Scenario]) -> str
         return None
     if filed.failure is not None and filed.failure.digest == record.digest:
         return None
+    if skipped := _describe_skipped_steps(filed, record):
+        return skipped
     faults = [place for place, action in enumerate(record.schedule.actions) if isinstance(action, Inject)]
     expected = faults if noted is None else [place for place in faults if str(place) in noted.split()]
     struck = _find_injected(record)
@@ -117,6 +121,18 @@ def stale_warning(filed: Filed, record: Record, scenario: type[Scenario]) -> str
     else:
         finding = f"This schedule no longer tests what it was saved for: it passes, but some faults are no longer injected ({listed})."
     return f"{finding} {_describe_cause(filed, scenario)} Edit the schedule, or delete it and explore again."
+
+
+def _describe_skipped_steps(filed: Filed, record: Record) -> str | None:
+    """Return a warning if the machine has left out a saved call of a rule."""
+    if record.schedule.machine is None:
+        return None
+    skipped = Counter(step.rule for step in filed.schedule.steps if step.rule) - Counter(step.rule for step in record.schedule.steps)
+    if not skipped:
+        return None
+    rules = ", ".join(f"{clean(rule, 60)}()" for rule in skipped)
+    finding = f"This schedule passes, but leaves out a call of {rules}, whose precondition is now false or whose Bundle lacks the value."
+    return f"{finding} If your fix has caused that, delete the file or its step."
 
 
 def _describe_smaller_load(filed: Filed, record: Record) -> str | None:

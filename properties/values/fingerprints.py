@@ -9,6 +9,7 @@ import marshal
 from collections import OrderedDict
 from collections.abc import Callable
 from enum import Enum
+from functools import partial
 from hashlib import blake2b
 from operator import attrgetter
 from typing import Any
@@ -16,7 +17,8 @@ from typing import Any
 import msgspec
 
 from .atoms import ATOMS
-from .kinds import SCALARS, list_fields
+from .encoding import Encoder
+from .kinds import SCALARS, is_value, list_fields
 
 __all__ = ["Fingerprints"]
 
@@ -89,6 +91,13 @@ class Fingerprints:
         names = tuple(field.name for field in kind.__attrs_attrs__) if hasattr(kind, "__attrs_attrs__") else list_fields(kind)
         if names is None:
             raise TypeError(f"the type {kind.__qualname__} is unsupported")
+        if hasattr(kind, "__post_init__"):  # it may add attributes that its own `__eq__` compares
+            return partial(_read_with_attributes, names)
         if len(names) > 1:
             return attrgetter(*names)
         return lambda record: [getattr(record, name) for name in names]
+
+
+def _read_with_attributes(names: tuple[str, ...], record: object) -> list[object]:
+    added = Encoder().select_attributes(record, names)
+    return [*(getattr(record, name) for name in names), *filter(is_value, sorted(added.items()))]

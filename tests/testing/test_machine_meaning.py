@@ -15,7 +15,7 @@ import pytest
 from hypothesis import Phase, reproduce_failure, settings
 from hypothesis import strategies as st
 from hypothesis.database import InMemoryExampleDatabase
-from hypothesis.stateful import Bundle, initialize, invariant, multiple, rule, run_state_machine_as_test
+from hypothesis.stateful import Bundle, initialize, invariant, multiple, precondition, rule, run_state_machine_as_test
 
 import killpoint
 from killpoint import Cluster, ClusterMachine, Failed, Scenario, Unknown, faults, machine, operation
@@ -156,6 +156,28 @@ def test_a_saved_argument_keeps_its_value_when_its_strategy_changes():
     assert "paint fails" in fail(build(list(Colour)[::-1]), {"replay": find_file()})
 
 
+def test_a_saved_draw_survives_a_new_item_and_a_skipped_step_is_named():
+    class Picking(Calm):
+        words = ("a", "bad")
+        picked = None
+
+        @precondition(lambda self: self.words)
+        @rule(data=st.data())
+        def pick(self, data):
+            self.picked = data.draw(st.sampled_from(self.words))
+
+        @invariant()
+        def is_good(self):
+            assert self.picked != "bad"
+
+    fail(Picking)
+    Picking.words = ("a", "b", "bad")
+    assert "is_good fails" in fail(Picking, {"replay": find_file()})
+    Picking.words = ()
+    with pytest.raises(SkipTest, match="leaves out a call of pick"):
+        check(Picking, {"replay": find_file()})
+
+
 class Remembering(Short):
     days = Bundle("days")
 
@@ -227,11 +249,18 @@ class Filling(Calm):
         self.count += 1
 
 
-def test_an_invariant_sees_the_final_operation_also_in_a_replay():
+@pytest.mark.parametrize("waits", [False, True])
+def test_an_invariant_sees_the_final_operation_also_in_a_replay(waits):
     class Reading(Filling):
+        def __init__(self):
+            super().__init__()
+            self.limit = 2
+
         @invariant()
         def little_is_left(self):
-            assert all(len(call.result) < 2 for call in self.cluster.history.operations if call.function == "drain")
+            assert all(len(call.result) < self.limit for call in self.cluster.history.operations if call.function == "drain")
+            if waits:
+                self.cluster.advance(0.1)
 
     assert "little_is_left fails" in fail(Reading)
     run = killpoint.load(find_file())
@@ -255,9 +284,19 @@ def read_size(state):
     return state.cluster.observed("n1").get("size", 0)
 
 
+class Oracle:
+    def agrees(self, state):
+        return read_size(state) == state.count
+
+
+ORACLE = Oracle()
+
+
 @pytest.mark.parametrize(
     "holds",
     [
+        ORACLE.agrees,
+        lambda state: bool(ORACLE.agrees(state)),
         lambda state: read_size(state) == state.count,
         lambda state: len(state.cluster.history.operations) == state.count,
         lambda state: read_size(state) == sum(call.function == "put" for call in state.cluster.history.operations),

@@ -40,7 +40,7 @@ class ManualEngine:
     """The engine of one run.  If Hypothesis's shrinker gives it `data`, all values come from there instead of from saved choices."""
 
     def __init__(self, data: Any = None) -> None:
-        self._is_shrinking = data is not None
+        self.is_shrinking = data is not None
         self._data = data or _make_data()
         self._context = BuildContext(self._data, wrapped_test=lambda: None)
 
@@ -105,7 +105,7 @@ class ManualEngine:
 
     @contextmanager
     def _feed(self, choices: Sequence[object]) -> Iterator[None]:
-        if self._is_shrinking:
+        if self.is_shrinking:
             yield
             return
         with override(self._data, "prefix", (*choices, *_PADDING)), override(self._data, "index", 0):

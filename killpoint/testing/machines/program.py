@@ -11,14 +11,17 @@ from typing import Any
 import msgspec
 from hypothesis.strategies import DataObject
 
+from ... import faults
+from ...properties._secrets.masking import mask_document
 from ...properties.rendering import render
+from ...report.value_secrets import list_parts
 from ...sim.schedule import Action, Schedule
 from ..hypothesis_adapter.examples import Draw
 from ..hypothesis_adapter.manual_engine import Results
 
 __all__ = ["Program"]
 
-_PUBLIC = ("killpoint", "killpoint.faults")
+_PUBLIC = ("killpoint", faults.__name__)
 
 
 class Program:
@@ -29,6 +32,7 @@ class Program:
         self._imports: dict[str, set[str]] = {"killpoint": {"Cluster"}}
         self._lines: list[str] = []
         self._has_data = False
+        self._has_hidden_field = False
         self._now = 0.0
 
     def add_action(self, action: Action) -> None:
@@ -68,7 +72,11 @@ class Program:
         imports = []
         for module, names in sorted(self._imports.items()):
             imports.append(f"from {module} import {', '.join(sorted(names))}" if names else f"import {module}")
-        return [*imports, *opening, *self._lines, "state.teardown()"]
+        lines = [*imports, *opening, *self._lines, "state.teardown()"]
+        text = "\n".join(lines)
+        if self._has_hidden_field or mask_document(text) != text:
+            lines.insert(0, "# Incomplete: fill in the masked secrets and the fields with repr=False.")
+        return lines
 
     def _use_data(self) -> None:
         self._has_data = True
@@ -85,6 +93,7 @@ class Program:
         self._import_class(type(value))
         if not isinstance(value, msgspec.Struct) or not type(value).__module__.startswith("killpoint."):
             self._import_classes(value, [])
+            self._has_hidden_field |= any(part.is_hidden for part in list_parts(value))
             return render(value, full=True)
         arguments = []
         for field in msgspec.structs.fields(value):

@@ -19,7 +19,7 @@ from ...sim.schedule import Inject
 from ..cluster import Cluster, ReadOnlyAction
 from ..errors import is_failure
 from ..hypothesis_adapter.rules import Invariant, list_due_invariants
-from .invariant_inputs import Inputs, find_inputs
+from .invariant_inputs import Inputs, find_inputs, is_stateless
 from .members import is_users
 from .step_log import StepLog
 
@@ -49,14 +49,15 @@ class RecoveryCheck:
             self._outdated = ~Inputs(0)
 
     def check(self, is_wanted: Callable[[Invariant], bool] = lambda _invariant: True) -> None:
-        """Run the invariants that only read, and raise the first failure that counts."""
+        """Run the invariants without letting them act, and raise the first failure that counts."""
         history = self._session.world.event_log.history
         if self._session.stopped or (self._position, self._checked_at) == (len(history), self._session.now):
             return
         self._note_calls()
         self._position, self._checked_at = len(history), self._session.now
         for invariant in filter(is_wanted, list_due_invariants(self._machine)):
-            if invariant.function.__name__ not in self._log.acting:  # its calls would change the run that is being judged
+            # An invariant is stopped at its first action, which could leave its model half updated.
+            if invariant.function.__name__ not in self._log.acting or is_stateless(self._machine, invariant):
                 self._check_one(invariant)
 
     def _check_one(self, invariant: Invariant) -> None:

@@ -20,6 +20,9 @@ __all__ = ["parse_choices", "restore_draw", "save_choices", "save_draw"]
 
 __tracebackhide__ = True  # pytest shows the user's frames only
 
+_POSITIONS = 100
+"""The most items of a changed strategy among which a saved value is sought."""
+
 
 def save_choices(choices: tuple[object, ...]) -> tuple[str, ...]:
     """Return the choices of Hypothesis as literals."""
@@ -60,7 +63,7 @@ def restore_draw(engine: ManualEngine, strategy: Any, saved: Drawn, machine: typ
     """
     choices = parse_choices(saved)
     if saved.source not in ("literal", "value"):
-        return engine.draw(strategy, choices)
+        return _draw_again(engine, strategy, saved)
     draw = engine.try_draw(strategy, choices)
     if draw is not None:
         again = save_draw(saved.name, draw)
@@ -72,6 +75,23 @@ def restore_draw(engine: ManualEngine, strategy: Any, saved: Drawn, machine: typ
         return Draw(strategy, from_json(saved.value, [machine]), None, choices)
     except RestoreError as error:
         raise StaleStepsError(f"the argument {saved.name} cannot be restored: {error}") from None
+
+
+def _draw_again(engine: ManualEngine, strategy: Any, saved: Drawn) -> Draw:
+    """Build a value from its choices.  If the choice is a position, prefer the saved value wherever it is now."""
+    draw = engine.draw(strategy, parse_choices(saved))
+    is_position = [type(choice) for choice in draw.choices] == [int]
+    if not is_position or not saved.text or render(draw.value, full=True) == saved.text:
+        return draw
+    if engine.is_shrinking or draw.uses_machine:  # another draw might consume from a bundle
+        return draw
+    for position in range(_POSITIONS):
+        other = engine.try_draw(strategy, [position])
+        if other is None or other.choices[:1] != (position,):
+            break
+        if render(other.value, full=True) == saved.text:
+            return other
+    return draw
 
 
 def _parse(text: str) -> Any:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from traceback import extract_tb
 
-from ...properties.history import Complete, Observe
+from ...properties.history import Complete, Incident, Observe
 from ...properties.verdict import Evidence, Status, Verdict
 from ...sim.session import Session
 
@@ -22,5 +22,9 @@ def make_violation(session: Session, error: BaseException, name: str, start: int
     frames = [frame for frame in extract_tb(error.__traceback__) if frame.name == name]
     lines = tuple(f"{Path(frame.filename).name}:{frame.lineno}: {frame.line}" for frame in frames[-1:])
     kind, message = type(error).__name__, str(error).partition("\n")[0]
-    reason = f"{kind} at {session.now:g} s" + (f": {message}" if message else "")
+    reason = f"{kind} at {session.now:g} s"
+    if any(isinstance(event, Incident) and event.kind == "calm" for event in history):
+        reason += ", in the recovery phase"
+    if message:
+        reason += f": {message}"
     return Verdict(name, Status.INVALID, reason, Evidence(kind, lines, tuple(calls[-3:]), tuple(events)))
