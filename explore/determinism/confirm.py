@@ -110,7 +110,7 @@ def confirm_meanwhile(
     The wait ends when `time.monotonic` reaches `due`.  A hang has been proved already, so the process only glances at it.  If that does
     not repeat the failure, another process replays it in full.
     """
-    if _needs_this_process(record.schedule):
+    if needs_this_process(record.schedule):
         yield partial(_confirm_here, path, record, stop, due)
         return
     is_hang = record.failure is not None and record.failure.name == "NoHang"
@@ -127,7 +127,7 @@ def confirm_meanwhile(
         yield conclude
 
 
-def _needs_this_process(schedule: Schedule) -> bool:
+def needs_this_process(schedule: Schedule) -> bool:
     """Return True if the scenario or the machine comes from a cell, or if a function outside any pytest test creates the machine."""
     machine = "" if schedule.machine is None else schedule.machine.reference
     return is_cell_reference(schedule.scenario) or is_cell_reference(machine) or ":<locals>." in machine

@@ -37,7 +37,7 @@ from ...sim.scenario.hash_seed import OWN_SEED
 from ..campaign.abandon import SPARE, RunAbandoned, abandon_after
 from ..campaign.check_timeout import seconds_in
 from ..determinism.compare import find_divergence
-from ..determinism.confirm import Confirmation, confirm_meanwhile
+from ..determinism.confirm import Confirmation, confirm_meanwhile, needs_this_process
 from ..determinism.report import summarize_divergence
 from ..explain.failed_start import list_crash_cause
 from ..explain.failure import EXT4_LIMIT, FailureReport, command_lines, explain_failure
@@ -294,7 +294,8 @@ def shrink_and_save(
             backup.unlink()
         backup = None
     path = folder / file_name(name, shrunk.record)
-    notes = {**notes, HASH_SEED: str(OWN_SEED or 0)}  # a random seed cannot be read, so the confirmation tests whether 0 will do
+    if not needs_this_process(shrunk.schedule):
+        notes = {**notes, HASH_SEED: str(OWN_SEED or 0)}  # a random seed cannot be read, so the confirmation tests whether 0 will do
     with SaveAttempt(folder) as attempt:
         save(shrunk.record, scenario, folder, name, upcoming=shrunk.next, original=backup, notes=notes)
         draft.path.unlink(missing_ok=True)

@@ -106,7 +106,7 @@ def test_the_world_sees_the_vocabulary_of_properties_and_no_checkers() -> None:
     for name, target in arrows("sim"):
         if ours(target) and not is_in(target, "sim"):
             crash = name == "sim/session/ending.py" and target == "properties.invariants.safety"
-            assert target in vocabulary or crash, f"{name} imports {target}"
+            assert target in vocabulary or is_in(target, "properties.values") or crash, f"{name} imports {target}"
 
 
 @pytest.mark.medium
@@ -272,6 +272,8 @@ OUTSIDE = {
     "uuid": "entropy",
 }
 ALLOWED = {
+    ("properties/values/atoms.py", "datetime"): "stores dates, and reads no clock",
+    ("properties/values/atoms.py", "uuid"): "stores UUIDs, and makes none",
     ("sim/interpose/network/tls_connections.py", "datetime"): "formats a host's date, and reads no clock",
     ("properties/rendering.py", "datetime"): "formats dates, and reads no clock",
     ("explore/storage/secret_check.py", "uuid"): "recognizes UUIDs, and makes none",

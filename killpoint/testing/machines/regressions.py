@@ -19,7 +19,7 @@ from ...report.doubts import make_stale_doubt
 from ...sim import codec
 from ...sim.base.doubts import Doubt, Severity, list_waived
 from ...sim.record import Record
-from ...sim.schedule import EXT4, Schedule
+from ...sim.schedule import EXT4, Schedule, is_rule_action
 from ...sim.session import run
 from ..doubts import list_failing, make_doubt_error, note_doubts
 from ..errors import PropertyFailedError
@@ -110,6 +110,8 @@ class Regressions:
             fits = has_check and (saved.is_restricted or not kind._kp_is_restricted())
             fits = fits and all(hasattr(kind, step.rule) for step in saved.steps if step.rule)
             is_own = fits or saved.name == kind.__name__ or self._options.replay is not None
+            if not is_own and any(map(is_rule_action, schedule.actions)):  # their arguments may be ids that only the old code issued
+                schedule = schedule.replace(actions=(), overrides=())
             machine = self._config.source.register(saved.check) if is_own else None
             schedule = schedule.replace(machine=machine).with_steps(saved.steps)
         return run(schedule, kind.scenario)
