@@ -164,6 +164,13 @@ class Caller:
         ended = {result.probe.client: result for result in self.collect()}
         return [ended.get(probe.client) or Result(probe, INFO, self.clients.explain_skip(probe.client)) for probe in probes]
 
+    def call_after_silence(self, probe: Probe) -> Result:
+        """Make a call, and repeat it unless it is answered.  Its first attempt may meet a connection that an idle timeout has closed."""
+        [result] = self.call(probe)
+        if not result.is_answered:
+            [result] = self.call(probe)
+        return result
+
     def await_idle(self, *clients: str) -> None:
         """Let the open calls of these clients end."""
         states = [self.clients.states[client] for client in clients]

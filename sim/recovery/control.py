@@ -54,6 +54,7 @@ class Excuses:
         examined: The calls that were repeated after each uncertain call.
         refused: The calls that were refused, and the operations that never succeeded in some long round.
         errors: The operations and their errors, without numbers and ids.
+        lapsed: The calls that always succeeded until a silence, with the virtual seconds of the longest silence before that one.
         is_dead: Whether no host reported success in some long round.
     """
 
@@ -63,6 +64,7 @@ class Excuses:
     examined: set[tuple[str, str]] = field(default_factory=set)
     refused: set[Subject] = field(default_factory=set)
     errors: set[tuple[str, str]] = field(default_factory=set)
+    lapsed: dict[tuple[str, str], float] = field(default_factory=dict)
     is_dead: bool = False
 
     def add(self, control: Round, *, is_long: bool) -> None:
@@ -143,7 +145,14 @@ def make_control(record: Record, operations: Mapping[str, OperationSpec], began:
 def call_control_rounds(control: Caller, probes: Probes, rounds: Rounds, faulty: Sequence[Round], excuses: Excuses) -> Iterator[None]:
     """Repeat the `faulty` rounds, and add their problems to `excuses`.  Yield after each step, so that the caller can stop early."""
     starts = [0.0 if is_glance() else each.start for each in faulty]
+    failed: set[tuple[str, str]] = set()
+    survived = 0.0
     for number, each in enumerate(rounds.call_all(control, starts)):
+        failing = {result.probe.identity for result in each.results if result.outcome is not OK}
+        if each.silence > survived:
+            excuses.lapsed.update(dict.fromkeys(sorted(failing - failed), survived))
+            survived = each.silence
+        failed |= failing
         excuses.add(each, is_long=number > 0)
         yield
     _repeat_unknown(control, probes)

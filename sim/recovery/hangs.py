@@ -17,6 +17,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from functools import partial
+from math import inf
 from typing import NamedTuple
 
 from ...properties.history import FAIL, OK, Event, Incident, Operation, Value
@@ -27,7 +28,7 @@ from ..schedule import Schedule
 from ..workload.awaited import Awaited
 from ..workload.clients import Overdue
 from .caller import Caller, Probe, Result
-from .control import Excuses, call_control_rounds, call_suspects, list_due_keys, list_thefts, make_control
+from .control import CONFIRMATIONS, Excuses, call_control_rounds, call_suspects, list_due_keys, list_thefts, make_control
 from .glances import is_glance, limit_wait
 from .horizon import UNJUDGED, current_horizon
 from .probes import Probes
@@ -46,6 +47,9 @@ _OPTIONAL_WORK = 20_000
 
 _OVERTIME = (2, 10)
 """The multiples of the deadline at which a failed system is called again, to see whether a longer deadline would pass."""
+
+_MOST_EXTRA_ROUNDS = 600
+"""The rounds that may fill the silences until the deadline.  By default, that is one a second."""
 
 _SHOWN = 3
 """The unanswered calls that a report lists."""
@@ -80,6 +84,7 @@ class _Stall:
         symptoms: The hosts' own errors, and their stacks.
         overtime: The rounds after the deadline.
         restarted: A last round with restarted clients.
+        cut_off: A call whose excuse has ended with a restart of the control run's clients.
     """
 
     rounds: list[Round] = field(default_factory=list)
@@ -87,6 +92,7 @@ class _Stall:
     symptoms: list[str] = field(default_factory=list)
     overtime: list[Round] = field(default_factory=list)
     restarted: Round | None = None
+    cut_off: Probe | None = None
 
 
 class HangCheck:
@@ -171,16 +177,7 @@ class HangCheck:
             checks.insert(len(checks) if stall.is_provisional else 0, partial(self._check_stall, stall))
         if self._thefts:
             checks += [self._begin_judging_theft, *checks]
-        doubts = []
-        for check in checks:
-            result = check()
-            if isinstance(result, Verdict):
-                return result
-            if result is not None:
-                doubts.append(result)
-        if retried is not None:
-            doubts.append(retried)
-        return min(doubts, key=lambda doubt: doubt.severity.rank, default=None)
+        return _find_worst(*checks, lambda: retried)
 
     def _check_retries(self, stall: _Stall) -> Doubt | None:
         """Return a warning if a system that serves new requests never answers an interrupted one."""
@@ -197,8 +194,14 @@ class HangCheck:
     def _begin_judging_theft(self) -> None:
         """Leave the thefts out of later control runs, and excuse all refusals but those of a whole operation."""
         self._is_judging_theft = True
-        self._excuses = Excuses(recovered=self._excuses.recovered, is_dead=True)
-        self._excuses.refused.update(each for each in self._rounds.expected if not isinstance(each, str))
+        self._withdraw_excuses()
+
+    def _withdraw_excuses(self) -> None:
+        """Forget the results of all control runs."""
+        self._excuses = Excuses(recovered=self._excuses.recovered)
+        if self._is_judging_theft:
+            self._excuses.is_dead = True
+            self._excuses.refused.update(each for each in self._rounds.expected if not isinstance(each, str))
 
     def _probe(self, caller: Caller, events: Sequence[Event], *, may_stop_early: bool) -> _Stall:
         """Call rounds until the deadline, or until the system works."""
@@ -256,10 +259,7 @@ class HangCheck:
                 steps = call_suspects(control, self._probes, self._rounds, suspects, self._excuses)
                 revived = self._seek_excuses(stall, slow, control, steps)
         if revived is not None:
-            result = self._check_revived(stall, slow, revived)
-            if result is not None:
-                return result
-            return self._doubt_excuse(stall, revived) or self._check_traffic(stall)
+            return self._check_excuses(stall, slow, revived)
         if not stall.is_provisional and any(map(self._excuses.is_whole, stall.rounds)):
             return self._check_stuck(stall, slow)
         if not stall.is_provisional:
@@ -267,6 +267,71 @@ class HangCheck:
         with self._replay(self._record.schedule, False) as again, again.detach() as events:
             patient = self._probe(again, events, may_stop_early=False)
         return self._check_stall(patient)
+
+    def _check_excuses(self, stall: _Stall, slow: SlowRound, revived: Sequence[Probe]) -> Verdict | Doubt | None:
+        """Judge a stall that the control run has too.  The probes may have caused it there, by their bursts or by their silences."""
+        result = _find_worst(
+            partial(self._check_revived, stall, slow, revived),
+            partial(self._check_cut_off, stall),
+            partial(self._check_lapsed, stall),
+        )
+        if result is not None:
+            return result
+        return self._doubt_excuse(stall, revived) or self._check_traffic(stall)
+
+    def _check_lapsed(self, stall: _Stall) -> Verdict | Doubt | None:
+        """Compare both runs again without long silences, if a call worked in the control run until one of them.
+
+        An idle timeout breaks a connection just as a fault does, so a program that never reconnects would be its own excuse.  A key that
+        expires, or a stock that runs out, does so under traffic too.
+        """
+        excuses, rounds = self._excuses, self._rounds
+        failed = [result.probe.identity for result in stall.rounds[-1].results if result.outcome is not OK]
+        survived = [excuses.lapsed[identity] for identity in failed if identity in excuses.lapsed]
+        if not survived or rounds.longest_silence < inf:
+            return None
+        rounds.longest_silence = max(min(survived), self._terms.deadline / _MOST_EXTRA_ROUNDS)
+        self._withdraw_excuses()
+        # The faulty run gets the same traffic, because a silence may have caused its stall too.
+        with self._replay(self._record.schedule, False) as again, again.detach() as events:
+            steady = self._probe(again, events, may_stop_early=stall.is_provisional)
+        result = self._check_stall(steady)
+        self._excuses, rounds.longest_silence = excuses, inf  # the remaining checks judge the original rounds
+        return result
+
+    def _find_cut_off(self, stall: _Stall, control: Caller, revived: Sequence[Probe]) -> Probe | None:
+        """Return a call that gets no reply on a client under test, and that a restart of the clients repairs in the control run."""
+        if not self._tests_clients or self._is_judging_theft:
+            return None
+        working = {subject for each in stall.rounds for subject in each.succeeded}
+        suspects: dict[tuple[str, str], Probe] = {}
+        for result in stall.rounds[-1].results:
+            subject = result.probe.operation, result.probe.client
+            # A reply shows that the client reaches a host, which may have a quota for each session.
+            if not result.is_answered and not result.has_reply and subject not in working and result.probe not in revived:
+                suspects.setdefault(subject, result.probe)
+        if suspects:
+            control.restart_clients()
+        return next((probe for probe in suspects.values() if _keeps_succeeding(control, probe)), None)
+
+    def _check_cut_off(self, stall: _Stall) -> Verdict | Doubt | None:
+        """Judge a client under test that needs a restart even without faults, as when a server limits the age of its connections."""
+        probe, deadline = stall.cut_off, self._terms.deadline
+        if probe is None:
+            return None
+        with self._replay(self._record.schedule, False) as again, again.detach() as events:
+            symptoms, last = Symptoms(again.world, events), Round(0.0, is_complete=False)
+            self._keep_late_stacks(again)
+            for last in self._rounds.call_all(again, list_starts(deadline), deadline, self._work):
+                if (probe.operation, probe.client) in last.succeeded:
+                    return None
+            failed = again.call_after_silence(probe)
+            lines = symptoms.describe()
+            self._crashes = symptoms.find_client_crashes()
+            again.restart_clients()
+            if failed.is_answered or not _keeps_succeeding(again, probe):
+                return None
+        return self._judge_clients([failed], lines, is_certain=self._has_reached_deadline(last))
 
     def _check_stuck(self, stall: _Stall, slow: SlowRound) -> Verdict | Doubt:
         """Judge a system with a whole round, in which some call never succeeds again.  That is a warning unless an excuse is wrong."""
@@ -316,7 +381,9 @@ class HangCheck:
                 if not self._excuses.find_mixed(last):
                     break
         contested = self._list_contested(stall)
-        return slow.list_revived(control, contested) if contested else []
+        revived = slow.list_revived(control, contested) if contested else []
+        stall.cut_off = self._find_cut_off(stall, control, revived)  # last, because it restarts the clients
+        return revived
 
     def _list_contested(self, stall: _Stall) -> list[Probe]:
         last = stall.rounds[-1]
@@ -548,6 +615,23 @@ def judge_overdue(overdue: Overdue, record: Record) -> Verdict:
     lines = ("the operation has `must_end`, so its client needs a shorter timeout of its own", *overdue.stack)
     evidence = Evidence("overdue", (), tuple(call.id for call in calls), tuple(call.invoked for call in calls))
     return Verdict("NoHang", Status.INVALID, reason, replace_lines(evidence, lines))
+
+
+def _find_worst(*checks: Callable[[], Verdict | Doubt | None]) -> Verdict | Doubt | None:
+    """Run the checks until one finds a violation.  Return it, or else the gravest doubt."""
+    doubts = []
+    for check in checks:
+        result = check()
+        if isinstance(result, Verdict):
+            return result
+        if result is not None:
+            doubts.append(result)
+    return min(doubts, key=lambda doubt: doubt.severity.rank, default=None)
+
+
+def _keeps_succeeding(caller: Caller, probe: Probe) -> bool:
+    """Return True if a call succeeds many times in a row.  One success proves little, because a client's restart also frees its locks."""
+    return all(caller.call(probe)[0].is_success for _ in range(CONFIRMATIONS))
 
 
 def _advise_deadline(seconds: float) -> str:

@@ -57,9 +57,7 @@ def _retry(caller: Caller, request: Probe, deadline: float) -> Result | None:
     for share in _SHARES:
         if not caller.wait(began + share * deadline - caller.world.now):
             break
-        [stuck] = caller.call(request)
-        if not stuck.is_answered:  # the wait may have closed a connection
-            [stuck] = caller.call(request)
+        stuck = caller.call_after_silence(request)
         if stuck.is_answered:
             return None
         # A new request comes between the duplicates, because a host may remember only the latest reply to each client.

@@ -13,7 +13,7 @@ from math import inf
 from random import Random
 
 from ...properties.history import OK, Operation
-from .caller import Caller, Probe, Result
+from .caller import MOST_WORK, Caller, Probe, Result
 from .glances import is_glance
 from .probes import Probes
 
@@ -47,6 +47,8 @@ class Round:
     start: float
     results: list[Result] = field(default_factory=list)
     is_complete: bool = True
+    silence: float = 0.0
+    """The virtual seconds since the end of the previous round."""
 
     @property
     def has_success(self) -> bool:
@@ -80,6 +82,7 @@ class Rounds:
 
     Attributes:
         expected: The operations and calls that should not be refused for ever.
+        longest_silence: The virtual seconds after which further calls interrupt the wait for a round.
     """
 
     def __init__(self, probes: Probes, clients: Sequence[str], since: float, refused: Container[int]) -> None:
@@ -94,6 +97,7 @@ class Rounds:
         covered = working.union(name for name, _ in failed)
         self._short = [*failed.values(), *(probes.repeat(name, clients[0]) for name in probes.names if name not in covered)]
         self._long: list[Probe] = []
+        self.longest_silence = inf
         self.expected: list[Subject] = []
         for name in probes.names:
             calls = [call for call in probes.calls if call.function == name]
@@ -121,7 +125,8 @@ class Rounds:
         """Yield a short round and then long ones, until a wait costs more than `work`.  No round runs into the one at the deadline."""
         began = caller.world.now
         for number, start in enumerate(starts):
-            if not caller.wait(began + start - caller.world.now, work):
+            silence = max(began + start - caller.world.now, 0.0)
+            if not self._wait(caller, began + start, work):
                 return
             until = began + deadline if start < deadline else inf
             if number == 0:
@@ -131,7 +136,17 @@ class Rounds:
                     self._long = self._lengthen(first)
                 yield first
             elif caller.world.now < until:
-                yield self.call_long(caller, Round(start), until)
+                yield self.call_long(caller, Round(start, silence=silence), until)
+
+    def _wait(self, caller: Caller, until: float, work: int | None) -> bool:
+        """Advance to the time `until`.  Return False if the run has stopped, or that costs more than `work`."""
+        limit = caller.work + (work or MOST_WORK)
+        while until - caller.world.now > self.longest_silence:
+            if caller.work >= limit or not caller.wait(self.longest_silence, work):
+                return False
+            # Only a whole round uses every connection.  Its results are dropped, so that a stall gets no further chances.
+            self.call_each(caller, self._long, Round(0.0), until)
+        return caller.wait(until - caller.world.now, work)
 
     def call_long(self, caller: Caller, into: Round, until: float = inf) -> Round:
         """Call a long round.  If nothing succeeds, also call each operation on all clients at once, as a barrier needs."""

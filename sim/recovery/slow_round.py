@@ -42,7 +42,7 @@ class SlowRound:
     def list_revived(self, control: Caller, probes: Sequence[Probe]) -> list[Probe]:
         """Return the excused calls that succeed in the control run after a rest.  If there are none, this costs one rest."""
         control.wait(self._rest, _BRIEF_WORK)
-        revived = [probe for probe in probes if control.call(probe)[0].outcome is OK]
+        revived = [probe for probe in probes if control.call_after_silence(probe).outcome is OK]
         if not revived:
             return []
         return [probe for probe in probes if probe in revived or self.call_rested(control, probe).outcome is OK]
@@ -96,14 +96,14 @@ class SlowRound:
         [result] = caller.call(probe)
         if result.outcome is not OK:
             caller.wait(self._rest, _BRIEF_WORK)
-            [result] = caller.call(probe)
+            result = caller.call_after_silence(probe)
         return result
 
     def _call_slowly(self, caller: Caller, probe: Probe, *, ends_at_success: bool) -> Round:
         attempts = Round(0.0)
         for _ in range(CONFIRMATIONS):
             attempts.is_complete = caller.wait(self._rest, self._work)
-            attempts.results += caller.call(probe)
+            attempts.results.append(caller.call_after_silence(probe))
             if not attempts.is_complete or (ends_at_success and attempts.succeeded):
                 break
         return attempts
