@@ -27,6 +27,7 @@ from ..properties.verdict import Property, Status, Verdict, is_about_final_state
 from ..sim import codec
 from ..sim.apps.app_hosts import list_programs
 from ..sim.apps.entry import App
+from ..sim.base.marks import RECOVERY, skip
 from ..sim.fault import ANY
 from ..sim.http.client import HttpCalls, Login
 from ..sim.injecting.membership import SPARE
@@ -583,6 +584,7 @@ class _RealRun:
             trace=trace,
             calmed=self.calmed,
             missed=missed,
+            marks={RECOVERY: skip("a real run is not probed", code="")},
             doubts=tuple(world.diary.doubts.values()),
             asked=find_call_targets(self.schedule.actions, missed, trace, world.system),
         )

@@ -17,6 +17,7 @@ from ..properties.verdict import FailedVerdict, Status, Verdict
 from .base.decisions import CodeUse
 from .base.doubts import Doubt, Severity
 from .base.error_replies import ErrorReply
+from .base.marks import Mark
 from .recording.outcomes import Contact, HandledError, Handling, LogLine, Obstacle, Strike, Unreached
 from .recording.trace import TraceEvent
 from .schedule import Override, Schedule
@@ -173,6 +174,8 @@ class Record(msgspec.Struct, frozen=True):
     """The single fault that the run has tried, if it was part of a campaign."""
     error_replies: Mapping[int, ErrorReply] = {}
     """The HTTP error of each unsuccessful call that got one, by its id."""
+    marks: Mapping[str, Mark] = {}
+    """What became of each check, by its name.  A verdict counts as a mark too."""
 
     @property
     def failure(self) -> Verdict | None:

@@ -12,23 +12,28 @@ A situation is one of:
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import combinations
 from random import Random
 
+from ...report.campaigns.ledger import Ledger
 from ...report.campaigns.stats import Tally
 from ...report.formatting import format_count
 from ...sim.base.doubts import list_waived
+from ...sim.base.marks import name_recovery
 from ...sim.fault import Fault, draw_from_mix
+from ...sim.recording import property_name
 from ...sim.scenario import Scenario
 from ...sim.scenario.keys import guess_effects, is_read, list_readers
+from ...sim.schedule import QUORUM_SAFE
+from ...sim.session import choose_properties
 from ..inspection.conditions import declared_conditions
 from ..nemeses.base import NemesisLike
 from ..nemeses.context import fault_mix
 from ..nemeses.selection import requested
 from .preflight import find_declaration_doubts
 
-__all__ = ["Novelty", "make_empty_tally", "situations"]
+__all__ = ["Novelty", "make_empty_tally", "owe_checks", "situations"]
 
 
 def make_empty_tally(scenario: type[Scenario], mutant: str | None = None, nemesis: str | NemesisLike | None = None) -> Tally:
@@ -52,7 +57,18 @@ def make_empty_tally(scenario: type[Scenario], mutant: str | None = None, nemesi
     tally.guessed_effects = guess_effects(scenario.mutant(mutant).operations())
     tally.given_doubts = list(find_declaration_doubts(scenario.mutant(mutant)))
     tally.waive = list_waived(scenario.mutant(mutant).waive)
+    owe_checks(tally.checks, scenario.mutant(mutant), kinds)
     return tally
+
+
+def owe_checks(ledger: Ledger, scenario: type[Scenario], kinds: Iterable[str] = ()) -> None:
+    """Enter the checks that a scenario declares: its properties, and the recovery from each of these kinds of fault."""
+    for prop in choose_properties(scenario, QUORUM_SAFE):
+        ledger.owe(property_name(prop))
+    # Programs without operations check their own recovery, which `NoCrash` judges.
+    if scenario.operations() and scenario._kp_private_hooks().serves_clients:
+        for kind in kinds:
+            ledger.owe(name_recovery(kind))
 
 
 def _list_writers(scenario: type[Scenario]) -> list[str]:

@@ -9,6 +9,7 @@ import msgspec
 
 from ..explore.storage.doubt_files import format_replay, save_first_runs
 from ..explore.support.options import ExploreOptions
+from ..report.campaigns.decision import decide
 from ..report.campaigns.stats import Tally
 from ..report.doubts import advise_waiver, format_doubt, list_replay
 from ..sim.base.doubts import Doubt
@@ -36,7 +37,9 @@ _PROPERTIES = {
 
 
 def save_doubts(options: ExploreOptions, tally: Tally, name: str, owner: str, *, needs_test: bool = False) -> None:
-    """Save the first run behind each doubt of a test.  `needs_test` means that only pytest can load the scenario."""
+    """Note a test's gaps, and save the first run behind each doubt.  `needs_test` means that only pytest can load the scenario."""
+    if line := tally.describe_gaps():
+        options.notes["unjudged"] = line
     command = options.replay_command if needs_test else format_replay
     save_first_runs(tally, options.portable(options.folder), name, owner, command=command)
 
@@ -58,11 +61,12 @@ def list_failing(
     doubts: Iterable[Doubt], options: ExploreOptions, *, fail_on_unknown: bool = False, require_sometimes: bool = False
 ) -> list[Doubt]:
     """Return the doubts that fail a test.  The keywords are the attributes of a machine."""
-    demanded = {
-        "undecided": fail_on_unknown or options.fail_on_unknown,
-        "condition-never-held": require_sometimes or options.require_sometimes,
-    }
-    return [doubt for doubt in doubts if doubt.prevents_pass(strict=options.strict or demanded.get(doubt.code, False))]
+    demanded = []
+    if fail_on_unknown or options.fail_on_unknown:
+        demanded.append("undecided")
+    if require_sometimes or options.require_sometimes:
+        demanded.append("condition-never-held")
+    return decide((), doubts, strict=options.strict, demanded=demanded).blocking
 
 
 def make_doubt_error(failing: Sequence[Doubt], details: Iterable[str] = (), *, place: str = "scenario") -> AssertionError:

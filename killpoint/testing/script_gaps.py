@@ -70,7 +70,7 @@ def _select(tally: Tally) -> list[Doubt]:
     for doubt in tally.doubts:
         if doubt.code == "host-unreached":  # the script may have kept the listener down
             doubts.append(msgspec.structs.replace(doubt, severity=Severity.WARNING))
-        elif doubt.code in ("ignored-setting", "guard-off", *OF_ONE_RUN, *UNDECIDED, *tally.run_doubts):
+        elif doubt.code != "excused-stall" and doubt.code in ("ignored-setting", "guard-off", *OF_ONE_RUN, *UNDECIDED, *tally.run_doubts):
             doubts.append(doubt)
     if "need-unmet" not in tally.waive:
         unmet = list(find_unmet_needs(tally))

@@ -13,14 +13,27 @@ Notes = Sequence[tuple[str, dict[str, str]]]
 _DETAILED = 5
 """With more tests than this, a doubt that they share names only the first."""
 
-_DETAILS = ("struck", "checked", "guessed", "longest", "single", "untried", "novelty", "slow", "waived", "failover", "background")
+_DETAILS = (
+    "struck",
+    "checked",
+    "unjudged",
+    "guessed",
+    "longest",
+    "single",
+    "untried",
+    "novelty",
+    "slow",
+    "waived",
+    "failover",
+    "background",
+)
 """The notes of a passing test that `-v` shows."""
 
 
 def describe_explored(passed: Notes, prefix: str = "", *, is_verbose: bool) -> list[str]:
     """Describe what the passing tests exercised, since a pass means little without that."""
     explored = [(nodeid, notes) for nodeid, notes in passed if "summary" in notes]
-    details = _DETAILS if is_verbose else ("checked", "longest", "single", "waived")
+    details = _DETAILS if is_verbose else ("checked", "unjudged", "longest", "single", "waived")
     lines = []
     for nodeid, notes in explored:
         lines.append(f"{prefix}{nodeid.removesuffix('::runTest')}: {notes['summary']}")

@@ -22,6 +22,7 @@ from ...sim.recovery import measure_longest_outage
 from ...sim.schedule import CHILD_POINT, READ_BACK, UNLIMITED, Action, Inject, Trigger
 from ..formatting import clean, format_count
 from ..handled import describe_call_errors, label_call_error, label_error
+from .ledger import Ledger, collect_marks, find_excuses
 from .single_faults import SingleFaultCounts
 
 __all__ = ["FIRST_RUNS", "NO_PHASE", "Counts", "FirstRun"]
@@ -161,6 +162,8 @@ class Counts(msgspec.Struct):
     """The first run behind each doubt, by the doubt's key."""
     ineffective_in_budget: dict[str, int] = {}
     """The part of `ineffective` that was injected in quorum-safe runs."""
+    checks: Ledger = msgspec.field(default_factory=Ledger)
+    """The checks that the search owes, and the marks of its runs."""
 
     def expect(
         self, *, faults: Iterable[str] = (), functions: Iterable[str] = (), hosts: Iterable[str] = (), aims: Iterable[str] = ()
@@ -245,7 +248,8 @@ class Counts(msgspec.Struct):
                 escaped[f"{event.detail['what']} at {event.detail['where']}"] = 1
         self.observed = sorted(observed)
         self._add_call_errors(record)
-        for doubt in record.doubts:
+        self.checks.add_run(collect_marks(record))
+        for doubt in (*record.doubts, *find_excuses(record)):
             self.add_run_doubt(doubt)
         self._add_judged(record.judged)
         self._add_contacts(record.statistics.unreached, record.statistics.reached)
@@ -343,6 +347,7 @@ class Counts(msgspec.Struct):
         self._trim_call_errors()
         self.longest_outage = max(self.longest_outage, other.longest_outage)
         self.longest_history = max(self.longest_history, other.longest_history)
+        self.checks.merge(other.checks)
         self.single_faults.merge(other.single_faults)
         self.reasons = {**other.reasons, **self.reasons}
         self.last_output = {**other.last_output, **self.last_output}

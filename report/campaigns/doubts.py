@@ -56,7 +56,7 @@ _SEE_ERRORS = "Correct the cause of the calls' errors."
 
 
 def find_doubts(counts: Counts) -> list[Doubt]:
-    """Return all doubts, waived or not, gravest first."""
+    """Return the doubts, waived or not, gravest first.  `decide` adds those about checks that were never judged."""
     if not counts.schedules:
         return [
             Doubt("few-schedules", Severity.UNKNOWN, "No schedule was run to its end.", "Give the search more time."),
@@ -125,7 +125,7 @@ def _list_run_doubts(counts: Counts) -> Iterator[Doubt]:
     has_hung = bool(counts.properties.get("NoHang", {}).get("invalid"))
     for code, example in sorted(counts.run_doubts.items()):
         doubt = _quote_first_run(example, counts)
-        if has_hung and code == "no-recovery":  # its remedy is how to get that failure
+        if has_hung and code in ("no-recovery", "excused-stall"):  # its remedy is how to get that failure
             continue
         if counts.schedules == 1:
             yield doubt
@@ -307,6 +307,3 @@ def _check_properties(counts: Counts) -> Iterator[Doubt]:
             yield Doubt("never-written", severity, message, "Add a write, or check that it has its @operation.")
     for message in describe_idle(counts.judged):
         yield Doubt("judged-nothing", Severity.WARNING, message, _MORE)
-    if skipped := [clean(name, 80) for name in counts.liveness if name not in counts.properties]:
-        message = f"{', '.join(skipped)} judged nothing: liveness is checked only in quorum-safe runs."
-        yield Doubt("judged-nothing", Severity.WARNING, message, "Use the quorum-safe budget.")

@@ -8,7 +8,9 @@ from ...properties.verdict import Status
 from ...sim.base.doubts import Doubt, Severity
 from ..json_text import encode_json
 from .counts import NO_PHASE, Counts
+from .decision import Decision, decide
 from .doubts import SOON, find_doubts
+from .gaps import describe_gaps, encode_gaps, find_gaps
 
 __all__ = ["NO_PHASE", "SOON", "Tally", "as_json"]
 
@@ -22,14 +24,23 @@ class Tally(Counts):
 
     is_strict: bool = False
 
+    def decide(self) -> Decision:
+        """Return the verdict, the doubts and the gaps."""
+        doubts = map(self._add_replay, find_doubts(self))
+        return decide(find_gaps(self), doubts, has_failed=self.has_failed, waive=self.waive, strict=self.is_strict)
+
+    def describe_gaps(self) -> str:
+        """Return the line that names the checks that were never judged, or "" if all were."""
+        return describe_gaps(find_gaps(self))
+
     @property
     def doubts(self) -> list[Doubt]:
         """The doubts that are not waived, gravest first."""
-        return [self._add_replay(doubt) for doubt in find_doubts(self) if doubt.code not in self.waive]
+        return self.decide().doubts
 
     def _add_replay(self, doubt: Doubt) -> Doubt:
         first = self.first_runs.get(doubt.key)
-        if first is None:
+        if first is None or doubt.code in self.waive:
             return doubt
         if first.problem:
             return msgspec.structs.replace(doubt, remedy=f"{doubt.remedy}  The run is not saved: {first.problem}.")
@@ -38,12 +49,12 @@ class Tally(Counts):
     @property
     def waived(self) -> list[Doubt]:
         """The doubts that arose, and that the scenario accepts."""
-        return [doubt for doubt in find_doubts(self) if doubt.code in self.waive]
+        return self.decide().waived
 
     @property
     def blocking(self) -> list[Doubt]:
         """The doubts that rule out a pass."""
-        return [doubt for doubt in self.doubts if doubt.prevents_pass(strict=self.is_strict)]
+        return self.decide().blocking
 
     @property
     def warnings(self) -> list[str]:
@@ -57,11 +68,9 @@ class Tally(Counts):
         It is invalid if a property failed in any run.  Otherwise it is unknown if no schedule ran, a verdict was unknown, or a doubt
         rules out a pass.
         """
-        if self.has_failed:
-            return Status.INVALID
-        if not self.schedules or self.blocking or any(doubt.code == "undecided" for doubt in self.doubts):
+        if not self.schedules and not self.has_failed:  # no waiver can make this a pass
             return Status.UNKNOWN
-        return Status.VALID
+        return self.decide().status
 
 
 def as_json(tally: Tally) -> str:
@@ -69,4 +78,8 @@ def as_json(tally: Tally) -> str:
     data = msgspec.structs.asdict(tally)
     del data["run_doubts"], data["given_doubts"], data["first_runs"]  # `doubts` and `waived` have them
     data |= {"verdict": tally.status.value, "warnings": tally.warnings, "doubts": tally.doubts, "waived": tally.waived}
+    data["not_judged"] = encode_gaps(find_gaps(tally))
+    data["checks"] = {
+        check: {"held": each.held, "violated": each.violated, "not_judged": each.skipped} for check, each in tally.checks.accounts.items()
+    }
     return encode_json(data, order="deterministic").decode("utf-8")

@@ -190,8 +190,8 @@ def _verdict(tally: Tally) -> list[RenderableType]:
 
 
 def _list_doubts(tally: Tally) -> list[Text]:
-    """Return the waived and the open doubts, and the messages of the operations that never succeeded."""
-    lines = [Text(describe_waived(tally.waived))] if tally.waived else []
+    """Return the gaps, the waived and the open doubts, and the messages of the operations that never succeeded."""
+    lines = [Text(line) for line in (tally.describe_gaps(), describe_waived(tally.waived)) if line]
     for doubt in tally.doubts:
         lines.append(Text(format_doubt(doubt), style=_DOUBT_STYLES[doubt.severity]))
         lines += [Text(line, no_wrap=True, overflow="ignore") for line in list_replay(doubt.replay)]  # a wrapped command cannot be copied

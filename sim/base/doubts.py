@@ -17,13 +17,15 @@ __all__ = ["CODES", "Doubt", "Severity", "check_waiver", "list_waived"]
 CODES = (
     # The declaration
     *("no-faults", "no-properties", "ignored-setting", "fault-not-applicable", "name-never-reported", "short-calm"),
+    *("not-judged", "guessed-intent"),
     # Operations
     *("nothing-ok", "write-never-ok", "operation-never-ok", "no-calls", "unread-writes", "unreadable-key"),
     *("login-redirect", "ambiguous-redirect"),
     # Properties
     *("need-unmet", "never-written", "judged-nothing", "undecided", "never-decided", "condition-never-held"),
     # Recovery
-    *("recovery-unconfirmed", "no-recovery", "stuck-operation", "invariant-in-recovery"),
+    *("recovery-unconfirmed", "no-recovery", "stuck-operation", "invariant-in-recovery", "excused-stall"),
+    *("thread-died", "reconnect-storm"),
     # The search
     *("fault-never-injected", "fault-ineffective", "fault-over-budget", "nemesis-unused", "rule-never-ran", "few-schedules"),
     *("stale-schedule", "passes-unchanged", "crash-not-reached", "no-crashes", "main-unfinished"),

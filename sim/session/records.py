@@ -67,6 +67,7 @@ class RecordBuilder:
             missed=missed,
             asked=find_call_targets(self._dispatcher.actions, missed, log.trace, world.system, loads) if log.trace is not None else {},
             judged=verdicts.judged,
+            marks=verdicts.marks,
             loads=loads,
             errors=world.errors.summarize(),
             error_replies=dict(self._clients.error_replies),

@@ -35,6 +35,7 @@ from ...properties.history import Outcome, Value
 from ...properties.judged import Judged
 from ...properties.verdict import Monitor, Verdict
 from ..apps.reloading import choose_reload
+from ..base.marks import HELD, RECOVERY, Finding, Mark, make_mark, skip
 from ..base.read_log import active_read_log
 from ..base.thread_observer import observe_threads
 from ..devices.clock import UPTIME
@@ -496,40 +497,53 @@ class Session:
         """Return True if the run has to continue after the verdicts, for the check `NoHang`."""
         if self.stopped or not self.properties:
             return False
-        return self._needs_probes() or any(spec.must_end for spec in self.operations.values())
+        return self._waive_probes() is None or any(spec.must_end for spec in self.operations.values())
 
-    def _needs_probes(self) -> bool:
-        """Return True if the system could have recovered from its faults, or a call went wrong without any."""
-        if not self.scenario.check_hangs or not self.operations or not self.world.clients:
-            return False
-        if self._is_disturbed():
-            return self._recovery.promise is not Recovery.IMPOSSIBLE
-        return self._clients.last_unanswered >= 0.0 or self._clients.has_open_call()
+    def _waive_probes(self) -> Mark | None:
+        """Return the mark of a run that is not probed, or None if the probes must judge it."""
+        if not self.scenario.check_hangs:
+            return skip("`check_hangs` is off", code="")
+        if not self.operations or not self.world.clients:
+            return skip("no client can call the system", code="")
+        if not self._is_disturbed():
+            has_unanswered = self._clients.last_unanswered >= 0.0 or self._clients.has_open_call()
+            return None if has_unanswered else HELD
+        if self._recovery.promise is Recovery.IMPOSSIBLE:
+            return skip("more hosts than `tolerates` were removed or had damaged disks", warn_after=None)
+        return None
 
     def _check_hang(self, record: Record) -> Record:
-        """Add a verdict or a doubt to a record if the system or a client has stopped working for good."""
-        if record.failure is not None or skips_probes() or not self._may_hang():
+        """Mark the recovery in a record, and add a verdict or a doubt if the system or a client has stopped working for good."""
+        # Teardown stops every world, so `stopped` counts only before it.
+        is_cut_short = self.stopped if self._cut_short is None else self._cut_short
+        if record.failure is not None or is_cut_short:
+            return _add_finding(record, skip("the run ended early", code=""))
+        if skips_probes():
             return record
+        if not self._may_hang():
+            return _add_finding(record, self._waive_probes())
         self._cut_short = False  # the run has reached its end, even if the probes stop the world
-        result = None
-        if self._clients.overdue is None and self._needs_probes():
-            check = HangCheck(self._caller, record, self._recovery.state_terms(), self._replay)
-            result = check.check_recovery(self._tear_down) if self._is_disturbed() else check.check_silence()
-            if self._recovery.promise in (Recovery.LIKELY, Recovery.POSSIBLE) and check.is_stall(result):
-                result = self._judge_outage(record, check.problem, result)
+        finding: Finding | None = self._waive_probes()
+        if self._clients.overdue is None and finding is None:
+            finding = self._probe(record)
             record = replace(record, judged={**record.judged, "NoHang": Judged(1, "probed run")})
         elif self._clients.has_open_call():
             with self._caller.detach():
                 pass  # the open calls end here, or become overdue
         # Both branches above let time pass, so a call may have become overdue since the first test.
         if self._clients.overdue is not None:
-            result = judge_overdue(self._clients.overdue, record)
-        if isinstance(result, Verdict):
-            verdict = self.world.errors.doubt(result)  # a call that the simulator refused may have caused the hang
-            return replace(record, verdicts=(*record.verdicts, verdict))
-        if result is None:
-            return record
-        return replace(record, doubts=(*record.doubts, result))
+            finding = judge_overdue(self._clients.overdue, record)
+        if isinstance(finding, Verdict):
+            finding = self.world.errors.doubt(finding)  # a call that the simulator refused may have caused the hang
+        return _add_finding(record, finding)
+
+    def _probe(self, record: Record) -> Finding:
+        """Call the system after its run, and return whether it still works."""
+        check = HangCheck(self._caller, record, self._recovery.state_terms(), self._replay)
+        finding = check.check_recovery(self._tear_down) if self._is_disturbed() else check.check_silence()
+        if self._recovery.promise in (Recovery.LIKELY, Recovery.POSSIBLE) and check.is_stall(finding):
+            finding = self._judge_outage(record, check.problem, finding)
+        return HELD if finding is None else finding
 
     def _judge_outage(self, record: Record, problem: str, stall: Verdict | Doubt | None) -> Verdict | Doubt | None:
         """Return the result of a run that has stalled after more crashes than the scenario tolerates."""
@@ -595,6 +609,18 @@ class Session:
             if not self.stopped:
                 self._recovery.run(self._header)
         return spacer
+
+
+def _add_finding(record: Record, finding: Finding | None) -> Record:
+    """Return the record with the result of its check of recovery.  Without one the check stays unmarked, which a search reports."""
+    if finding is None:
+        return record
+    record = replace(record, marks={**record.marks, RECOVERY: make_mark(finding)})
+    if isinstance(finding, Verdict):
+        return replace(record, verdicts=(*record.verdicts, finding))
+    if isinstance(finding, Doubt):
+        return replace(record, doubts=(*record.doubts, finding))
+    return record
 
 
 class _BatchSession(Session):

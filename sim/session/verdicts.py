@@ -15,7 +15,16 @@ from typing import NamedTuple
 
 from ...properties.judged import Judged
 from ...properties.verdict import Property, Status, Verdict, is_about_final_state
-from ..recording.monitoring import check_same_read, count_judged, finish_monitor, replay_events, start_monitor, verdict_after_stop
+from ..base.marks import Mark, make_mark
+from ..recording.monitoring import (
+    check_same_read,
+    count_judged,
+    finish_monitor,
+    property_name,
+    replay_events,
+    start_monitor,
+    verdict_after_stop,
+)
 from ..world import World
 from .recovery_phase import RecoveryPhase
 
@@ -27,6 +36,7 @@ class Verdicts(NamedTuple):
 
     verdicts: Sequence[Verdict]
     judged: dict[str, Judged]
+    marks: dict[str, Mark]
     may_be_late: bool = False
 
 
@@ -46,26 +56,31 @@ def collect_verdicts(
     if log.inconclusive is not None and log.verdict is None:
         latest = map(verdict_after_stop, properties, log.monitors)
         proved = [verdict for verdict in latest if verdict.status is Status.INVALID]
-        return Verdicts([*map(world.errors.doubt, proved), log.inconclusive], {})
+        marks = dict.fromkeys(map(property_name, properties), make_mark(log.inconclusive))
+        return Verdicts([*map(world.errors.doubt, proved), log.inconclusive], {}, marks)
     # A run without properties can still have a verdict, such as for a flood of events or a host that never yields.
     verdicts = [log.verdict] if log.verdict is not None and not properties else []
     monitors = list(zip(properties, log.monitors, strict=True))
+    marks = {}  # by the declared names, because a monitor may name its verdict differently
     further = []  # these come last, so that the violation that stopped the run remains its failure
     for prop, monitor in monitors:
         if log.verdict is not None and monitor is log.violated:
             verdicts.append(log.verdict)
         elif (also := check_same_read(prop, log.history, log.verdict)) is not None:
             further.append(also)
+            continue
         elif cut_short:
             verdicts.append(verdict_after_stop(prop, monitor))
         else:
             verdicts.append(finish_monitor(prop, monitor, log.history))
+        marks[property_name(prop)] = make_mark(verdicts[-1])
     verdicts += further
     if properties and not cut_short:
         for prop in liveness:
             monitor = start_monitor(prop)
             monitors.append((prop, monitor))
             verdicts.append(replay_events(prop, monitor, log.history))
+            marks[property_name(prop)] = make_mark(verdicts[-1])
     if properties and not cut_short and recovery.unfinished is not None:
         verdicts.append(recovery.unfinished)
     violations = [verdict for verdict in verdicts if verdict.status is Status.INVALID]
@@ -75,7 +90,7 @@ def collect_verdicts(
     if properties:
         verdicts = world.errors.check_refusals(verdicts)
     may_be_late = bool(final) and final == violations
-    return Verdicts(verdicts, count_judged(monitors, log.history), may_be_late)
+    return Verdicts(verdicts, count_judged(monitors, log.history), marks, may_be_late)
 
 
 def _doubt_haste(verdict: Verdict) -> Verdict:
