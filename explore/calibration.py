@@ -34,6 +34,7 @@ from ..sim.processes import find_process_hosts
 from ..sim.record import FailoverTime, Record
 from ..sim.recording.trace import TraceEvent
 from ..sim.scenario import Scenario
+from ..sim.scenario.intent import read_jobs
 from ..sim.schedule import UNLIMITED, Call, Inject, Place, Schedule
 from ..sim.session import Session, await_release, run
 from ..sim.trials.measurements import MeasurementCache
@@ -227,6 +228,8 @@ class Calibration:
         scenario = self.scenario
         if not scenario.versions:
             return None
+        if (declared := read_jobs(scenario)) is not None:
+            return declared
         if not scenario._kp_draws_calls() and scenario._kp_duration() is None:  # all its programs are meant to return
             return ()
         return self._recall("jobs", tuple[str, ...], partial(_measure_jobs, scenario))

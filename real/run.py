@@ -38,6 +38,7 @@ from ..sim.recording.monitoring import excuse_progress, replay_events, start_mon
 from ..sim.recovery.finals import list_final_calls
 from ..sim.recovery.read_back import ATTEMPTS, PAUSE, ReadBack
 from ..sim.scenario import CLIENTS, HOSTS, Scenario, ScenarioError
+from ..sim.scenario.intent import read_jobs, read_start
 from ..sim.scenario.keys import list_read_back
 from ..sim.scenario.unique_values import count_unused, renew_unique
 from ..sim.scenario.validation import first_scenario_problem
@@ -116,6 +117,10 @@ def run_for_real(
         raise ScenarioError(problem)
     if kind.shared_localhost is True:
         raise ScenarioError(f"{kind.label()} does not support real runs: `shared_localhost` works only in the simulator")
+    if read_start(kind) is not None or schedule.wall_clock_start is not None:
+        raise ScenarioError(f"{kind.label()} does not support real runs: `wall_clock_start` works only in the simulator")
+    if schedule.jobs is None:
+        schedule = schedule.replace(jobs=read_jobs(kind))
     for name, set_up in kind._kp_list_set_ups().items():
         if isinstance(set_up, App):
             raise ScenarioError(f"{kind.label()} has a set-up ({name}) that is an app, which runs only in the simulator: leave out --real")

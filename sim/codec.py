@@ -23,6 +23,7 @@ import json
 import platform
 import stat
 from collections.abc import Mapping
+from datetime import UTC, datetime
 from functools import cache
 from itertools import count
 from pathlib import Path
@@ -39,6 +40,7 @@ from .faults.installed import INSTALLED, find_kind
 from .faults.membership import RollingRestart
 from .fs.models import LEGACY, MODELS
 from .recording.certificates import RealValidity
+from .scenario.intent import check_start, to_unix_time
 from .scenario.schedule_validation import find_unknown_names, operations_of
 from .schedule import (
     BUDGETS,
@@ -94,7 +96,7 @@ FORMAT_WITH_CHOICES = "killpoint.schedule/3"
 FORMAT_WITH_MACHINE = "killpoint.schedule/4"
 """The format of a file that names a state machine."""
 FORMAT_WITH_VALUES = "killpoint.schedule/5"
-"""The format of a file with values that plain JSON would change."""
+"""The format of a file with values that plain JSON would change, or with `wall_clock_start`."""
 BEHAVIOUR = 16
 """The version of the simulator's behaviour.  Increase it with every change that gives an existing schedule another run digest."""
 
@@ -103,7 +105,7 @@ _SHARED_LEAD = frozenset(map(str, range(2, 12)))
 
 _NOTES = ("failure", "made_by", "code")
 _FIELDS: tuple[str, ...] = ("format", "scenario", "mutant", "seed", "budget", "uptime", "calm_at", "settings", "noise", "persistence")
-_FIELDS += ("catch_up", "keeps_fault", "certificates", "jobs", "machine", "steps", "shared_lead")
+_FIELDS += ("catch_up", "keeps_fault", "certificates", "jobs", "machine", "steps", "shared_lead", "wall_clock_start")
 _FIELDS += ("repeatable", "until_return", "servers", "reload", "overrides", "actions", *_NOTES)
 _NOTHING: Mapping[str, str] = {}
 MAX_BYTES = 20_000_000
@@ -193,6 +195,8 @@ def encode(
         "noise": msgspec.to_builtins(schedule.noise),
         **({"persistence": schedule.persistence} if schedule.persistence != LEGACY else {}),
     }
+    if schedule.wall_clock_start is not None:
+        head["wall_clock_start"] = datetime.fromtimestamp(schedule.wall_clock_start, UTC)
     lists: dict[str, tuple[Action | Override | Step, ...]] = {"overrides": schedule.overrides, "actions": schedule.actions}
     if schedule.machine is not None:
         head["machine"] = schedule.with_steps(()).machine
@@ -233,6 +237,8 @@ def _imply_jobs(schedule: Schedule) -> tuple[str, ...] | None:
 
 def _choose_format(schedule: Schedule) -> str:
     """Return the oldest format that can hold the schedule."""
+    if schedule.wall_clock_start is not None:
+        return FORMAT_WITH_VALUES
     if any(value.source == "value" or not value.text for step in schedule.steps for value in step.values):
         return FORMAT_WITH_VALUES
     if schedule.machine is not None:
@@ -431,6 +437,7 @@ class _Decoder:
             keeps_fault=self._field(document, "keeps_fault", bool, False),
             servers=self._field(document, "servers", tuple[str, ...], ()),
             certificates=self._field(document, "certificates", tuple[RealValidity, ...], ()),
+            wall_clock_start=self._read_start(document),
             reload=self._field(document, "reload", tuple[str, ...], ()),
         )
         if "machine" in document or "steps" in document:
@@ -476,6 +483,14 @@ class _Decoder:
             return msgspec.convert(value, kind)
         except msgspec.ValidationError as error:
             raise self.fail(f'"{key}": {error}', key) from None
+
+    def _read_start(self, document: dict[str, object]) -> int | None:
+        if document.get("wall_clock_start") is None:
+            return None
+        start = to_unix_time(self._field(document, "wall_clock_start", datetime, None))
+        if problem := next(check_start(start), None):
+            raise self.fail(problem, "wall_clock_start")
+        return start
 
     def _settings(self, document: dict[str, object]) -> dict[str, Value]:
         try:

@@ -148,7 +148,7 @@ class Machine:
         self.external_cuts = 0  # how many active partitions cut it off from outsiders or clients
         self.slow = 0.0  # seconds that the machine pauses after each slice
         self.memory_limits = MemoryLimits()
-        self.clock = MachineClock(self)
+        self.clock = MachineClock(self, world.config.wall_clock_start)
         # `interpose/` creates these three on first use, and has a typed accessor for each.
         self.files: Any = None
         self.loggers: Any = None

@@ -315,12 +315,13 @@ class Schedule(msgspec.Struct, frozen=True):
             ignores log lines.  It is False for files without this field.
         reload: The installed packages that each start of an app executes again, because hosts change their state.
         keeps_fault: Whether `Available` is checked under the faults that are still active, before the recovery phase ends them.
-        jobs: The hosts that a rolling restart runs to their end, because their programs returned in a run without faults.  With None,
-            they are the hosts of its version that have returned when it is injected.  A file without this field has no jobs.
+        jobs: The hosts that a rolling restart runs to their end.  With None, they are the scenario's `release_jobs`, or else the hosts
+            of its version that have returned when it is injected.  A file without this field has no jobs.
         certificates: The start and the end, as Unix times, of each certificate that the real clock has judged, with its answer.  A run
             adds those that it meets, so that it still replays after they have expired.
         machine: The state machine whose rules and invariants run between the actions, or None.
         shared_lead: Whether repeated readings advance the wall clocks of all hosts.  It is True for the files of 0.7.0 and earlier.
+        wall_clock_start: The Unix time at which the hosts' wall clocks start, in whole seconds.  None stands for the scenario's setting.
     """
 
     scenario: str
@@ -344,6 +345,7 @@ class Schedule(msgspec.Struct, frozen=True):
     certificates: tuple[RealValidity, ...] = ()
     machine: MachineSteps | None = None
     shared_lead: bool = False
+    wall_clock_start: int | None = None
 
     @property
     def steps(self) -> tuple[Step, ...]:
@@ -355,7 +357,7 @@ class Schedule(msgspec.Struct, frozen=True):
         return self if self.machine is None else self.replace(machine=msgspec.structs.replace(self.machine, steps=tuple(steps)))
 
     def __repr__(self) -> str:
-        hidden = ("certificates",) if self.machine else ("certificates", "machine")
+        hidden = ["certificates", *(name for name in ("machine", "wall_clock_start") if getattr(self, name) is None)]
         # Certificates are dated by the real clock, and would make the text differ between processes.
         fields = (f"{name}={getattr(self, name)!r}" for name in self.__struct_fields__ if name not in hidden)
         return f"{type(self).__name__}({', '.join(fields)})"

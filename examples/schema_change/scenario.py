@@ -21,6 +21,7 @@ class Copy(Scenario):
 
     hosts = {"migrate": nothing_to_migrate, "web1": old, "web2": old}
     versions = {"v2": {"migrate": app("alembic", args=["upgrade", "copy"]), "web1": new, "web2": new}}
+    release_jobs = ["migrate"]
     outsiders = {"db": servers.postgres("CREATE TABLE customers (name text)")}
     tolerates = 1
     faults = faults.rolling_restarts() | faults.kills(hosts=["migrate"])

@@ -16,6 +16,7 @@ from ...properties.history import Complete, Event, Invoke, Value
 from ...sim.faults.message_noise import restrict_noise
 from ...sim.noise import keyed_integer
 from ...sim.scenario import CLIENTS, OperationSpec, Scenario, any_key
+from ...sim.scenario.intent import read_start
 from ...sim.scenario.keys import list_chosen_keys
 from ...sim.schedule import QUORUM_SAFE, UNLIMITED, UPTIME, Call, Noise, Schedule
 from ...sim.session import Session
@@ -94,6 +95,7 @@ def workload(
     header = header.replace(settings=drawn if settings is None else dict(settings), uptime=UPTIME)
     levels = restrict_noise(NOISE, scenario.mutant(header.mutant).message_noise) if noise else Noise()
     header = header.replace(noise=levels, persistence=persistence or scenario.persistence)
+    header = header.replace(wall_clock_start=read_start(scenario.mutant(mutant)))
     if not specs and kind._kp_private_hooks().serves_clients and kind._kp_duration() is None:
         return add_return_wait(header, scenario)
     if not specs or not operations:  # hosts may work without clients, as a plain script does

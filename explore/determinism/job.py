@@ -129,7 +129,7 @@ def run_schedules(request: Request, parent: Connection) -> None:
             record = run(schedule, scenario, trace=True, trace_to=trace)
         struck = tuple(sorted({strike.fault for strike in record.strikes if strike.struck}))
         crossed = tuple(sorted(name for name, count in record.statistics.boundaries.items() if count))
-        text = codec.encode(schedule.replace(certificates=()))  # each process may have made its own certificates
+        text = codec.encode(schedule.replace(certificates=(), wall_clock_start=None))  # each process may have its own dates
         answer = ScheduleResult(number, record.digest, crc32(text.encode()), struck=struck, crossed=crossed)
         if leaks is not None:
             leaks.add_imported()

@@ -22,6 +22,7 @@ from ...properties.history import Complete, Event, Invoke, Outcome, Value
 from ...sim.faults.message_noise import restrict_noise
 from ...sim.noise import keyed_integer
 from ...sim.scenario import CLIENTS, HOSTS, OperationSpec, Scenario
+from ...sim.scenario.intent import read_start
 from ...sim.schedule import UPTIME, Action, Boundary, Call, Inject, Noise, Schedule
 from ...sim.session import Session
 from ..inspection.arguments import draw_value
@@ -130,7 +131,7 @@ def planned(
     noise = restrict_noise(NOISE, kind.message_noise)
     schedule = Schedule(reference or scenario.label(), seed, tuple(calls), noise=noise, settings=settings, mutant=mutant, uptime=UPTIME)
     schedule = schedule.replace(reload=find_reloaded(scenario, mutant))
-    schedule = schedule.replace(persistence=scenario.persistence)
+    schedule = schedule.replace(persistence=scenario.persistence, wall_clock_start=read_start(scenario.mutant(mutant)))
     boundary = _find_injection_point(drill, scenario, schedule, injected)
     actions: list[Action] = [*calls, Inject(injected, drill.fault, boundary), *then]
     return schedule.replace(actions=tuple(sorted(actions, key=lambda action: action.at)))  # stable: the fault follows the burst

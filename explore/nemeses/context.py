@@ -16,6 +16,7 @@ from ...sim.faults.message_noise import allows_fault, restrict_noise
 from ...sim.noise import keyed_integer
 from ...sim.record import Record, SingleFault
 from ...sim.scenario import Scenario, ScenarioError
+from ...sim.scenario.intent import read_start
 from ...sim.scenario.validation import first_scenario_problem
 from ...sim.schedule import QUORUM_SAFE, UNLIMITED, UPTIME, Action, Boundary, Call, Inject, Schedule
 from ..calibration import Calibration, FailoverMeasurement, InjectionPoint
@@ -123,6 +124,7 @@ class Context:
             persistence=scenario.persistence,
             reload=find_reloaded(scenario, mutant),
             jobs=calibration.jobs,
+            wall_clock_start=read_start(scenario.mutant(mutant)),
         )
         self.header = add_process_delays(self.header, scenario, self.stream("steps"))  # a seed key, which cannot change
         if not self.calibrating:  # calibration runs get neither, so that the injection points do not depend on them

@@ -16,8 +16,15 @@ _ROWS = 4
 
 def note_lines(record: Record) -> list[str]:
     """Return the lines of all notes that apply to a run, which need not have failed."""
-    notes = (rejection_lines, logged_error_lines, file_lines, difference_lines, tail_lines, unreached_lines)
+    notes = (guess_lines, rejection_lines, logged_error_lines, file_lines, difference_lines, tail_lines, unreached_lines)
     return [line for note in notes for line in note(record)]
+
+
+def guess_lines(record: Record) -> list[str]:
+    """Return a line for each guess that has affected a failing run.  A run has `host-exited` only for a guessed service."""
+    if record.failure is None:  # its doubts are printed
+        return []
+    return [clean(doubt.text, 800) for doubt in record.doubts if doubt.code in ("guessed-intent", "host-exited")]
 
 
 def logged_error_lines(record: Record) -> list[str]:

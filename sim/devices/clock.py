@@ -23,7 +23,7 @@ from typing import Protocol
 __all__ = ["EPOCH", "UPTIME", "MachineClock"]
 
 EPOCH = 1_767_225_600.0
-"""The wall-clock time at which every world starts: 2026-01-01 00:00:00 UTC."""
+"""The wall-clock time at which a world starts without `wall_clock_start`: 2026-01-01 00:00:00 UTC."""
 
 UPTIME = 32_768
 """The longest uptime of a machine at the start of a run, in seconds.  It is a power of two, so that all hosts' clocks round alike."""
@@ -73,6 +73,7 @@ class MachineClock:
     """The clocks of one machine.
 
     Attributes:
+        epoch: The Unix time at which the wall clock starts.
         ahead: Seconds by which trio's clock is ahead of the world's time.
         offset: Seconds by which faults have shifted the wall clock.
         blocked: Seconds that the program has spent in blocking calls during the current slice.  All clocks include them.
@@ -83,10 +84,11 @@ class MachineClock:
     __slots__ = (
         *("_boots", "_drifted", "_frozen", "_machine", "_monotonic", "_readings", "_since", "_start", "_stray", "_switched_on", "_wrong"),
         *("_last_reading", "_lead", "_lead_at", "ahead", "blocked", "drifts", "highest_lead", "offset", "rate", "true", "wall_readings"),
-        "send_delay",
+        *("epoch", "send_delay"),
     )
 
-    def __init__(self, machine: _Host) -> None:
+    def __init__(self, machine: _Host, epoch: int | None = None) -> None:
+        self.epoch = EPOCH if epoch is None else float(epoch)
         self._machine = machine
         self._since = 0.0
         self._wrong = 0.0
@@ -156,7 +158,7 @@ class MachineClock:
         self.wall_readings += 1
         if self._frozen is None:
             # This repeats `timestamp`, because the calls would cost more than the arithmetic.
-            base = EPOCH + (self._machine.world.now + self._stray)
+            base = self.epoch + (self._machine.world.now + self._stray)
             reading = base + self._lead + self.offset
             if 0.0 <= reading - self._last_reading < TICK and not self._machine.disk.legacy:
                 self.stagger()
@@ -188,7 +190,7 @@ class MachineClock:
         """Return this machine's Unix time in seconds, for the simulator's own use."""
         if self._frozen is not None:
             return self._frozen + self.offset
-        return EPOCH + self._elapsed() + self._lead + self.offset
+        return self.epoch + self._elapsed() + self._lead + self.offset
 
     def processor(self) -> float:
         """Return the processor time of the program in seconds.  Computing takes no virtual time, so it is always 0."""
@@ -228,7 +230,7 @@ class MachineClock:
 
     def freeze(self) -> None:
         """Stop the wall clock."""
-        self._frozen = EPOCH + self._elapsed() + self._lead
+        self._frozen = self.epoch + self._elapsed() + self._lead
 
     def thaw(self) -> None:
         """Restart the wall clock at the time that it would have reached without the freeze."""

@@ -35,10 +35,12 @@ class WorldConfig(msgspec.Struct, frozen=True, kw_only=True):
     persistence: str = POSIX
     repeatable: bool = True
     shared_lead: bool = False
+    wall_clock_start: int | None = None
     reload: frozenset[str] = frozenset()
     loop: str = "trio"
     repeatable_ids: tuple[str, ...] = ()
     shared_localhost: bool | None = None
+    shared_tls_loads: bool | None = None
     tolerated_errors: Collection[type[BaseException] | str] = NETWORK_ERRORS
     tolerated_refusals: Collection[str] = ()
     threads_must_return: bool = False

@@ -49,6 +49,8 @@ def _await_success(world: FaultWorld[MachineT], machine: MachineT) -> Iterator[f
     examined = 0
     while machine.role != REMOVED and machine.name in roster.jobs:
         if roster.is_endless_server(machine) and roster.accept_service(machine):
+            if roster.report_guess is not None:
+                roster.report_guess(machine, "service")
             return
         has_ended = not machine.alive and not machine.coming_up
         if has_ended and machine.incarnation != examined:  # the test below reads the whole history

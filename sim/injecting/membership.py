@@ -69,6 +69,8 @@ class Roster(Generic[_Machine]):
         """The hosts that counted as jobs until their new programs kept serving."""
         self.is_endless_server: Callable[[_Machine], bool] = lambda _machine: False
         """Whether a machine serves with a program that cannot return.  A real run cannot tell."""
+        self.report_guess: Callable[[_Machine, str], None] | None = None
+        """Reports that a machine was taken for a `job` or a `service`.  It is None if the scenario declares its jobs."""
         self._learns_jobs = False
         self._list_returned: Callable[[Any], Collection[str]] = lambda _world: ()
 
@@ -89,6 +91,9 @@ class Roster(Generic[_Machine]):
         named = frozenset(self.owner.scenario.versions[version])
         if self._learns_jobs:
             self.jobs |= named.intersection(self.list_returned()) - self.new_services
+        elif self.report_guess is not None:  # the search has guessed before this run
+            for name in sorted(named.intersection(self.list_returned()) - self.jobs):
+                self.report_guess(self.owner.machines[name], "service")
         return self.jobs & named
 
     def is_started_by_release(self, name: str) -> bool:

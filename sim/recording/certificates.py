@@ -1,5 +1,7 @@
 """Decide which clock judges the dates of a certificate, and record the answers of the real clock.
 
+This guess applies only without `wall_clock_start`.  It stays as it is for released programs.
+
 A test dates a certificate either by the hosts' clock, which starts at `EPOCH`, or by the real one.  The real date is an input of the run,
 so the schedule keeps its answer for each period of validity.  A replay reuses the answer for a kept certificate, and asks the real clock
 about a new one.  One stored date or offset could not serve both.
@@ -52,6 +54,10 @@ class CertificateDates:
         """Note a period that a host has signed at its time `now`, unless the host has taken the real date from outside the run."""
         if period.start <= max(now, _REAL_FROM) or _is_round(period.start):
             self._signed.add(period)
+
+    def is_signed(self, period: Period) -> bool:
+        """Return True if a host is known to have dated a period by its own clock."""
+        return period in self._signed
 
     def judge(self, period: Period, now: float, read_real_time: Callable[[], int]) -> Validity | None:
         """Return the validity by the real clock, or None if the host's time `now` decides."""

@@ -6,6 +6,7 @@ The annotated attributes are the one table of settings.  `scenario/settings.py` 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from datetime import date
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from ...properties.history import Value
@@ -15,6 +16,7 @@ from ..fault import Cast, FaultMix
 from ..fs.models import POSIX
 from .errors import ScenarioError
 from .hooks import ScenarioHooks
+from .intent import FORMS
 from .operations import OperationSpec, collect_operations
 from .set_ups import SetUp, collect_set_ups
 from .variants import CLIENTS, HOSTS, MOST, load_mutant, resize
@@ -52,9 +54,16 @@ class Scenario:
         outsiders: The programs of external hosts, which are neither system hosts nor clients.
         spares: The programs of hosts that run only after a fault adds them.
         versions: Alternative programs for rolling restarts, by version name and then by host name.
+        release_jobs: The hosts of `versions` whose programs must return before a release continues, such as migrations.  All others are
+            services.  With None, the default, Killpoint guesses.
         settings: The values to draw each parameter of a run from, simplest first.
         shared_localhost: Whether `localhost:PORT` reaches the host that listens on that port.  With None, the default, it does not, and
             a search in which hosts tried that in vain is `unknown`.  False accepts such attempts.
+        wall_clock_start: The `datetime` or `date` at which the hosts' wall clocks start, in UTC unless it has a zone.  These clocks then
+            judge every certificate.  With None, the default, they start on 2026-01-01, and Killpoint guesses which clock has dated a
+            certificate.
+        shared_tls_loads: Whether the certificates that a host loads into an `ssl.SSLContext` from import reach all hosts and later runs.
+            With None, the default, Killpoint guesses for each load.
         persistence: The disk model for power losses, `"posix"` (the default) or `"ext4"`.  See docs/reference/file-system.md.
 
     Attributes: Aiming and limiting faults
@@ -106,10 +115,13 @@ class Scenario:
     outsiders: Mapping[str, Callable[[Any], object]] = {}
     spares: Mapping[str, Callable[[Any], object]] = {}
     versions: Mapping[str, Mapping[str, Callable[[Any], object]]] = {}
+    release_jobs: ClassVar[Collection[str] | None] = None
     faults: ClassVar[FaultMix] = FaultMix()
     message_noise: ClassVar[Collection[str]] = ("loss", "duplicate", "reorder")
     extra_faults: ClassVar[bool] = True
     shared_localhost: ClassVar[bool | None] = None
+    wall_clock_start: ClassVar[date | None] = None
+    shared_tls_loads: ClassVar[bool | None] = None
     nemesis: ClassVar[Callable[..., Any] | None] = None
     properties: Sequence[Property] = ()
     liveness: Sequence[Property] = ()
@@ -318,6 +330,8 @@ class Scenario:
 
 def _check_name(scenario: type[Scenario], name: str, member: object) -> None:
     """Raise `ScenarioError` if an operation or a plain method would replace a member of `Scenario` that a run needs."""
+    if name in FORMS:  # earlier releases allowed any member with such a name
+        return
     if isinstance(member, SetUp) and name in vars(Scenario):
         raise ScenarioError(f"{scenario.__name__}: a set-up cannot be called `{name}`, which Scenario uses: rename it")
     if name not in vars(Scenario) or name.startswith("__") or name in _LATER_SETTINGS:

@@ -12,13 +12,15 @@ from typing import NamedTuple
 
 from . import Scenario
 from .attribute_use import Use, find_use, list_user_classes
+from .intent import FORMS, is_declaration
 
 __all__ = ["MARKER_SETTINGS", "Misplaced", "describe_place", "list_misplaced"]
 
 SCENARIO_SETTINGS = tuple(name for name in inspect.get_annotations(Scenario) if not name.startswith("_"))
 
 _SCENARIO_ONLY = (
-    *("name", "hosts", "clients", "outsiders", "spares", "versions", "settings"),  # a marked test is its own host, and has `servers`
+    *("name", "hosts", "clients", "outsiders", "spares", "settings"),  # a marked test is its own host, and has `servers`
+    *("versions", "release_jobs"),  # it has no releases
     *("faults", "message_noise", "extra_faults", "nemesis", "roles", "phases", "keys", "killpoints"),  # it has no faults
     *("tolerates", "survives_outages", "calm", "recovery_time", "clients_under_test", "persistence", "drills"),  # so it has no recovery
     *("properties", "liveness", "mutants", "minimal"),  # its assertions judge it
@@ -99,6 +101,8 @@ def _would_change(scenario: type[Scenario], name: str, value: object) -> bool:
     if name in _OPTIONS:
         return type(value) in _OPTIONS[name].types
     if name == "clients_under_test" and not isinstance(value, bool):
+        return False
+    if name in FORMS and not is_declaration(scenario, name, value):
         return False
     is_method = hasattr(value, "__get__")
     if value is None or is_method or name == "name":  # many classes have a name, and it changes no result

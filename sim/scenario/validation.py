@@ -20,11 +20,12 @@ from ..base.doubts import check_waiver
 from ..fault import FaultMix
 from ..fs.models import MODELS
 from . import OperationSpec, Scenario, SetUp, unique
+from .intent import FORMS, check_start, list_ignored, read_start
 from .keys import list_finals, list_values
 from .placeholders import find_layout
 from .settings import list_misplaced
 
-__all__ = ["first_scenario_problem", "list_properties_in", "list_spelling_warnings", "scenario_problems"]
+__all__ = ["first_scenario_problem", "list_properties_in", "list_spelling_advice", "list_spelling_warnings", "scenario_problems"]
 
 NEAR = 0.82
 """The difflib ratio from which a name counts as a misspelling.  `rules` and `roles` have a ratio of 0.8."""
@@ -73,7 +74,7 @@ def first_scenario_problem(scenario: type[Scenario]) -> str | None:
 
 def scenario_problems(scenario: type[Scenario]) -> Iterator[str]:
     """Yield a message for each problem of a scenario."""
-    declared = [name for name in inspect.get_annotations(Scenario) if name not in (*UNHARMED, *RECENT)]
+    declared = [name for name in inspect.get_annotations(Scenario) if name not in (*UNHARMED, *RECENT, *FORMS)]
     yield from _check_spelling(scenario, declared)
     for attribute in ("hosts", "outsiders", "spares"):
         programs = getattr(scenario, attribute)
@@ -88,6 +89,7 @@ def scenario_problems(scenario: type[Scenario]) -> Iterator[str]:
     yield from _check_versions(scenario)
     yield from _check_loop(scenario)
     yield from _check_duration(scenario)
+    yield from check_start(read_start(scenario))
     yield from _check_packages(scenario)
     yield from _check_message_noise(scenario)
     if not scenario.hosts:
@@ -272,6 +274,11 @@ def list_spelling_warnings(scenario: type[Scenario]) -> list[str]:
         lines.append(f"`waive` has no effect, because it is {_kind(waived)}: set it to a list of codes")
     lines += [setting.describe("a scenario") for setting in list_misplaced(scenario, scenario)]
     return lines
+
+
+def list_spelling_advice(scenario: type[Scenario]) -> list[str]:
+    """Return a message for each attribute that may be meant to replace a guess, but does not."""
+    return [*_check_spelling(scenario, tuple(FORMS)), *list_ignored(scenario)]
 
 
 def _check_spelling(scenario: type[Scenario], declared: Sequence[str]) -> Iterator[str]:

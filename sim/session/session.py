@@ -109,6 +109,7 @@ class Session:
 
     _may_lose_power = True
     _shared_lead = False
+    _kp_wall_clock_start: int | None = None
     _player: Player | None = None
     _plan: Plan | None = None
     """The changes to the schedule, if this is a rerun of an experiment."""
@@ -153,6 +154,7 @@ class Session:
             servers=servers,
             jobs=jobs,
             shared_lead=self._shared_lead,
+            wall_clock_start=self._kp_wall_clock_start,
         )
         kind = startup.resolve_scenario(scenario, header)
         # `choose_reload` and `prepare_hosts` may make trial runs, which must be over before this run's isolation begins.
@@ -220,6 +222,7 @@ class Session:
             player = PLAYERS.get((machine.reference, machine.name), Player)(machine)
         session = cls.__new__(cls)
         session._shared_lead = keywords.pop("shared_lead")  # the set-ups need it too, and older files must not add a keyword
+        session._kp_wall_clock_start = keywords.pop("wall_clock_start")
         cls.__init__(session, scenario, **keywords, reference=reference, trace=trace, keep_noise=keep_noise, judge=judge)
         if schedule.catch_up:
             session.allow_catch_up()

@@ -16,6 +16,7 @@ from ..noise import NoiseSource
 from ..recording.payload import copy_values
 from ..scenario import Client, Scenario, ScenarioError
 from ..scenario.hash_seed import require_hash_seed
+from ..scenario.intent import check_start, read_jobs, read_start
 from ..scenario.validation import first_scenario_problem
 from ..schedule import QUORUM_SAFE, Schedule
 from ..state.shared import SharedState
@@ -23,7 +24,7 @@ from ..workload.clients import Clients
 from ..workload.duration import list_clients, list_returned
 from ..workload.set_ups import bind_set_ups, find_start_time
 from ..world import World
-from .releases import is_endless_server
+from .releases import is_endless_server, report_guess
 
 __all__ = ["build_config", "build_world", "complete_header", "find_changed_settings", "resolve_scenario"]
 
@@ -35,7 +36,7 @@ def resolve_scenario(scenario: type[Scenario], header: Schedule) -> type[Scenari
         ScenarioError: The scenario is malformed, or the header does not fit it.
     """
     kind = scenario.mutant(header.mutant).fitted(header.settings)
-    problem = first_scenario_problem(kind)
+    problem = first_scenario_problem(kind) or next(check_start(header.wall_clock_start), None)
     if problem is not None:
         raise ScenarioError(problem)
     require_hash_seed(kind)
@@ -48,6 +49,10 @@ def complete_header(header: Schedule, kind: type[Scenario], reload: tuple[str, .
     """Return the header with a name, a value for every setting, and the packages to reload."""
     defaults = {name: values[0] for name, values in kind.settings.items()}
     settings = copy_values(defaults | dict(header.settings))
+    if header.wall_clock_start is None:
+        header = header.replace(wall_clock_start=read_start(kind))
+    if header.jobs is None:
+        header = header.replace(jobs=read_jobs(kind))
     return header.replace(scenario=header.scenario or kind.label(), settings=settings, reload=reload)
 
 
@@ -68,11 +73,13 @@ def build_config(scenario: Scenario, header: Schedule, shared: SharedState | Non
         persistence=header.persistence,
         repeatable=header.repeatable,
         shared_lead=header.shared_lead,
+        wall_clock_start=header.wall_clock_start,
         reload=frozenset(header.reload),
         loop=kind.loop,
         repeatable_ids=tuple(kind.repeatable_ids),
         # A value of another type is a member of the user's own.
         shared_localhost=kind.shared_localhost if isinstance(kind.shared_localhost, bool) else None,
+        shared_tls_loads=kind.shared_tls_loads if isinstance(kind.shared_tls_loads, bool) else None,
         tolerated_errors=scenario.tolerated_errors,
         tolerated_refusals=kind.tolerated_refusals,
         threads_must_return=hooks.threads_must_return and scenario.tolerated_errors is Scenario.tolerated_errors,
@@ -102,5 +109,7 @@ def build_world(scenario: Scenario, header: Schedule, clients: Clients, config: 
     )
     world.membership.expect_jobs(header.jobs, list_returned)
     world.membership.is_endless_server = is_endless_server
+    if read_jobs(type(scenario)) is None and not header.until_return:
+        world.membership.report_guess = report_guess
     clients.attach(world)
     return world

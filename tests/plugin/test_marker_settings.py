@@ -1,5 +1,7 @@
 """The marker takes the settings of a scenario that apply to a test."""
 
+import datetime as dt
+
 import pytest
 
 from killpoint import Scenario
@@ -82,6 +84,8 @@ VALUES = {
     "preempt_exclude": ["pytest"],
     "assume_gil": False,
     "hash_seed": 7,
+    "wall_clock_start": dt.date(2031, 5, 6),
+    "shared_tls_loads": True,
     "tolerated_errors": ("KeyError",),
     "tolerated_refusals": ["subprocess.Popen"],
     "repeatable_ids": ["test_it"],
@@ -89,7 +93,7 @@ VALUES = {
 }
 
 EVERY_SETTING = f"""
-import pytest
+import datetime, pytest
 from killpoint.sim.threaded import calling_thread
 
 VALUES = {VALUES!r}

@@ -2,6 +2,8 @@
 
 Such a call is in a cached function, or under an `if` that tests a variable which the guarded statements or their callees change.
 No other process repeats the call, so its effect has to be shared as well.
+
+This guess applies only without `shared_tls_loads`.  It stays as it is for released programs.
 """
 
 from __future__ import annotations

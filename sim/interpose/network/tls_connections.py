@@ -116,7 +116,7 @@ def _describe_missed_load(machine: Machine, connection: ssl.SSLObject, error: ss
     if not place:
         return ""
     problem = f"{machine.name} lacks the certificates that another host, start or run loaded at {place}"
-    return f"{problem} (that load is not shared, so load them at import or at each start)"
+    return f"{problem} (that load is not shared, so load them at import or at each start, or set `shared_tls_loads = True`)"
 
 
 def _describe_rejection(machine: Machine, connection: ssl.SSLObject, error: ssl.SSLError) -> str:
@@ -126,10 +126,12 @@ def _describe_rejection(machine: Machine, connection: ssl.SSLObject, error: ssl.
         reason = str(error.verify_message).rstrip(".")
         if error.verify_code in DATE_ERRORS and openssl.AVAILABLE:
             reason += f"; the host's date is {datetime.fromtimestamp(machine.clock.timestamp(), UTC).date()}"
-            if any(validity != "valid" for _, _, validity in machine.world.event_log.certificates.list_answers()):
+            if machine.world.config.wall_clock_start is not None:
+                reason += ", from `wall_clock_start`, which a saved schedule keeps"
+            elif any(validity != "valid" for _, _, validity in machine.world.event_log.certificates.list_answers()):
                 reason += ", but the real date applies to a certificate that was dated by the real clock"
             elif error.verify_code == NOT_YET_VALID:
-                reason += ", so backdate the certificate and its CA, or create both with `python -m trustme -i NAME`"
+                reason += ", so set `wall_clock_start`, or create the certificate with `python -m trustme -i NAME`"
         return f"{machine.name} rejected the certificate of {peer} ({reason})"
     reason = str(getattr(error, "reason", "")).lower().replace("_", " ")
     if reason == "peer did not return a certificate":

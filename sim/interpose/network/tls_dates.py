@@ -5,6 +5,7 @@ OpenSSL verifies at the host's time.  The callback changes only the result for a
 
 from __future__ import annotations
 
+from datetime import UTC, datetime, timedelta
 from functools import cache, partial
 from typing import TYPE_CHECKING, Any
 
@@ -12,7 +13,7 @@ from cryptography.hazmat.bindings import _rust
 
 from ...cpython import openssl
 from ...engines.patches import Real
-from ...recording.certificates import Period
+from ...recording.certificates import Period, Validity
 from .. import current as running
 from ..native import in_place
 
@@ -37,16 +38,33 @@ def _correct(check: int, error: int) -> int:
     machine = running.machine()
     if machine is None or error not in (_OK, NOT_YET_VALID, _LIST_NOT_YET_VALID):
         return error
+    if machine.world.config.wall_clock_start is not None:
+        return error
     is_list = error == _LIST_NOT_YET_VALID
     dates = openssl.read_list_dates(check) if is_list else openssl.read_certificate_dates(check)
     if dates is None:
         return error
     period = Period(*dates)
     read_real_time = partial(_read_first_use, period, openssl.identify_certificate(check))
-    validity = machine.world.event_log.certificates.judge(period, machine.clock.timestamp(), read_real_time)
+    certificates, now = machine.world.event_log.certificates, machine.clock.timestamp()
+    validity = certificates.judge(period, now, read_real_time)
+    if validity is not None:
+        _report_guess(machine, period, "real", validity, period.judge(now))
+    elif not certificates.is_signed(period):
+        _report_guess(machine, period, "host's", period.judge(now), period.judge(read_real_time()))
     if validity == "expired":
         return _LIST_EXPIRED if is_list else _EXPIRED
     return _OK if validity == "valid" else error
+
+
+def _report_guess(machine: Machine, period: Period, clock: str, chosen: Validity, other: Validity) -> None:
+    """Report the choice of a clock, if only one of the two accepts the period."""
+    if (chosen == "valid") == (other == "valid"):
+        return
+    end = datetime(1970, 1, 1, tzinfo=UTC) + timedelta(seconds=period.end)
+    result = chosen.replace("-", " ")
+    message = f"Killpoint guessed that the {clock} clock judges a certificate that ends on {end.date()}, so it was {result}."
+    machine.world.event_log.add_guess("wall_clock_start", message, "Set `wall_clock_start`, so that only the hosts' clocks count.")
 
 
 def _sign(start_name: str, end_name: str, machine: Machine, real: Real, /, *args: Any, **kwargs: Any) -> Any:

@@ -13,7 +13,6 @@ from functools import partial
 from typing import Any
 
 from ...cpython.objects import TypeMethods
-from ...devices.clock import EPOCH
 from .. import current as running
 from ..native import Native
 
@@ -55,7 +54,7 @@ def list_originals(simulated: Mapping[str, Callable[..., Any]]) -> Iterator[Nati
 def _continue_ticking(simulated: Callable[..., int], machine: Any, real: Callable[[], int]) -> int:
     """Return the time from which a travel ticks.  One that began outside subtracts a real start, so hosts must not be earlier."""
     if _Travel.offset is None:
-        _Travel.offset = real() - int(EPOCH) * 1_000_000_000
+        _Travel.offset = real() - int(machine.clock.epoch) * 1_000_000_000
     return simulated(machine, real) + _Travel.offset
 
 

@@ -293,3 +293,86 @@ def test_only_an_endless_worker_is_a_service_without_traffic(first, program, sta
 def test_an_app_can_be_a_worker_without_traffic(tmp_path, source):
     (tmp_path / "worker.py").write_text(f"import asyncio, time\n{source}")
     assert play(declare(app(tmp_path / "worker.py"), properties=(), recovery_time=10), DEPLOY).status is Status.VALID
+
+
+@pytest.mark.parametrize("program", [serve, listen, retry_forever, report_forever])
+def test_a_declared_job_must_return_however_much_it_looks_like_a_service(program):
+    record = play(declare(program, release_jobs=["job"], properties=(), recovery_time=10), DEPLOY)
+    assert (record.status, record.schedule.jobs, record.doubts) == (Status.UNKNOWN, ("job",), ())
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize(("jobs", "program", "status"), [((), await_lock, Status.VALID), (("job",), serve, Status.UNKNOWN)])
+def test_a_search_takes_the_declared_jobs(jobs, program, status):
+    scenario = declare(program, release_jobs=jobs, properties=(), recovery_time=10)
+    record = run(generate(scenario, 0, 0), scenario)
+    assert (record.status, record.schedule.jobs, record.doubts) == (status, jobs, ())
+
+
+@pytest.mark.parametrize(("program", "jobs"), [(serve, None), (serve, ()), (listen, None), (await_lock, None), (await_lock, ("job",))])
+def test_a_guess_names_the_declaration(program, jobs):
+    (doubt,) = play(declare(program, properties=(), recovery_time=10), DEPLOY, jobs=jobs).doubts
+    assert "`release_jobs`" in doubt.remedy
+    assert not doubt.prevents_pass(strict=True)
+
+
+def test_a_job_that_returns_needs_no_declaration():
+    assert not play(declare(), DEPLOY).doubts
+
+
+async def lock_with_heartbeat(host):
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(retry_forever, host)
+        await await_lock(host)
+        nursery.cancel_scope.cancel()
+
+
+async def start_lock_and_heartbeat(host):
+    async def work():
+        await await_lock(host)
+        nursery.cancel_scope.cancel()
+
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(retry_forever, host)
+        nursery.start_soon(work)
+
+
+async def start_workers(host):
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(retry_forever, host)
+        nursery.start_soon(report_forever, host)
+
+
+async def work_with_helper(host):
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(await_lock, host)
+        await retry_forever(host)
+
+
+@pytest.mark.parametrize(
+    ("program", "status"),
+    [(lock_with_heartbeat, "unknown"), (start_lock_and_heartbeat, "unknown"), (start_workers, "valid"), (work_with_helper, "valid")],
+)
+def test_the_main_task_distinguishes_a_worker_from_a_job_with_a_heartbeat(program, status):
+    assert play(declare(program, properties=(), recovery_time=10), DEPLOY).status == status
+
+
+BEATING = """
+import signal, socket, threading, time
+def beat():
+    sender = socket.socket(type=socket.SOCK_DGRAM)
+    while True:
+        sender.sendto(b"alive", ("db", 8125))
+        time.sleep(1)
+signal.signal(signal.SIGTERM, print)
+threading.Thread(target=beat, daemon=True).start()
+time.sleep({})
+"""
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("process", [False, AS_PROCESS])
+@pytest.mark.parametrize(("seconds", "status"), [(3, Status.VALID), (1e6, Status.UNKNOWN)])
+def test_a_signal_handler_and_a_heartbeat_do_not_excuse_an_app(tmp_path, process, seconds, status):
+    (tmp_path / "job.py").write_text(BEATING.format(seconds))
+    assert play(declare(app(tmp_path / "job.py", process=process), properties=(), recovery_time=10), DEPLOY).status is status

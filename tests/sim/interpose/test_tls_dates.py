@@ -3,11 +3,13 @@
 import ssl
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
+from random import Random
 
 import pytest
 import trustme
 
 from killpoint import Scenario
+from killpoint.report.failures.notes import note_lines
 from killpoint.sim import codec
 from killpoint.sim.cpython import openssl
 from killpoint.sim.schedule import Schedule
@@ -20,7 +22,7 @@ TODAY, DAY = datetime(2027, 3, 4, 5, 6, 7, tzinfo=UTC), timedelta(days=1)
 QUIET = Schedule("tls", 0)
 
 
-def declare(start, end):
+def declare(start, end, **settings):
     server, client = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     CA.issue_cert("api", not_before=start, not_after=end).configure_cert(server)
     CA.configure_trust(client)
@@ -31,7 +33,7 @@ def declare(start, end):
             with suppress(ssl.SSLWantReadError):
                 side.do_handshake()
 
-    return type("Tls", (Scenario,), {"hosts": {"a": program}})
+    return type("Tls", (Scenario,), {"hosts": {"a": program}, **settings})
 
 
 @pytest.fixture
@@ -75,3 +77,34 @@ def test_a_malformed_answer_is_refused_with_its_line():
 def test_a_start_on_the_day_before_the_runs_is_backdated_unless_it_fits_a_process(run_on, start, end, passes):
     scenario = declare(datetime.fromisoformat(f"2025-12-31T{start}Z"), datetime.fromisoformat(f"2026-12-31T{end}Z"))
     assert (run_on(TODAY, QUIET, scenario).failure is None) == passes
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_only_a_declared_clock_judges_any_period(run_on, seed):
+    random = Random(seed)
+    start, end, now, real = (TODAY + random.uniform(-900, 900) * DAY for _ in range(4))
+    start, end = sorted([start, end])
+    record = run_on(real, QUIET, declare(start, end, wall_clock_start=now))
+    assert (record.failure is None) == (start <= now < end)
+    assert record.doubts == record.schedule.certificates == ()
+
+
+@pytest.mark.parametrize(
+    ("start", "end", "clock", "passes"),
+    [
+        (TODAY, TODAY + DAY, "real", True),
+        (None, TODAY - DAY, "real", False),
+        (None, datetime(2026, 3, 1, tzinfo=UTC), "host's", True),
+        (datetime(2026, 6, 1, tzinfo=UTC), None, "host's", False),
+    ],
+)
+def test_a_guess_between_clocks_that_disagree_is_reported(run_on, start, end, clock, passes):
+    record = run_on(TODAY, QUIET, declare(start, end))
+    (doubt,) = record.doubts
+    assert f"the {clock} clock" in doubt.message
+    assert "`wall_clock_start`" in doubt.remedy
+    assert any("guessed" in line for line in note_lines(record)) != passes
+
+
+def test_clocks_that_agree_need_no_declaration(run_on):
+    assert not run_on(TODAY, QUIET, declare(None, TODAY + DAY)).doubts

@@ -46,7 +46,7 @@ def create_ends():
     return [Lazy(ssl.SSLContext(protocol)) for protocol in (ssl.PROTOCOL_TLS_CLIENT, ssl.PROTOCOL_TLS_SERVER)]
 
 
-def play(ends, prepare):
+def play(ends, prepare, **settings):
     def program(host):
         for end in ends:
             prepare(end)
@@ -55,7 +55,7 @@ def play(ends, prepare):
             with suppress(ssl.SSLWantReadError):
                 side.do_handshake()
 
-    return run(Schedule("tls", 0), type("Tls", (Scenario,), {"hosts": {"a": program}}))
+    return run(Schedule("tls", 0), type("Tls", (Scenario,), {"hosts": {"a": program}, **settings}))
 
 
 @pytest.mark.parametrize("prepare", [Lazy.return_early, Lazy.call_helper])
@@ -80,3 +80,20 @@ def test_the_load_of_a_registered_object_stays_private_and_is_reported(loaded):
     assert after.digest == before.digest
     assert "not shared" in "".join(note_lines(after))
     assert "not shared" not in "".join(note_lines(before))
+
+
+def test_each_run_that_depends_on_a_guessed_load_reports_it():
+    ends = create_ends()
+    for _ in range(2):
+        (doubt,) = play(ends, Lazy.return_early).doubts
+        assert "`shared_tls_loads`" in doubt.remedy
+
+
+@pytest.mark.parametrize("shared", [False, True])
+@pytest.mark.parametrize("prepare", [Lazy.load, Lazy.return_early])
+def test_the_declaration_decides_with_or_without_a_guard(prepare, shared):
+    ends = create_ends()
+    first, second = (play(ends, each, shared_tls_loads=shared, run_for=1) for each in (prepare, bool))
+    assert first.failure is None
+    assert (second.failure is None) == shared
+    assert first.doubts == second.doubts == ()
