@@ -21,6 +21,8 @@ STORED_NAME = "_kp_stored_name"
 """The attribute in which a stand-in has the name of the class that it replaces."""
 
 _MAIN = ("__main__", "__mp_main__")
+_LIBRARIES = sys.stdlib_module_names | {"killpoint", "hypothesis", "trio", "_pytest"}
+"""The packages whose classes and globals are not searched, because their caches keep outdated twins."""
 _MOST_OBJECTS = 200_000
 
 
@@ -120,12 +122,19 @@ def _find_nearest(kinds: list[type], roots: Sequence[object]) -> list[type]:
 
 def _list_references(source: object, modules: set[str]) -> Iterable[object]:
     """Return the objects that `source` refers to.  A function refers only to the globals that its code names."""
+    if issubclass(type(source), type) and _is_library(source.__module__):
+        return ()
     if type(source) is FunctionType:
-        used = [source.__globals__.get(name) for name in _list_names(source.__code__)]
+        names = () if _is_library(source.__globals__.get("__name__")) else _list_names(source.__code__)
+        used = [source.__globals__.get(name) for name in names]
         return [*used, *(source.__closure__ or ()), source.__defaults__, source.__dict__]
     if type(source) is FrameType or (type(source) is ModuleType and vars(source).get("__name__") not in modules):
         return ()
     return [type(source), *gc.get_referents(source)]
+
+
+def _is_library(module: object) -> bool:
+    return str(module).partition(".")[0] in _LIBRARIES
 
 
 def _list_names(code: CodeType) -> Iterable[str]:
