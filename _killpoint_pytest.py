@@ -8,7 +8,6 @@ change their order with those of `conftest.py`.  Under xdist the controller choo
 from __future__ import annotations
 
 import inspect
-import json
 import os
 import signal
 import sys
@@ -44,6 +43,7 @@ if TYPE_CHECKING or _IS_SUPPORTED:
     _OPTIONS = pytest.StashKey[dict[str, Any]]()
     _SEED = pytest.StashKey[int]()
     _TESTS = pytest.StashKey[dict[tuple[str, str, str, str | None], None]]()
+    _UNCHECKED = pytest.StashKey[list[str]]()
     _EXTENDED = pytest.StashKey[object]()
     _ALARM_REPEATS = pytest.StashKey[bool]()
 else:
@@ -251,7 +251,7 @@ def pytest_collection_finish() -> None:
     if not _IS_SUPPORTED or not _is_imported():
         return
     try:
-        for name in ("reports", "masked_reports", "summary"):
+        for name in ("reports", "masked_reports", "summary", "unchecked_files"):
             _import_part(name)
     except Exception as error:
         if not is_needed:
@@ -262,10 +262,39 @@ def pytest_collection_finish() -> None:
 
 @_hook()
 def pytest_sessionfinish(session: pytest.Session) -> None:
-    """Send an xdist worker's list of tests to the controller, which collects nothing itself."""
+    """Send an xdist worker's list of tests to the controller, which collects nothing itself and accounts for the saved files."""
     output = getattr(session.config, "workeroutput", None)
     if output is not None:
         output["killpoint_tests"] = list(session.config.stash.get(_TESTS, {}))
+    elif _has_schedules(session.config):
+        _check_files(session)
+
+
+def _has_schedules(config: pytest.Config) -> bool:
+    return _corpus(config) is not None or os.access(".killpoint", os.F_OK)
+
+
+def _check_files(session: pytest.Session) -> None:
+    """Keep the lines about the files that no test has checked, and let a regression file among them fail a strict session."""
+    config = session.config
+    terminal = config.pluginmanager.get_plugin("terminalreporter")
+    if terminal is None or INTERRUPTED in config.stash:
+        return
+    try:
+        from killpoint.pytest_plugin.stale_schedules import Explored
+        from killpoint.pytest_plugin.unchecked_files import list_unchecked
+    except ImportError:  # the summary reports a damaged installation
+        return
+    notes = [each for outcome in ("passed", "failed", "skipped") for _, each in _collect_notes(terminal, outcome)]
+    unchecked = list_unchecked(terminal, [Explored(*test) for test in config.stash.get(_TESTS, {})], _corpus(config), notes)
+    lines = config.stash[_UNCHECKED] = [each.line for each in unchecked]
+    if _is_strict(config) and session.exitstatus == pytest.ExitCode.OK and any(each.is_owed for each in unchecked):
+        lines.append("The session fails, because it is strict and a regression file was not checked.")
+        session.exitstatus = pytest.ExitCode.TESTS_FAILED
+
+
+def _is_strict(config: pytest.Config) -> bool:
+    return bool(config.getoption("killpoint_strict") or config.getini("killpoint_strict"))
 
 
 @_hook(optionalhook=True)
@@ -309,7 +338,7 @@ def _collect_options(item: pytest.Item) -> dict[str, Any]:
         "nemesis": config.getoption("killpoint_nemesis"),
         "require_sometimes": config.getoption("killpoint_require_sometimes"),
         "fail_on_unknown": config.getoption("killpoint_fail_on_unknown"),
-        "strict": config.getoption("killpoint_strict") or config.getini("killpoint_strict"),
+        "strict": _is_strict(config),
         "verbose": config.getoption("verbose", 0) > 0,  # `-p no:terminal` removes the option
         "statistics": config.getoption("hypothesis_show_statistics", False),
         "replay": config.getoption("killpoint_replay"),
@@ -546,22 +575,16 @@ def pytest_finish_report(item: pytest.Item, call: pytest.CallInfo[None]) -> Gene
 @_hook()
 def pytest_terminal_summary(terminalreporter: TerminalReporter, config: pytest.Config) -> None:
     """Write Killpoint's section.  An xdist controller imports no tests, and saved schedules may have outlived all of them."""
-    corpus = _corpus(config)
-    has_schedules = corpus is not None or os.access(".killpoint", os.F_OK)
     by_outcome = {outcome: _collect_notes(terminalreporter, outcome) for outcome in ("passed", "failed", "skipped")}
     finished = [notes for _, notes in by_outcome["passed"] + by_outcome["failed"]]
-    if _is_imported() or has_schedules or any(finished):
+    if _is_imported() or _has_schedules(config) or any(finished):
         try:
-            from killpoint.pytest_plugin.stale_schedules import Explored
             from killpoint.pytest_plugin.summary import write_summary
         except ImportError as error:  # a damaged installation must not stop another project's tests
             terminalreporter.write_line(f"Killpoint's summary cannot be loaded ({error}): reinstall Killpoint")
             return
-        tests = list(config.stash.get(_TESTS, {}))
-        for notes in finished:
-            tests += json.loads(notes.get("explored", "[]"))
         by_outcome["interrupted"] = [config.stash[INTERRUPTED]] if INTERRUPTED in config.stash else []
-        write_summary(terminalreporter, config, [Explored(*test) for test in tests], corpus, by_outcome)
+        write_summary(terminalreporter, config, config.stash.get(_UNCHECKED, []), by_outcome)
 
 
 def _collect_notes(terminal: TerminalReporter, outcome: str) -> list[tuple[str, dict[str, str]]]:

@@ -237,6 +237,24 @@ def test_a_factory_reuses_its_database_without_generating():
     assert "example database" in fail(create, unseeded, database=database, phases=[Phase.reuse])
 
 
+@pytest.mark.parametrize("as_test_case", [False, True])
+def test_a_machine_that_sizes_its_scenario_gets_faults_on_the_added_hosts(as_test_case):
+    class Sized(Short):
+        def __init__(self):
+            super().__init__()
+            self.scenario = Basket.sized(hosts=2)
+
+        @invariant()
+        def second_is_up(self):
+            assert "n2" not in self.cluster.down
+
+    Sized.TestCase.settings = settings(database=None, phases=[Phase.generate])
+    test = Sized.TestCase().runTest if as_test_case else lambda: run_state_machine_as_test(Sized)
+    with use(ExploreOptions(seed=1)), pytest.raises(AssertionError, match="'n2' not in"):
+        test()
+    assert killpoint.load(find_file()).comparison == "same failure"
+
+
 # -- the recovery phase -----------------------------------------------------------------------------
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 import unittest
 from collections.abc import Callable
+from contextlib import closing
 from functools import partial
 from typing import ClassVar
 
@@ -27,6 +28,7 @@ from ...sim.record import Record
 from ..doubts import list_failing, make_doubt_error
 from ..errors import NotDeterministicError, PropertyFailedError
 from ..guard_warnings import warn_about_guards
+from ..hypothesis_adapter.manual_engine import ManualEngine
 from ..reports import Reporter, attach_notes, attach_report
 from ..standalone import StandaloneReport
 from .appendix import attach_blob, complete_report
@@ -35,6 +37,7 @@ from .core import MachineCore
 from .failed_run import STEPS, FailedRun
 from .misplaced import refuse_misplaced_checks
 from .numbered import explore_numbered
+from .own_scenario import find_kind, may_choose_scenario
 from .progress import Progress
 from .regressions import Regressions
 from .source import MachineSource
@@ -54,8 +57,14 @@ class MachineTestCase(unittest.TestCase):
     def runTest(self) -> None:  # noqa: N802  # unittest's name
         """Fail with one short error if a property, rule or invariant fails in any run, or if no operation ever succeeds."""
         kind, options = self.killpoint_machine, current()
-        refuse_misplaced_checks(type(self), "the TestCase", kind.scenario)
-        run_machine(MachineSource(kind, kind, options.node), self.settings)
+        source = MachineSource(kind, kind, options.node)
+        if may_choose_scenario(kind):
+            with ManualEngine().activate():
+                source.spare = kind()
+            source.kind = find_kind(source.spare)
+        with closing(source):
+            refuse_misplaced_checks(type(self), "the TestCase", source.kind.scenario)
+            run_machine(source, self.settings)
 
 
 def run_machine(source: MachineSource, assigned: Settings) -> None:

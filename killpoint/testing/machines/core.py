@@ -90,6 +90,13 @@ class MachineCore(RuleBasedStateMachine):
         self._kp_failure: BaseException | None = None
         self._kp_nemeses: tuple[str, ...] = ()
         self._kp_outer_error = sys.exception()
+        self._kp_set_up_rules()
+
+    def _kp_fits(self, kind: type[MachineCore]) -> bool:
+        """Return True if a class has the scenario and the mutant of this machine."""
+        return (self.scenario, self.mutant) == (getattr(kind, "scenario", None), kind.mutant)
+
+    def _kp_set_up_rules(self) -> None:
         # Hypothesis runs @initialize rules in any order, but the user's need a running cluster.
         self._kp_release_initializers = postpone_initializers(self, self._kp_opening_rule)
         self._kp_functions = wrap_rules(self, _count_calls)
@@ -288,7 +295,7 @@ def _count_calls(function: Callable[..., Any]) -> Callable[..., Any]:
     @wraps(function)
     def wrapped(self: Any, /, **arguments: object) -> Any:
         state = getattr(self, "_kp_machine_run", None)  # a mixin's rules may also serve a machine without Killpoint
-        if state is not None and function.__name__ != self._kp_opening_rule:
+        if state is not None and is_users(function) and function.__name__ != self._kp_opening_rule:
             state.count_calls(function.__name__, 1)
         try:
             if not isinstance(self, MachineCore) or not is_users(function):

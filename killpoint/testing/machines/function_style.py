@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import closing, suppress
 from contextvars import ContextVar
 from typing import Any
 from unittest import SkipTest
@@ -21,6 +21,7 @@ from ..hypothesis_adapter.manual_engine import ManualEngine
 from .case import run_machine
 from .core import MachineCore
 from .members import is_users
+from .own_scenario import find_kind
 from .source import MachineSource
 
 __all__ = ["offer_machine"]
@@ -36,19 +37,14 @@ class _MachineFound(KeyboardInterrupt):
 
 
 def offer_machine(machine: MachineCore) -> None:
-    """Stop `run_state_machine_as_test` at its first machine, unless the machine has another scenario or mutant than its class."""
+    """Stop `run_state_machine_as_test` at its first machine."""
     test = _waiting.get()
-    if test is None or not _fits_class(machine):
+    if test is None or not hasattr(machine, "scenario"):
         return
     _waiting.set(None)
     drop_seed_advice(test)
     vars(machine)["teardown"] = lambda: None  # Hypothesis calls it on its way out, but the machine has yet to run
     raise _MachineFound(machine)
-
-
-def _fits_class(machine: MachineCore) -> bool:
-    kind = type(machine)
-    return hasattr(kind, "scenario") and (machine.scenario, machine.mutant) == (kind.scenario, kind.mutant)
 
 
 def _take_machine(test: Callable[[], None], factory: Any) -> MachineCore | None:
@@ -66,7 +62,7 @@ def _take_machine(test: Callable[[], None], factory: Any) -> MachineCore | None:
             raise
         with ManualEngine().activate():
             other = factory()
-            if isinstance(other, MachineCore) and _fits_class(other):
+            if isinstance(other, MachineCore) and hasattr(other, "scenario"):
                 return other
             with suppress(Exception):  # it may need a step to have run
                 other.teardown()
@@ -81,12 +77,12 @@ def _run_test(test: Callable[[], None], factory: Any, given: settings | None) ->
     if is_class and not issubclass(factory, MachineCore):
         test()
     elif is_class and hasattr(factory, "scenario") and not is_users(factory.__init__):
-        _run_machine(factory, factory, None, given)
+        _run_machine(factory, factory, None, given or factory.TestCase.settings)
     elif (machine := _take_machine(test, factory)) is not None:
-        _run_machine(type(machine), factory, machine, given)
+        _run_machine(find_kind(machine), factory, machine, given or machine.TestCase.settings)
 
 
-def _run_machine(kind: type[MachineCore], factory: Any, spare: MachineCore | None, given: settings | None) -> None:
+def _run_machine(kind: type[MachineCore], factory: Any, spare: MachineCore | None, chosen: settings) -> None:
     options = current()
     # The plugin learns only now which saved files this test replays.
     known = json.loads(options.notes.get("explored", "[]"))
@@ -94,10 +90,8 @@ def _run_machine(kind: type[MachineCore], factory: Any, spare: MachineCore | Non
     known.append([sanitize_name(options.test), kind.reference, kind.scenario.label(), kind.mutant])
     options.notes["explored"] = json.dumps(known)
     source = MachineSource(kind, factory, options.node, needs_test=True, position=position, spare=spare)
-    try:
-        run_machine(source, given or kind.TestCase.settings)
-    finally:
-        source.release_spare()
+    with closing(source):
+        run_machine(source, chosen)
 
 
 intercept_machine_tests(_run_test)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import unittest
 from contextlib import suppress
 from pathlib import Path
@@ -130,6 +131,7 @@ class Regressions:
         elif saved.notice:
             self._reporter.notes.append(saved.notice)
         stale = None
+        self._note_owner(saved)
         if filed.schedule.machine is not None and saved.record.failure is None:
             if saved.record.schedule.machine is None:  # the test of its own machine judges it
                 return None
@@ -152,6 +154,20 @@ class Regressions:
         if not self._reporter.unsaved:
             saved.discard_draft()
         return failed
+
+    def _note_owner(self, saved: SavedFailure) -> None:
+        """Note for the plugin whether this test has checked a machine's file, or else the names that another machine needs."""
+        machine = saved.filed.schedule.machine
+        if machine is None:
+            return
+        names = []
+        if saved.record.schedule.machine is None and "stale-schedule" not in list_waived(self._kind.scenario.waive):
+            members = {machine.check, *(step.rule for step in machine.steps)} - {"", WHOLE_MACHINE}
+            names = [machine.name, *sorted(members)]
+        files = json.loads(self._options.notes.get("files", "{}"))
+        path = str(saved.path.absolute())
+        if files.get(path) != []:  # an earlier machine of the same test may have checked it
+            self._options.notes["files"] = json.dumps(files | {path: names})
 
     def _replay_choices(self, saved: SavedFailure) -> BaseException | str | None:
         """Check a file that has Hypothesis's choices instead of usable steps.  Return its failure, or the reason why it is stale."""

@@ -16,6 +16,7 @@ from ..hypothesis_adapter.manual_engine import ManualEngine
 from ..hypothesis_adapter.shrinking import shrink_choices
 from .action_player import ALL_INVARIANTS, ActionPlayer
 from .core import MachineCore
+from .own_scenario import fit_rules
 from .program import Program
 from .step_log import WHOLE_MACHINE
 from .step_player import StepPlayer
@@ -53,9 +54,11 @@ class MachineSource:
     def make_machine(self) -> MachineCore:
         """Return a machine that has not run."""
         spare, self.spare = self.spare, None
-        return self.create() if spare is None else spare
+        machine = self.create() if spare is None else spare
+        fit_rules(machine, self.kind)
+        return machine
 
-    def release_spare(self) -> None:
+    def close(self) -> None:
         """Give an unused machine an empty run, because its `teardown` may need a cluster before it cleans up."""
         if self.spare is not None:
             empty = Schedule(self.kind.reference, 0, mutant=self.kind.mutant, machine=self.register(WHOLE_MACHINE))

@@ -61,6 +61,9 @@ class StandardSteps(MachineCore):
         self._kp_background_end = 0.0
         self._kp_phases = 0
         self._kp_number = 0
+
+    def _kp_set_up_rules(self) -> None:
+        super()._kp_set_up_rules()
         names = [each.function.__name__ for each in self.rules]
         own = [name for name in names if not is_generated(getattr(type(self), name, None))]
         long, directed, following = ([] if name in own else [name] for name in ("run_long", "hand_over", "follow_schedule"))

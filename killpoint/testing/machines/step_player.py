@@ -97,6 +97,10 @@ class StepPlayer(Player):
         """Give the machine the session as its cluster."""
         self._session = session
         self._cluster = _PlayedCluster(self._machine, session)
+        chosen = vars(self._machine).get("scenario")
+        if chosen is not None and not isinstance(session.scenario, chosen):
+            self.problem = "the machine has chosen another scenario this time"
+            session.world.stop()
         self._machine._kp_is_replay = True
         self._machine._kp_end_replay = self.recover
         self._recovery = self._machine._kp_attach(self._cluster)
