@@ -41,7 +41,7 @@ class Explored(NamedTuple):
 
 
 class UncollectedTests:
-    """The project's test files outside `testpaths`, or all with `includes_collected`.  They are read at the first query, and never imported."""
+    """The project's test files outside `testpaths`, or all with `includes_collected`.  They are read, and never imported."""
 
     def __init__(self, config: pytest.Config, *, includes_collected: bool = False) -> None:
         self._collected = [] if includes_collected else config.args

@@ -28,12 +28,17 @@ def list_rule_signatures(kind: type[RuleBasedStateMachine]) -> list[tuple[str, l
     return sorted((each.function.__name__, sorted(each.arguments)) for each in (*setup.rules, *setup.initializers))
 
 
-def wrap_rules(machine: RuleBasedStateMachine, wrap: Callable[[Function], Function]) -> list[Function]:
-    """Pass each rule and invariant through `wrap`, and return the results.  Machines share their rules, so `wrap` must be idempotent."""
+def wrap_rules(machine: RuleBasedStateMachine, wrap: Callable[[Function], Function]) -> None:
+    """Pass each rule and invariant through `wrap`.  Machines share their rules, so `wrap` must be idempotent."""
     for each in (*machine.rules, *machine.setup_state().initializers):
         each.function = wrap(each.function)
     machine.invariants = [dataclasses.replace(each, function=wrap(each.function)) for each in machine.invariants]
-    return [each.function for each in machine.rules] + [each.function for each in machine.invariants]
+
+
+def list_functions(kind: type[RuleBasedStateMachine]) -> list[Function]:
+    """Return the function of each `@rule` and `@invariant`."""
+    setup = kind.setup_state()
+    return [each.function for each in setup.rules] + [each.function for each in setup.invariants]
 
 
 def postpone_initializers(machine: RuleBasedStateMachine, first: str) -> Callable[[], None]:

@@ -123,6 +123,7 @@ def _explore(kind: type[MachineCore], config: Config, regressions: Regressions) 
     tally = progress.tally
     tally.is_strict = config.options.strict
     tally.given_doubts += regressions.doubts
+    tally.checks.merge(regressions.checks)
     try:
         found = explore_stateful(kind, progress) if kind.is_stateful() else explore_numbered(kind, progress)
     except AuthorError as error:

@@ -99,7 +99,7 @@ class MachineCore(RuleBasedStateMachine):
     def _kp_set_up_rules(self) -> None:
         # Hypothesis runs @initialize rules in any order, but the user's need a running cluster.
         self._kp_release_initializers = postpone_initializers(self, self._kp_opening_rule)
-        self._kp_functions = wrap_rules(self, _count_calls)
+        wrap_rules(self, _count_calls)
 
     @property
     def cluster(self) -> Cluster:
@@ -118,19 +118,11 @@ class MachineCore(RuleBasedStateMachine):
 
     def check_invariants(self, *arguments: Any, **keywords: Any) -> None:
         """Run the invariants.  Hypothesis calls this before the first step, and after each."""
-        if not self._kp_is_watched:
+        if not self._kp_is_watched and self._kp_machine_run is not None:
             self._kp_is_watched = True
-            self._kp_join_test()
+            self._kp_log.take_direct_choices = DrawWatcher(self, self._kp_log.note_draw).take_direct_choices
         self._kp_log.note_check()
         super().check_invariants(*arguments, **keywords)
-
-    def _kp_join_test(self) -> None:
-        link = self._kp_machine_run
-        if link is None:
-            return
-        self._kp_log.take_direct_choices = DrawWatcher(self, self._kp_log.note_draw).take_direct_choices
-        for function in filter(is_users, self._kp_functions):
-            link.count_calls(function.__name__, 0)
 
     @staticmethod
     @contextmanager
@@ -296,7 +288,7 @@ def _count_calls(function: Callable[..., Any]) -> Callable[..., Any]:
     def wrapped(self: Any, /, **arguments: object) -> Any:
         state = getattr(self, "_kp_machine_run", None)  # a mixin's rules may also serve a machine without Killpoint
         if state is not None and is_users(function) and function.__name__ != self._kp_opening_rule:
-            state.count_calls(function.__name__, 1)
+            state.count_call(function.__name__)
         try:
             if not isinstance(self, MachineCore) or not is_users(function):
                 return function(self, **arguments)

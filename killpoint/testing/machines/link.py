@@ -33,8 +33,8 @@ class Link(Protocol):
     batch: int
     plan: RunPlan | None
 
-    def count_calls(self, name: str, calls: int) -> None:
-        """Count calls of a rule or an invariant.  With 0, only declare it."""
+    def count_call(self, name: str) -> None:
+        """Count a call of a rule or an invariant."""
 
     def count_run(self, record: Record, sought: Iterable[str], doubts: Iterable[Doubt]) -> None:
         """Count a finished run, with the names that it has passed to `find`."""

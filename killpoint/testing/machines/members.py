@@ -7,9 +7,9 @@ from typing import Any
 
 from hypothesis.stateful import RuleBasedStateMachine
 
-from ..hypothesis_adapter.rules import list_rule_signatures
+from ..hypothesis_adapter.rules import list_functions, list_rule_signatures
 
-__all__ = ["GENERATED", "is_generated", "is_users", "keeps_rule", "list_user_rules"]
+__all__ = ["GENERATED", "is_generated", "is_users", "keeps_rule", "list_user_checks", "list_user_rules"]
 
 GENERATED = "killpoint_generated"
 
@@ -27,6 +27,11 @@ def is_generated(member: object) -> bool:
 def keeps_rule(kind: type, name: str) -> bool:
     """Return True if a machine has the standard rule of this name."""
     return is_generated(getattr(kind, name, None))
+
+
+def list_user_checks(kind: type[RuleBasedStateMachine]) -> list[str]:
+    """Return the names of the user's rules and invariants.  A test owes a call of each."""
+    return [function.__name__ for function in list_functions(kind) if is_users(function)]
 
 
 def list_user_rules(kind: type[RuleBasedStateMachine]) -> list[str]:

@@ -18,12 +18,14 @@ from ...report.doubts import describe_waived
 from ...report.formatting import format_count
 from ...report.handled import describe_errors
 from ...sim.base.doubts import Doubt, Severity
+from ...sim.base.marks import HELD, skip
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ..doubts import note_doubts, save_doubts
 from ..hypothesis_adapter.statistics import Statistics
 from ..observed_names import check_sought_names
 from .config import Config
+from .members import is_users, list_user_checks
 
 __all__ = ["Progress", "events_of"]
 
@@ -45,8 +47,8 @@ class Progress:
         self.statistics = Statistics()
         self.batch_end = 0
         """The number of schedules at the end of the current batch.  Repeating a batch needs its full size."""
-        self.rule_calls: Counter[str] = Counter()
-        """How often each rule and invariant has run."""
+        self.rule_calls: Counter[str] = Counter(dict.fromkeys(list_user_checks(config.source.kind), 0))
+        """How often each of the user's rules and invariants has run."""
         self.sought: set[str] = set()
         """The names that rules and invariants have passed to `find`."""
         self._novelty = Novelty()
@@ -118,10 +120,13 @@ class Progress:
     def _add_own_doubts(self) -> None:
         """Give the tally what only the test knows: its rules and invariants, and its time limit."""
         tally, config = self.tally, self.config
-        if self.rule_calls:  # the user's rules and invariants check things too, and may inject faults
+        kind = config.source.kind
+        if self.rule_calls or is_users(kind.teardown) or is_users(kind.check_invariants):  # the user's code may assert and inject faults
             answered = ("no-properties", "no-faults") if any(tally.struck.values()) else ("no-properties",)
             tally.given_doubts = [doubt for doubt in tally.given_doubts if doubt.code not in answered]
         for name, runs in self.rule_calls.items():
+            tally.checks.owe(f"{name}()", skip("see rule-never-ran", code=""))
+            tally.checks.mark(f"{name}()", HELD, runs)
             if not runs:
                 remedy = "Check its precondition and its bundles."
                 tally.given_doubts.append(Doubt("rule-never-ran", Severity.WARNING, f"{name}() never ran.", remedy))

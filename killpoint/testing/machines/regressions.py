@@ -16,9 +16,11 @@ from ...explore.findings.finding import explain_in_time
 from ...explore.findings.regressions import SavedFailure, saved_failures
 from ...explore.storage.unchanged import list_replay_doubts
 from ...properties.verdict import Status
+from ...report.campaigns.ledger import Ledger
 from ...report.doubts import make_stale_doubt
 from ...sim import codec
 from ...sim.base.doubts import Doubt, Severity, list_waived
+from ...sim.base.marks import HELD, skip
 from ...sim.record import Record
 from ...sim.schedule import EXT4, Schedule, is_rule_action
 from ...sim.session import run
@@ -48,6 +50,7 @@ class Regressions:
         self._key = f"{codec.FORMAT} {kind.__module__} {config.name} {kind.scenario.label()} {kind.mutant} {kind.budget}".encode()
         self._key += b" ext4" if kind.scenario.persistence == EXT4 else b""
         self.doubts: list[Doubt] = []
+        self.checks = Ledger()
         self.replayed = 0
 
     def replay_file(self, path: Path) -> BaseException | None:
@@ -143,6 +146,8 @@ class Regressions:
         stale = outcome or stale
         if saved.record.failure is None:
             stale = stale or saved.stale
+            self.checks.owe(saved.path.name)
+            self.checks.mark(saved.path.name, HELD if stale is None else skip("the file is stale", code=""))
             if stale is not None and "stale-schedule" not in list_waived(self._kind.scenario.waive):
                 self.doubts.append(make_stale_doubt(f"{saved.path}: {stale}"))
             self.doubts += saved.doubts

@@ -22,6 +22,7 @@ from hypothesis.errors import Unsatisfiable
 from ...properties._support.gc_control import gc_frozen
 from ...sim.activation.patching import rebind_imported_names
 from ...sim.base.doubts import Doubt
+from ...sim.base.marks import make_mark
 from ...sim.noise import keyed_integer
 from ...sim.record import Record
 from ...sim.schedule import Inject, Schedule
@@ -69,10 +70,10 @@ class MachineRun:
         self.source.kind._kp_begin_example(self)
         return self.source.make_machine()
 
-    def count_calls(self, name: str, calls: int) -> None:
-        """Count calls of a rule or an invariant."""
+    def count_call(self, name: str) -> None:
+        """Count a call of a rule or an invariant."""
         if self.progress is not None:
-            self.progress.rule_calls[name] += calls
+            self.progress.rule_calls[name] += 1
 
     def count_run(self, record: Record, sought: Iterable[str], doubts: Iterable[Doubt]) -> None:
         """Add a finished run to the statistics."""
@@ -83,8 +84,11 @@ class MachineRun:
             hypothesis.event(name)
         self.progress.add(record)
         self.progress.sought.update(sought)
-        known = self.progress.tally.given_doubts
-        known += [doubt for doubt in doubts if doubt not in known]
+        tally = self.progress.tally
+        for doubt in doubts:
+            tally.checks.owe(f"{doubt.subject}() in recovery", make_mark(doubt))
+            if doubt not in tally.given_doubts:
+                tally.given_doubts.append(doubt)
 
     def make_failure(self, record: Record, log: StepLog, check: str, error: BaseException | None) -> FailedRun:
         """Return the exception that stops Hypothesis at a failing run."""
