@@ -68,10 +68,8 @@ async def serve(host):
             except OSError:
                 is_locked = BUG in ("sync-error", "write-error")
                 continue
-            if BUG == "duplicates":
-                items.append(message.body)
             if message.body not in items:
-                items.append(message.body)
+                items += [message.body] * (2 if BUG == "duplicates" else 1)
             if BUG != "early-reply":
                 message.reply(True)
 
@@ -233,13 +231,17 @@ def test_workers():
 """
 
 
+def make_blocking(source):
+    return re.sub(r"\b(async|await) ", "", source)
+
+
 def generate_system(name, variation, *, is_broken):
     """Return the source of a module with `System` and `disturb`, or with a marked test."""
     row = ROWS[name]
     constants = f"BUG = {name if is_broken else None!r}\nHAS_HANDLER = {variation.has_handler}\nIDLE_TIMEOUT = {variation.idle_timeout}"
     if "marker" in row.entries:
         return "\n".join([constants, HEADER, MARKED.format(workers=variation.nodes + 1)])
-    server = re.sub(r"\b(async|await) ", "", SERVER) if variation.engine == "threads" else SERVER
+    server = make_blocking(SERVER) if variation.engine == "threads" else SERVER
     scenario = SCENARIO.format(
         loop="asyncio" if variation.engine == "asyncio" else "trio",
         nodes=[f"n{number + 1}" for number in range(variation.nodes)],
@@ -247,4 +249,6 @@ def generate_system(name, variation, *, is_broken):
         fault=row.fault,
         members=row.members,
     )
+    if "def ping" in scenario:  # the operations of a scenario are all of one kind
+        scenario = make_blocking(scenario)
     return "\n".join([constants, HEADER, server, SHIPPERS[variation.engine], scenario])
