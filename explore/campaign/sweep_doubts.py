@@ -7,17 +7,36 @@ from collections.abc import Iterator
 import msgspec
 
 from ...properties.verdict import Status
+from ...report.campaigns.gaps import Gap, list_unjudged
+from ...report.campaigns.ledger import Ledger
 from ...report.campaigns.stats import Tally
 from ...sim.base.doubts import Doubt, Severity
+from ...sim.base.marks import skip
+from ...sim.recording import property_name
 from ...sim.scenario import Scenario
+from ..crash_points.points import KILL, POWER_LOSS
 from ..crashes.results import SweepTally
 from ..crashes.script_schedules import UNFINISHED
+from .coverage import owe_checks
 from .preflight import find_guard_doubts
 from .sweep_jobs import SweepStarted
 
-__all__ = ["find_sweep_doubts", "find_workload_doubts"]
+__all__ = ["find_sweep_doubts", "find_sweep_gaps", "find_workload_doubts"]
 
 _OF_WORKLOAD = ("nothing-ok", "never-written", "no-properties", "ignored-setting")
+
+
+def find_sweep_gaps(scenario: type[Scenario], tally: SweepTally) -> list[Gap]:
+    """Return the declared checks that were judged after no crash.  A sweep owes recovery from the kinds of crash that it has tried."""
+    if tally.violations or tally.crashes == sum(row.undecided for row in tally.rows):  # other doubts void the whole sweep
+        return []
+    tried = {KILL: any(row.kills for row in tally.rows), POWER_LOSS: any(row.power_losses for row in tally.rows)}
+    ledger = Ledger()
+    ledger.merge(tally.checks)
+    owe_checks(ledger, scenario, [kind for kind, is_tried in tried.items() if is_tried])
+    for prop in scenario.liveness:
+        ledger.owe(property_name(prop), skip("the crashes exceed `tolerates`", code=""))
+    return list(list_unjudged(ledger, tally.crashes))
 
 
 def find_sweep_doubts(scenario: type[Scenario], begun: SweepStarted, tally: SweepTally) -> Iterator[Doubt]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from ...sim.base.doubts import Doubt
+from ...sim.base.marks import Mark
 from ...sim.fault import AT_ONCE, Fault
 from ...sim.faults import Kill, PowerLoss
 from ...sim.schedule import Boundary, Inject
@@ -70,6 +71,7 @@ class CrashOutcome(msgspec.Struct, frozen=True):
         reached: False if a crash was never injected.  The verdict is then `unknown`.
         place: The source line at which a script's `check` raised an exception.
         doubts: The doubts of the run.
+        marks: What became of its checks.
     """
 
     number: int
@@ -84,3 +86,4 @@ class CrashOutcome(msgspec.Struct, frozen=True):
     reached: bool = True
     place: str = ""
     doubts: tuple[Doubt, ...] = ()
+    marks: dict[str, Mark] = {}

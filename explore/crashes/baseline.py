@@ -13,9 +13,10 @@ import msgspec
 
 from ...properties.history import History
 from ...properties.verdict import Status
+from ...sim.base.marks import make_mark
 from ...sim.interpose import current as running
 from ...sim.record import Record
-from ...sim.recording import check_events
+from ...sim.recording import check_events, property_name
 from ...sim.scenario import Scenario
 from ...sim.schedule import UNSYNCED, Action, Schedule
 from ...sim.session import LINGER, Session
@@ -121,7 +122,8 @@ class BaselineRun(Session):
             self._call_final_operations()
         history = self.world.event_log.history
         verdicts = tuple(check_events(each, history) for each in self.properties)
-        return msgspec.structs.replace(record, history=History.simulated(history), verdicts=verdicts)
+        marks = {property_name(each): make_mark(verdict) for each, verdict in zip(self.properties, verdicts, strict=True)}
+        return msgspec.structs.replace(record, history=History.simulated(history), verdicts=verdicts, marks=marks)
 
     def _may_shorten(self) -> bool:
         """Return True if the recovery phase may end early.  It may not if the scenario sets the length of its runs."""

@@ -13,6 +13,7 @@ import msgspec
 
 from ...properties._support.atomic_write import write_atomically
 from ...report.campaigns.crashes import Row
+from ...report.campaigns.ledger import Ledger
 from ...sim.base.doubts import Doubt
 from ..crash_points.points import KILL, KINDS, Crash, CrashOutcome
 from ..storage.secret_check import mask_results
@@ -48,7 +49,7 @@ class SweepTally(msgspec.Struct):
     """The results of a sweep so far.  `next` is the number of the first of the `total` crashes that has no outcome yet.
 
     `unreached` is the cause of the first planned crash that did not happen, and `undecided` the reason of the first `unknown` verdict.
-    `sources` identifies the code that ran.  `doubts` has the first doubt of each code.
+    `sources` identifies the code that ran.  `doubts` has the first doubt of each code, and `checks` the marks of the runs.
     """
 
     total: int = 0
@@ -60,6 +61,7 @@ class SweepTally(msgspec.Struct):
     undecided: str = ""
     sources: dict[str, ModuleSource] = {}
     doubts: dict[str, Doubt] = {}
+    checks: Ledger = msgspec.field(default_factory=Ledger)
 
     def expect(self, boundaries: Iterable[BoundaryCount], total: int, left_out: int = 0) -> None:
         """Record the plan: its boundaries, the number of crashes to run, and the number that the user's limit excludes.
@@ -87,6 +89,7 @@ class SweepTally(msgspec.Struct):
                 row.unreached += 1
                 self.unreached = self.unreached or outcome.reason
                 continue
+            self.checks.add_run(outcome.marks)
             if len(outcome.crashes) > 1:
                 row.again += 1
             elif last.keep == KILL:

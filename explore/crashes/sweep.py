@@ -22,6 +22,7 @@ import msgspec
 from ...properties._support.gc_control import gc_frozen
 from ...properties.verdict import Status
 from ...report.campaigns.doubts import find_baseline_doubts
+from ...report.campaigns.ledger import collect_marks, find_excuses
 from ...report.json_text import escape_surrogates
 from ...sim.activation.patching import rebind_imported_names
 from ...sim.base.user_errors import AuthorError, describe_user_error
@@ -415,8 +416,8 @@ def _conclude(number: int, trunk: BaselineRun) -> CrashOutcome:
 
 def make_crash_outcome(number: int, crashes: Sequence[Crash], calls: int, record: Record) -> CrashOutcome:
     """Return the outcome of a run with these crashes.  It is valid only if all of them were injected."""
-    doubts = record.doubts if crashes else find_baseline_doubts(record)
-    outcome = partial(CrashOutcome, number, tuple(crashes), calls, digest=record.digest, doubts=doubts)
+    doubts = (*record.doubts, *find_excuses(record)) if crashes else find_baseline_doubts(record)
+    outcome = partial(CrashOutcome, number, tuple(crashes), calls, digest=record.digest, doubts=doubts, marks=collect_marks(record))
     if record.failure is not None:
         reason = escape_surrogates(record.failure.reason)
         return outcome(Status.INVALID.value, *record.failure.signature, reason, place=place_of(record.failure))

@@ -17,7 +17,7 @@ from rich.progress import Progress
 from ..explore.campaign.abandon import RunAbandoned, abandon_runs
 from ..explore.campaign.coverage import make_empty_tally
 from ..explore.campaign.failed_call import save_failed_call
-from ..explore.campaign.sweep_doubts import find_sweep_doubts, find_workload_doubts
+from ..explore.campaign.sweep_doubts import find_sweep_doubts, find_sweep_gaps, find_workload_doubts
 from ..explore.campaign.sweep_jobs import CrashFinished, SweepRequest, SweepStarted, rerun, run_sweep
 from ..explore.crash_points.points import KILL, KINDS, POWER_LOSS, Crash, CrashOutcome
 from ..explore.crashes.results import DETAILED, SweepTally, SweepViolation, load_sweep_state, save_sweep_state
@@ -32,10 +32,12 @@ from ..explore.support.workers import Worker, WorkerDiedError, WorkerError, mess
 from ..properties._support.atomic_write import write_atomically
 from ..properties.verdict import Status
 from ..report.campaigns.crashes import DiskStateCoverage, coverage_text, crash_table
+from ..report.campaigns.decision import Decision, decide
+from ..report.campaigns.gaps import describe_gaps, encode_gaps
 from ..report.campaigns.stats import Tally
 from ..report.doubts import describe_waived, format_doubt
 from ..report.formatting import clean, format_count
-from ..sim.base.doubts import Doubt, list_waived
+from ..sim.base.doubts import list_waived
 from ..sim.base.user_errors import AuthorError
 from ..sim.record import Record
 from ..sim.schedule import Inject
@@ -82,12 +84,14 @@ def run(options: Namespace) -> int:
     (sweep.print_json if options.json else sweep.print)(stopped=stopped)
     if options.failure_list is not None:
         with suppress(OSError):  # without the list, `check_crashes` still fails with the report
-            options.failure_list.write_bytes(msgspec.json.encode({"files": sweep.list_files(), "doubts": [] if stopped else sweep.doubts}))
+            options.failure_list.write_bytes(
+                msgspec.json.encode({"files": sweep.list_files(), "doubts": [] if stopped else sweep.decision.doubts})
+            )
     if sweep.tally.violations:
         return FAILED
     if stopped:
         return INTERRUPTED
-    return UNKNOWN if sweep.blocking else VALID
+    return VALID if sweep.decision.status is Status.VALID else UNKNOWN
 
 
 def _parse_kinds(text: str | None) -> str:
@@ -242,27 +246,16 @@ class _Sweep:
 
     # -- doubts, once all crashes have run --------------------------------------------------------
 
-    @property
-    def doubts(self) -> list[Doubt]:
-        """The doubts that are not waived, gravest first."""
-        return [doubt for doubt in self._all_doubts if doubt not in self._waived]
-
-    @property
-    def blocking(self) -> list[Doubt]:
-        """The reasons why a sweep without failures is still unknown."""
-        return [doubt for doubt in self.doubts if doubt.prevents_pass(strict=self.options.strict)]
-
-    @property
-    def _waived(self) -> list[Doubt]:
-        codes = list_waived(self.scenario.mutant(self.options.mutant).waive)
-        return [doubt for doubt in self._all_doubts if doubt.code in codes]
-
     @cached_property
-    def _all_doubts(self) -> list[Doubt]:
+    def decision(self) -> Decision:
+        """The verdict of the sweep, with its doubts and its gaps."""
+        has_failed = bool(self.tally.violations)
         if self._begun is None or self._begun.verdict is Status.INVALID:
-            return []
+            return decide((), (), has_failed=has_failed)
+        scenario = self.scenario.mutant(self.options.mutant)
+        gaps = find_sweep_gaps(scenario, self.tally)
         doubts = [*find_sweep_doubts(self.scenario, self._begun, self.tally), *find_workload_doubts(self._baseline)]
-        return sorted(doubts, key=lambda doubt: doubt.severity.rank)
+        return decide(gaps, doubts, has_failed=has_failed, waive=list_waived(scenario.waive), strict=self.options.strict)
 
     @cached_property
     def _baseline(self) -> Tally:
@@ -276,7 +269,7 @@ class _Sweep:
 
     def _describe_calls(self) -> list[str]:
         """Return the errors of the calls and the command that shows one, if they explain a doubt."""
-        if not any(doubt.code in ("nothing-ok", "write-never-ok") for doubt in self.doubts):
+        if not any(doubt.code in ("nothing-ok", "write-never-ok") for doubt in self.decision.doubts):
             return []
         command = save_failed_call(self.scenario, self.options.scenario, self._baseline, lambda _number: self._workload, self.options.out)
         return [*self._baseline.call_error_lines, *command]
@@ -421,10 +414,10 @@ class _Sweep:
 
     def _conclude(self) -> list[str]:
         """Return the last lines of a finished sweep: its doubts, and whether it has passed."""
-        lines = [describe_waived(self._waived)] if self._waived else []
-        if self.doubts:
-            lines += ["", *map(format_doubt, self.doubts), *self._describe_calls()]
-        if not self.tally.violations and not self.blocking:
+        lines = [line for line in (describe_gaps(self.decision.gaps), describe_waived(self.decision.waived)) if line]
+        if self.decision.doubts:
+            lines += ["", *map(format_doubt, self.decision.doubts), *self._describe_calls()]
+        if self.decision.status is Status.VALID:
             partly = self.coverage.sampled or self.tally.left_out or self._untried
             lines.append(f"Every property held after every crash{' that was tried' if partly else ''}.")
         return lines
@@ -480,14 +473,18 @@ class _Sweep:
             elif (path := self._unshrunk.get(violation.crashes)) is not None:
                 plain |= {"file": str(path), "actions": len(violation.crashes) + violation.calls, "confirmed": True}
             failures.append(plain)
-        gaps = [] if stopped else [*(doubt.text for doubt in self.blocking), *self._describe_calls()]
+        status = Status.INVALID if failures else Status.UNKNOWN
+        if not stopped:
+            status = self.decision.status
+        causes = [] if stopped else [*(doubt.text for doubt in self.decision.blocking), *self._describe_calls()]
         print_json(
             {
                 **self.asked,
-                "verdict": "invalid" if failures else "unknown" if gaps or stopped else "valid",
-                "unknown": gaps,
-                "doubts": [] if stopped else self.doubts,
-                "waived": [] if stopped else self._waived,
+                "verdict": status.value,
+                "unknown": causes,
+                "not_judged": [] if stopped else encode_gaps(self.decision.gaps),
+                "doubts": [] if stopped else self.decision.doubts,
+                "waived": [] if stopped else self.decision.waived,
                 "not_tried": self._untried,
                 "disk_states": self.coverage,
                 "interrupted": stopped,

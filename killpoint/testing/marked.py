@@ -12,6 +12,7 @@ from traceback import walk_tb
 import pytest
 
 from ..explore.campaign.abandon import enforce_ctrl_c
+from ..explore.campaign.coverage import owe_checks
 from ..explore.campaign.doubtful_runs import find_first_runs, repeat_saved_doubts
 from ..explore.campaign.loop import search
 from ..explore.campaign.preflight import find_guard_doubts
@@ -118,6 +119,7 @@ class MarkedSearch:
             self._examples = PROFILES[options.profile]
         self._most, self._least = (SERVER_EXAMPLES, SERVER_LEAST) if scenario.outsiders else (EXAMPLES, LEAST)
         self._tally = Tally(needs_calls=False, waive=list_waived(scenario.waive))
+        owe_checks(self._tally.checks, scenario)
         self._gaps = GapFinder(scenario, options.seed)
         self._leaks: list[str] = []
         self._concurrent = True

@@ -7,6 +7,7 @@ from collections.abc import Collection
 
 import msgspec
 
+from ..explore.campaign.coverage import owe_checks
 from ..explore.campaign.preflight import find_declaration_doubts
 from ..explore.support.options import ExploreOptions
 from ..report.campaigns.doubts import OF_ONE_RUN, find_unmet_needs
@@ -14,8 +15,11 @@ from ..report.campaigns.stats import Tally
 from ..report.doubts import format_doubt
 from ..report.handled import describe_errors
 from ..sim.base.doubts import Doubt, Severity, list_waived
+from ..sim.base.marks import skip
 from ..sim.record import Record
+from ..sim.recording import property_name
 from ..sim.scenario import Scenario
+from ..sim.schedule import QUORUM_SAFE
 from .doubts import UNDECIDED, list_failing, make_doubt_error, note_doubts
 from .errors import KillpointWarning
 from .observed_names import check_sought_names
@@ -23,6 +27,9 @@ from .observed_names import check_sought_names
 __all__ = ["note_undecided", "report_script_doubts"]
 
 __tracebackhide__ = True  # pytest shows the user's frames only
+
+_EXPECTED = ("not-judged", "excused-stall")
+"""The codes whose advice gives no `KillpointWarning`, because a script may stall its system on purpose."""
 
 _SHOWN = 3
 """The most properties whose needs are spelt out.  A large scenario has many that one script does not touch."""
@@ -48,6 +55,7 @@ def report_script_doubts(record: Record, scenario: type[Scenario], options: Expl
     if failing := list_failing(doubts, options):
         raise make_doubt_error(failing)
     if options.clusters is None:
+        doubts = [doubt for doubt in doubts if doubt.code not in _EXPECTED or doubt.severity is not Severity.ADVICE]
         if lines := [format_doubt(doubt) for doubt in doubts if doubt.code not in UNDECIDED and doubt.severity is not Severity.NOTE]:
             warnings.warn("\n".join(lines), KillpointWarning, stacklevel=4)
         return
@@ -61,6 +69,10 @@ def _count(record: Record, scenario: type[Scenario]) -> Tally:
     tally = Tally(waive=list_waived(scenario.waive), given_doubts=list(find_declaration_doubts(scenario)))
     tally.expect(functions=scenario.operations())
     tally.add(record)
+    owe_checks(tally.checks, scenario, [strike.fault for strike in record.strikes if strike.struck and strike.effective])
+    if record.schedule.budget != QUORUM_SAFE:
+        for prop in scenario.liveness:
+            tally.checks.owe(property_name(prop), skip("liveness is checked only in quorum-safe runs", warn_after=None))
     return tally
 
 
@@ -70,7 +82,7 @@ def _select(tally: Tally) -> list[Doubt]:
     for doubt in tally.doubts:
         if doubt.code == "host-unreached":  # the script may have kept the listener down
             doubts.append(msgspec.structs.replace(doubt, severity=Severity.WARNING))
-        elif doubt.code != "excused-stall" and doubt.code in ("ignored-setting", "guard-off", *OF_ONE_RUN, *UNDECIDED, *tally.run_doubts):
+        elif doubt.code in ("ignored-setting", "guard-off", "not-judged", *OF_ONE_RUN, *UNDECIDED, *tally.run_doubts):
             doubts.append(doubt)
     if "need-unmet" not in tally.waive:
         unmet = list(find_unmet_needs(tally))

@@ -97,6 +97,7 @@ def campaign_page(report: CampaignReport) -> str:
             *((doubt.severity.value, doubt.code, doubt.message, doubt.remedy) for doubt in tally.doubts),
             *(("waived", doubt.code, doubt.message, doubt.remedy) for doubt in tally.waived),
         ],
+        gaps=[(gap.check, gap.mark.reason) for gap in tally.decide().gaps],
         faults=_total_rows(tally.struck),
         operations=_total_rows(tally.operations),
         points=[(name, f"{number:,}") for name, number in _largest_first(tally.boundaries)],

@@ -19,13 +19,14 @@ from math import ceil
 from typing import Any
 
 from ...properties.verdict import Verdict
+from ..budget import impaired
 from ..kernel.tcp import SILENCE
 from ..recording.monitoring import excuse_progress
 from ..recovery.caller import Caller
 from ..recovery.finals import call_final, list_final_calls
 from ..recovery.glances import limit_wait
 from ..recovery.hangs import Terms
-from ..recovery.promise import Recovery, classify_recovery, find_deadline, measure_longest_outage
+from ..recovery.promise import Recovery, classify_recovery, find_crash_limit, find_deadline, measure_longest_outage
 from ..recovery.read_back import Unread, read_keys_back
 from ..scenario import Scenario, ScenarioHooks
 from ..schedule import Schedule
@@ -49,6 +50,7 @@ class RecoveryPhase:
         began: The virtual time at which the phase began.
         calmed: See `Record.calmed`.
         promise: Whether the scenario owes recovery from the faults of this run.
+        is_worth_probing: Whether the lasting damage is so small that no other run can test it.  See `damage.py`.
         survived: Whether no more hosts than the system tolerates have lasting damage.  False until all faults have ended.
         is_hurried: Whether a limit on work has cut the time to catch up short.
         unfinished: The verdict of a run that ended before its programs or jobs returned.
@@ -74,6 +76,7 @@ class RecoveryPhase:
         self.began = 0.0
         self.calmed: float | None = None
         self.promise = Recovery.OWED
+        self.is_worth_probing = False
         self.survived = False
         self.unfinished: Verdict | None = None
         self.unread = Unread()
@@ -144,6 +147,10 @@ class RecoveryPhase:
         if world.membership.deploying:
             self._await_release()
         self.promise = classify_recovery(world, type(self._scenario))
+        if self.promise is Recovery.IMPOSSIBLE:
+            damaged = [world.machines[name] for name in impaired(world)]
+            is_few = len(damaged) <= find_crash_limit(world, type(self._scenario))
+            self.is_worth_probing = is_few and all(machine.alive and machine.lost_durable_data for machine in damaged)
 
     def _await_release(self) -> None:
         """Let a release with jobs finish.  Hurrying it would start new code before its migration."""

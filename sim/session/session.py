@@ -61,6 +61,7 @@ from ..trials.warm_up import warm_up
 from ..workload.clients import Clients
 from ..workload.set_ups import run_set_ups
 from . import startup
+from .damage import probe_damaged
 from .dispatcher import Dispatcher
 from .ending import LINGER, choose_late_properties, choose_properties
 from .injector import Injector
@@ -511,9 +512,18 @@ class Session:
         if not self._is_disturbed():
             has_unanswered = self._clients.last_unanswered >= 0.0 or self._clients.has_open_call()
             return None if has_unanswered else HELD
-        if self._recovery.promise is Recovery.IMPOSSIBLE:
+        if all(spec.may_block for spec in self.operations.values()) and not self._recovery.unread.keys:
+            return skip("every operation has `may_block`", code="")
+        if self._recovery.promise is Recovery.IMPOSSIBLE and not self._recovery.is_worth_probing:
             return skip("more hosts than `tolerates` were removed or had damaged disks", warn_after=None)
         return None
+
+    def _probe_as_owed(self, record: Record) -> Finding | None:
+        """Repeat the run, and probe it as if it owed recovery."""
+        with self._open_rerun(record.schedule) as other:
+            other._play(record.schedule, is_control=False)
+            other._recovery.promise = Recovery.OWED
+            return other._probe(record)
 
     def _check_hang(self, record: Record) -> Record:
         """Mark the recovery in a record, and add a verdict or a doubt if the system or a client has stopped working for good."""
@@ -528,7 +538,10 @@ class Session:
         self._cut_short = False  # the run has reached its end, even if the probes stop the world
         finding: Finding | None = self._waive_probes()
         if self._clients.overdue is None and finding is None:
-            finding = self._probe(record)
+            if self._recovery.promise is Recovery.IMPOSSIBLE and self._is_disturbed():
+                finding = probe_damaged(self._caller, record, self._recovery.began, partial(self._probe_as_owed, record))
+            else:
+                finding = self._probe(record)
             record = replace(record, judged={**record.judged, "NoHang": Judged(1, "probed run")})
         elif self._clients.has_open_call():
             with self._caller.detach():

@@ -1,0 +1,67 @@
+"""Probe a system that has more damaged disks than it tolerates, such as a single server after a failed `fsync`.
+
+Such a system owes no recovery: it may have lost its only copy, and stopping is a correct answer to that.  So a stall never fails the run.
+But no other run can show that it survives this kind of fault, and an `fsync` that fails leaves all data readable.
+
+| after the faults | all data is readable | data may be lost |
+| --- | --- | --- |
+| calls are answered | held | held |
+| a host stops or refuses | excused, a warning if no run recovers | excused |
+| running hosts stay silent | a warning | excused, a warning if no run recovers |
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from ...properties.verdict import Verdict
+from ..base.marks import HELD, Finding, Mark, excuse
+from ..fault import Fault
+from ..faults import DiskLoss, DiskSwap, LostFsync, MisdirectedWrite, PowerLoss
+from ..faults.disk import Scar
+from ..record import Doubt, Record, Severity
+from ..recovery.caller import Caller
+from ..recovery.horizon import UNJUDGED, current_horizon
+from ..recovery.probes import Probes
+from ..recovery.rounds import Round, Rounds
+
+__all__ = ["probe_damaged"]
+
+_LOSSES = (Scar, DiskLoss, DiskSwap, LostFsync, MisdirectedWrite, PowerLoss)
+"""The faults after which a damaged disk may lack data.  A power loss drops what a failed `fsync` has left in the cache."""
+
+_STALL = "the system did not work again with its damaged disk"
+_REMEDY = "If it should, repair its handling of the error, or let the host exit and restart."
+
+
+def probe_damaged(caller: Caller, record: Record, began: float, confirm: Callable[[], Finding | None]) -> Finding | None:
+    """Return the finding of the table above.
+
+    Args:
+        caller: The caller of the run.
+        record: Its record.
+        began: The virtual time at which its recovery phase began.
+        confirm: Repeats the run with the whole check `NoHang`, as if recovery were owed.
+    """
+    world = caller.world
+    rounds = Rounds(Probes(caller.operations, record.history.operations), world.clients, began, caller.clients.refused)
+    with caller.detach():
+        first = next(rounds.call_all(caller, [0.0]), Round(0.0, is_complete=False))
+    unanswered = [result for result in first.results if not result.is_answered]
+    is_whole = first.is_complete and not first.is_dead and not unanswered
+    if is_whole and first.succeeded.issuperset(rounds.expected):
+        return HELD
+    is_running = all(world.machines[name].alive for name in world.membership.services)
+    is_silent = is_running and any(not result.has_reply for result in unanswered)
+    may_lack_data = any(issubclass(Fault.registry.get(each.fault, Fault), _LOSSES) for each in record.strikes if each.struck)
+    if may_lack_data and not is_silent:  # the usual end of a correct run, which is not worth a long wait
+        return excuse(_STALL, _REMEDY, warn_after=None)
+    if current_horizon.get() is not None:  # a question does not see further runs
+        return UNJUDGED
+    finding = confirm()  # the system may only be slow, or the call may fail without faults too
+    if finding is None or isinstance(finding, Mark):
+        return finding
+    if isinstance(finding, Verdict) and is_silent and not may_lack_data:
+        message = f"After fsync-error, {finding.reason}, although the hosts were running and had all their data."
+        return Doubt("no-recovery", Severity.WARNING, message, "Let the host recover, exit, or refuse such calls.")
+    return excuse(_STALL, _REMEDY)
