@@ -93,6 +93,7 @@ def check_availability(caller: Caller, scenario: Scenario, strikes: Sequence[Str
     for prop in list_promises(scenario):
         if world.stopped:
             break
+        # Service is owed under the lasting faults alone, so nothing else may disturb the calls.
         world.noise.calm()
         caller.clients.canceller.disarm()
         for machine in world.machines.values():
@@ -101,6 +102,7 @@ def check_availability(caller: Caller, scenario: Scenario, strikes: Sequence[Str
         faults.end_others()
         finding = _Check(caller, prop, scenario, faults).run()
         if not world.stopped:
+            # A stopped run gets no finding, which `Available` counts as not judged.
             world.event_log.emit(SERVICE_INCIDENT, None, None, asdict(finding))
             caller.await_idle(*caller.clients.states)
 
@@ -168,15 +170,17 @@ class _Check:
         excuse = self._find_excuse() if self._demanded else "there is no operation to call"
         if excuse is not None:
             return self._conclude(Service.NOT_OWED, f"nothing was demanded: {excuse}")
+        finding = self._conclude(Service.NOT_OWED, "nothing was demanded: the fault ended too soon")
         for pause in _PAUSES:
             seconds = pause * self._calm
+            # A round that the fault does not outlast could never prove a stall.
             if self._world.now + seconds + self._patience >= self._faults.end:
                 break
             self._caller.wait(seconds)
             finding = self._run_round()
-            if finding is not None:
-                return finding
-        return self._conclude(Service.SERVED, "each operation was served while the fault lasted")
+            if finding.service != Service.SERVED:
+                break
+        return finding
 
     def _find_excuse(self) -> str | None:
         return self._faults.find_excuse(self._caller.clients.first_success)
@@ -195,6 +199,7 @@ class _Check:
         """Return the operations that have not succeeded in this round.  A system that accepts writes may refuse other calls."""
         served = set(self._count_successes())
         operations = self._caller.operations
+        # Only a write shows a working quorum, because a single host can serve reads.
         if self._prop.functions is None and any(each.is_success and _is_write(operations[each.probe.operation]) for each in self._results):
             refused = {result.probe.operation for result in self._results if result.outcome is FAIL}
             served.update(filter(self._may_be_refused, refused))
@@ -210,6 +215,7 @@ class _Check:
         random, idle = self._random, self._caller.clients.list_idle()
         for client in idle:
             name = random.choice(names if random.random() < _FOCUS else self._drawn or names)
+            # Arguments that have worked are the best guess, but some work only once.
             is_varied = random.random() < 1 / 2
             self._caller.start(self._probes.vary(name, client, random) if is_varied else self._probes.repeat(name, client))
         if not self._caller.wait(seconds) and not self._world.stopped:  # going on would end the run as a flood
@@ -226,8 +232,8 @@ class _Check:
             gap = min(_BACK_OFF * (world.now - began), began + seconds - world.now)
             self._call_and_wait(wanted, max(gap, _LEAST_GAP))
 
-    def _run_round(self) -> ServiceFinding | None:
-        """Return None if every operation is served."""
+    def _run_round(self) -> ServiceFinding:
+        """Call the operations until each is served, or one has stalled."""
         world = self._world
         began, position = world.now, len(world.event_log.history)
         # Half of a fault with an end is kept for asking all hosts.
@@ -236,13 +242,15 @@ class _Check:
         self._begin_round()
         with self._watch_sends():
             self._call_until(self._list_unserved, seconds)
+            # A limit on work never proves a stall.
             if self._list_unserved() and world.now < began + seconds:
                 return self._give_up(world.now - began)
             self._ask_all_hosts()
+        # A success may then be due to the end of the fault.
         if world.now >= self._faults.end:
             return self._conclude(Service.UNDECIDED, "the fault ended before a stall was certain; raise `longest`, or lower `within`")
         if not self._list_unserved():
-            return None
+            return self._conclude(Service.SERVED, "each operation was served while the fault lasted")
         return self._judge_stall(began, self._cycle.describe(world.event_log.history[position:]))
 
     def _give_up(self, seconds: float) -> ServiceFinding:
@@ -269,9 +277,11 @@ class _Check:
         unserved = self._list_unserved()
         if (excuse := self._find_excuse()) is not None:  # a further host has failed by itself
             return self._conclude(Service.UNDECIDED, f"no {' or '.join(unserved)} succeeded under a lasting fault, but {excuse}")
+        # The quorum cannot be blamed for calls that never reached it.
         suspects = [name for name in unserved if self._requests.has_asked_all(name) or self._requests.has_moved(name)]
         failures = [result for result in self._results if result.outcome is not OK]
         choices = {name: self._requests.describe(name) for name in unserved if name not in suspects}
+        # Finding a healthy host is then part of the promise.
         if self._caller.clients.are_under_test:
             suspects = unserved
         if not suspects:
@@ -283,6 +293,7 @@ class _Check:
         quorum, ended = self._faults.find_quorum(), self._world.now
         errors = {result.probe.operation: result.error for result in failures}
         name = self._find_cured(suspects, len(failures))
+        # An operation that fails without the fault too says nothing about availability.
         if name is None:
             problem = f"no {' or '.join(suspects)} succeeded under a lasting fault, and hardly any after it"
             return self._conclude(Service.UNDECIDED, f"{problem}; name the operations that must always succeed in `functions`")
@@ -306,6 +317,7 @@ class _Check:
         self._begin_round()
         self._call_until(lambda: suspects if self._count_successes().keys().isdisjoint(suspects) else (), self._deadline)
         calls_left = max(failed_calls, _PROOFS * len(world.system) * len(suspects))
+        # A short `within` leaves too little time for several slow calls.
         latest = world.now + max(self._patience, _LEAST_SECONDS)
         while calls_left > 0 and world.now < latest and not world.stopped:
             calls_left -= self._call_and_wait(suspects, _LEAST_GAP)

@@ -209,6 +209,7 @@ class Caller:
                 self.await_idle(*self.clients.states)
                 yield log.history
         finally:
+            # The probes are not part of the run, so its end and its history must not show them.
             world.now, log.history = ended, history
 
     def describe(self, probe: Probe) -> str:

@@ -69,6 +69,7 @@ class Excuses:
 
     def add(self, control: Round, *, is_long: bool) -> None:
         """Record a round of the control run.  A short one can lack successes by chance."""
+        # The calls of a stopped run all fail, and would excuse anything.
         if not control.is_complete:
             return
         for result in control.results:
@@ -83,6 +84,7 @@ class Excuses:
 
     def list_unexcused(self, faulty: Round) -> list[Result]:
         """Return the results that keep a round of the faulty run from being whole."""
+        # If nothing succeeds, even a refusal is part of the stall, as with "no leader".
         if faulty.is_dead and not self.is_dead:
             return [result for result in faulty.results if result.error]
         # If a call is answered only sometimes, its operation depends on chance or on other calls.  One answer is then enough.
@@ -104,6 +106,7 @@ class Excuses:
         contested: dict[Subject, Probe] = {}
         for result in failed:
             probe = result.probe
+            # A call that has never worked, and has the same error in both runs, is not worth a slow round.
             if probe.identity in worked or probe.operation in unsteady or not self.has_error(result):
                 contested.setdefault(probe.identity, probe)
         return sorted(contested.values(), key=lambda probe: probe.identity not in worked)
@@ -134,6 +137,7 @@ def make_control(record: Record, operations: Mapping[str, OperationSpec], began:
     """Return the successful calls before the time `began`, and the `kept` faults, as a schedule."""
     actions: list[Action] = [*kept]
     for call in record.history.operations:
+        # The control run's own recovery phase repeats the later calls.
         if call.ok and call.invoked_at < began and call.function in operations:
             arguments = name_arguments(operations[call.function], call.argument)
             actions.append(Call(call.invoked_at, call.process.partition(".")[0], call.function, arguments))
@@ -144,11 +148,13 @@ def make_control(record: Record, operations: Mapping[str, OperationSpec], began:
 
 def call_control_rounds(control: Caller, probes: Probes, rounds: Rounds, faulty: Sequence[Round], excuses: Excuses) -> Iterator[None]:
     """Repeat the `faulty` rounds, and add their problems to `excuses`.  Yield after each step, so that the caller can stop early."""
+    # The rounds keep their times, so that keys and leases expire as in the faulty run.
     starts = [0.0 if is_glance() else each.start for each in faulty]
     failed: set[tuple[str, str]] = set()
     survived = 0.0
     for number, each in enumerate(rounds.call_all(control, starts)):
         failing = {result.probe.identity for result in each.results if result.outcome is not OK}
+        # A silence cannot be the cause if the call has survived a longer one.
         if each.silence > survived:
             excuses.lapsed.update(dict.fromkeys(sorted(failing - failed), survived))
             survived = each.silence
@@ -168,6 +174,7 @@ def call_suspects(control: Caller, probes: Probes, rounds: Rounds, results: Sequ
     suspects = list({result.probe.identity: result.probe for result in results}.values())[:_MOST_SUSPECTS]
     excuses.examined.update(probe.identity for probe in suspects)
     _repeat_unknown(control, probes, without={probe.identity for probe in suspects})
+    # The repeats reveal a call that fails by chance.
     excuses.add(rounds.call_each(control, suspects * CONFIRMATIONS, Round(0.0)), is_long=False)
     yield
     for change in list_changes(probes, [value for probe in suspects for value in probe.arguments.values()]):
@@ -211,6 +218,7 @@ def list_changes(probes: Probes, values: Sequence[Value], probed: Sequence[Probe
     wanted = _name_leaves(values)
     changes = {}
     for probe in (*map(probes.copy, _list_uncertain(probes.calls)), *probed):
+        # An operation without keys, such as `clear`, may change any of them.
         if not values or not takes_keys(probes.operations[probe.operation]) or wanted & _name_leaves(probe.arguments.values()):
             changes[probe.identity] = probe
     return list(changes.values())[-_MOST_CHANGES:]

@@ -2,6 +2,10 @@
 
 Nothing in a run shows when a restarted host has copied the state of its peers.  So the stall is a violation only if a similar run, which
 certainly owes recovery, stalls too.  Each rerun gets the whole check `NoHang`, because other calls may succeed in it than in the original.
+
+More time between the crashes also hides a bug that needs them close together, such as a failover that is dropped during a cool-down.  So a
+last experiment keeps their times, and pauses the other hosts just after them.  A pause cannot bring lost memory back.  If the system then
+recovers, it had all the state that it needed.
 """
 
 from __future__ import annotations
@@ -11,7 +15,8 @@ from itertools import combinations, islice, pairwise
 
 from msgspec.structs import replace
 
-from ...properties.verdict import Verdict
+from ...properties.verdict import Status, Verdict
+from ..base.marks import Finding, Mark
 from ..record import Doubt, Record, Severity
 from ..schedule import Action, Inject, pin_choices
 from .caller import Caller
@@ -24,6 +29,8 @@ __all__ = ["UNFINISHED", "Experiment"]
 
 _MOST_GROUPS = 20
 """The groups of hosts that are tried besides those that crashed in a row.  That covers all groups of six hosts."""
+
+_Rerun = Callable[[Plan, bool], Finding]
 
 UNFINISHED = Doubt(
     "recovery-unconfirmed",
@@ -48,41 +55,72 @@ class Experiment:
         self._caller = caller
         self._record = record
         self._calm = calm
+        self._full_deadline = deadline
         self._deadline = limit_wait(deadline)
         self._crashes = list_crashes(record.history, caller.world.membership.services)
         self._batches = _split_crashes(self._crashes, limit)
         played = record.pinned or record.schedule  # it has the actions of a machine's rules too
         self._plan = Plan(played.replace(actions=pin_choices(played.actions), machine=None, keeps_fault=False), limit)
 
-    def judge(
-        self, problem: str, rerun: Callable[[Plan, bool], Verdict | Doubt | None], confirm: Callable[[], Verdict | Doubt | None]
-    ) -> Verdict | Doubt | None:
+    def judge(self, problem: str, rerun: _Rerun, confirm: Callable[[], Finding]) -> Finding:
         """Return the result of the run.
 
         Args:
             problem: The description of its stall.
-            rerun: Plays a plan and returns its stall, if it has one.  Without the flag, it may give up before the deadline.
+            rerun: Plays a plan and returns its stall, or else a mark.  Without the flag, it may give up before the deadline.
             confirm: Returns the result of the original run if that owes recovery.
         """
         doubt = doubt_outage(problem)
         for plan, line in self._list_plans(rerun):
             stall = rerun(plan, True)
             if isinstance(stall, Verdict):
+                # The verdict must be that of the original run, because its schedule is saved and replayed.
                 return _add_evidence(confirm(), line)
-            if stall is not None:
+            if isinstance(stall, Doubt):
                 doubt = UNFINISHED
+        crash = self._find_fatal_crash(rerun)
+        if crash is not None and self._is_cured_by_delay(crash, rerun):
+            delay = f"{self._full_deadline:,.0f} s"
+            return _add_evidence(confirm(), f"it recovers if the other hosts notice the crash of {crash.host} {delay} later")
+        # An excused stall is always a warning, because the reruns may have missed the timing that a bug needs.
         return doubt
 
-    def _list_plans(self, rerun: Callable[[Plan, bool], object]) -> Iterator[tuple[Plan, str]]:
+    def _find_fatal_crash(self, rerun: _Rerun) -> Crash | None:
+        """Return the end of the first batch after which the system stalls, if each earlier batch had `calm` to recover."""
+        for batch, following in pairwise(self._batches):
+            # A system may give up while too many hosts are down or starting, even if their state has survived.
+            if following[0].time < max(crash.restarted for crash in batch) + self._calm:
+                break
+            last = following[-1]
+            if last is self._crashes[-1] or not isinstance(rerun(self._pause((last.time, 0.0)), False), Mark):
+                return last
+        return None
+
+    def _is_cured_by_delay(self, crash: Crash, rerun: _Rerun) -> bool:
+        """Return True if the system recovers only when the other hosts notice a crash much later."""
+        seconds = self._full_deadline  # a glance's wait would not outlast a cool-down
+        delayed = rerun(self._pause((crash.time, seconds)), False)
+        if not isinstance(delayed, Mark) or delayed.status is not Status.VALID:
+            return False
+        # Any short pause may change the winner of a race.  Any long one may make the hosts give their data up and start afresh.
+        compared = self._pause((crash.time, self._calm), (self._record.ended + seconds, seconds))
+        return isinstance(rerun(compared, True), Verdict)
+
+    def _pause(self, *pauses: tuple[float, float]) -> Plan:
+        """Return the plan that keeps all crashes up to the first of these pauses."""
+        return self._plan._replace(limit=len(self._crashes), pauses=pauses)
+
+    def _list_plans(self, rerun: _Rerun) -> Iterator[tuple[Plan, str]]:
         """Yield the plans, the cheapest first, each with the line of evidence for its stall."""
         hosts = _list_hosts(self._crashes)
+        # Hosts that crashed in a row are the likeliest cause, and must not be lost to the limit on groups.
         groups = [*map(_list_hosts, self._batches), *islice(combinations(hosts, self._plan.limit), _MOST_GROUPS)]
         for group in dict.fromkeys(groups):
             yield self._spare([host for host in hosts if host not in group]), f"it also stalls after only the crashes of {', '.join(group)}"
         line = f"it also stalls with {self._deadline:,.0f} s to recover between the crashes"
         for breaks in dict.fromkeys(self._list_breaks()):
             # Most correct systems need little time, and the deadline is expensive to simulate.
-            if rerun(self._space(breaks, [self._calm]), False) is not None:
+            if not isinstance(rerun(self._space(breaks, [self._calm]), False), Mark):
                 yield self._space(breaks, [self._deadline, self._calm]), line
 
     def _list_breaks(self) -> Iterator[tuple[float, ...]]:
@@ -103,6 +141,7 @@ class Experiment:
         ]
 
         def is_kept(action: Action) -> bool:
+            # A plain crash is intercepted as it happens.  Other faults cannot be halved, so they are left out.
             return not isinstance(action, Inject) or only_crashes(action.fault) or action.fault not in faults
 
         schedule = self._plan.schedule
@@ -130,7 +169,7 @@ def _split_crashes(crashes: Sequence[Crash], limit: int) -> list[list[Crash]]:
     return batches
 
 
-def _add_evidence(result: Verdict | Doubt | None, line: str) -> Verdict | Doubt | None:
+def _add_evidence(result: Finding, line: str) -> Finding:
     if not isinstance(result, Verdict) or result.evidence is None:
         return result
     lines = result.evidence.lines

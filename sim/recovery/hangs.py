@@ -8,6 +8,9 @@ process cannot keep both runs, because they share the state of modules.
 
 A revocation is meant to make hosts refuse some calls.  So a run with a theft is compared twice.  A control run that repeats the theft shows
 the harm of the other faults.  One without it shows the harm of the theft, where a refusal is never a violation.
+
+Each `check` method returns a `Finding` on its own question, and the run gets the worst one.  Only `_mark_rounds` says that the rounds were
+answered, so every path that accepts them goes through it.
 """
 
 from __future__ import annotations
@@ -23,6 +26,7 @@ from typing import NamedTuple
 from ...properties.history import FAIL, OK, Event, Incident, Operation, Value
 from ...properties.verdict import Evidence, Status, Verdict
 from ..base.frame_lines import replace_lines
+from ..base.marks import BY_CHANCE, HELD, Finding, Mark, excuse, skip
 from ..record import Doubt, Record, Severity
 from ..schedule import Schedule
 from ..workload.awaited import Awaited
@@ -53,6 +57,9 @@ _MOST_EXTRA_ROUNDS = 600
 
 _SHOWN = 3
 """The unanswered calls that a report lists."""
+
+_NO_PROBES = skip("every operation has `may_block`, or is never called", code="")
+_RAISE_FAILED = "Let the operation return or raise `Failed` for the errors that are right."
 
 _Replay = Callable[[Schedule, bool], AbstractContextManager[Caller]]
 
@@ -127,24 +134,28 @@ class HangCheck:
 
     # -- without faults ---------------------------------------------------------------------------
 
-    def check_silence(self) -> Verdict | Doubt | None:
+    def check_silence(self) -> Finding:
         """Return an invalid verdict if a system that answered at first now replies to no probe."""
         caller, deadline = self._caller, self._terms.deadline
         success = caller.clients.last_success
         with caller.detach() as events:
             if success is None:
-                return None
+                return skip("no call succeeded", code="")  # a search reports that as `nothing-ok`
+            if not self._probes.names:
+                return _NO_PROBES
             symptoms, awaited = Symptoms(caller.world, events), Awaited(caller.world)
             last = Round(0.0, is_complete=False)
             for last in self._rounds.call_all(caller, list_starts(deadline), deadline):
+                # There is no control run to compare with, so any sign of life has to count.
                 if not last.is_dead or any(result.outcome is FAIL and result.has_reply for result in last.results):
-                    return None
+                    return HELD
                 if self._horizon is not None:
                     self._horizon.limit_probes(caller)
             if self._horizon is not None:
                 return UNJUDGED
             errors = self._describe_errors(Excuses().list_unexcused(last))
             waits = awaited.describe_unanswered()
+        # Error replies come from a live host, which may rightly have run out of something.
         if any(result.has_reply for result in last.results):
             return _doubt_exhaustion(errors[0])
         reason = f"the system stopped answering after {success.time:.3f} s, in a run without faults or lost messages"
@@ -156,8 +167,8 @@ class HangCheck:
 
     # -- after faults -----------------------------------------------------------------------------
 
-    def check_recovery(self, tear_down: Callable[[], None]) -> Verdict | Doubt | None:
-        """Return an invalid verdict or a doubt if the system does not recover.  `tear_down` tears the run's hosts down."""
+    def check_recovery(self, tear_down: Callable[[], None]) -> Finding:
+        """Judge whether the system recovers.  `tear_down` tears the run's hosts down."""
         if self._tests_clients:
             self._rounds.add_each_client(self._caller.clients.refused)
         with self._caller.detach() as events:
@@ -167,29 +178,32 @@ class HangCheck:
             tear_down()  # entering the drive once more would cost as much as the probes
         if self._horizon is not None:  # the other checks make runs of their own, which a question does not see
             return UNJUDGED if missing or self._horizon.ended or not self._is_settled(stall) else retried
-        checks: list[Callable[[], Verdict | Doubt | None]] = []
+        checks: list[Callable[[], Finding]] = []
         if missing:
             checks.append(partial(self._check_keys, missing))
         if self._is_settled(stall):
-            checks.append(partial(self._check_traffic, stall))
+            checks.append(partial(self._check_settled, stall))
         else:
             # A dead system explains its unreadable keys.  In a live one, a lost key explains the unanswered calls.
             checks.insert(len(checks) if stall.is_provisional else 0, partial(self._check_stall, stall))
-        if self._thefts:
-            checks += [self._begin_judging_theft, *checks]
-        return _find_worst(*checks, lambda: retried)
+        findings = [_run_checks(*checks)]
+        if self._thefts and not isinstance(findings[0], Verdict):
+            self._begin_judging_theft()
+            findings.append(_run_checks(*checks))
+        return min(*findings, retried, key=_rank)
 
-    def _check_retries(self, stall: _Stall) -> Doubt | None:
+    def _check_retries(self, stall: _Stall) -> Finding:
         """Return a warning if a system that serves new requests never answers an interrupted one."""
         if is_glance() or stall.rounds[-1].is_dead:
-            return None
+            return HELD  # the rounds judge a dead system, and a glance looks for no warnings
         return check_retries(self._caller, self._probes, self._record.strikes, self._terms.deadline)
 
-    def is_stall(self, result: Verdict | Doubt | None) -> bool:
+    def is_stall(self, result: Finding) -> bool:
         """Return True if the result of `check_recovery` is a violation, or may become one with a longer wait."""
         if isinstance(result, Doubt):
+            # Without `problem`, the doubt rests on weak evidence, which no wait turns into a violation.
             return bool(self.problem) and (not self._terms.is_owed or result.severity is Severity.UNKNOWN)
-        return result is not None
+        return isinstance(result, Verdict)
 
     def _begin_judging_theft(self) -> None:
         """Leave the thefts out of later control runs, and excuse all refusals but those of a whole operation."""
@@ -214,6 +228,7 @@ class HangCheck:
             self._excuses.recovered.update(result.probe.identity for result in each.results if result.is_answered)
             if self._is_settled(stall):
                 return stall
+            # A system that partly works is usually correct, and the control run shows that sooner than the deadline does.
             if may_stop_early and each.has_success and len(stall.rounds) > 1:
                 stall.is_provisional = True
                 return stall
@@ -223,6 +238,7 @@ class HangCheck:
                 awaited = Awaited(world)
         if not stall.rounds:
             stall.rounds.append(Round(0.0, is_complete=False))
+        # The rest gathers evidence for a violation, which needs both a promise and the whole deadline.
         if not self._terms.is_owed or not self._has_reached_deadline(stall.rounds[-1]):
             return stall
         stall.symptoms = symptoms.describe()
@@ -235,6 +251,7 @@ class HangCheck:
         if not is_glance():
             stall.overtime = list(self._call_overtime(caller, began))
         caller.restart_clients()
+        # This round comes last, because the restart has destroyed the state of the clients.
         stall.restarted = self._rounds.call_long(caller, Round(world.now - began))
         return stall
 
@@ -245,41 +262,66 @@ class HangCheck:
             if caller.wait(began + start - caller.world.now, _OPTIONAL_WORK):
                 yield self._rounds.call_long(caller, Round(start))
 
-    def _check_stall(self, stall: _Stall) -> Verdict | Doubt | None:
+    def _check_stall(self, stall: _Stall) -> Finding:
         """Compare a stall with the control run."""
         if self._is_settled(stall) and not self._list_contested(stall):
-            return self._check_traffic(stall)
+            return self._check_settled(stall)
         slow = SlowRound(self._probes, self._rounds, stall.rounds, self._full_deadline, self._work)
         with self._replay_without_faults() as control, control.detach():
             steps = call_control_rounds(control, self._probes, self._rounds, stall.rounds, self._excuses)
             revived = self._seek_excuses(stall, slow, control, steps)
             is_compared = not control.world.stopped
+        # The uncertain calls may have taken effect in another order than that control run has tried.
         if revived is None and (suspects := self._list_suspects(stall)):
             with self._replay_without_faults() as control, control.detach():
                 steps = call_suspects(control, self._probes, self._rounds, suspects, self._excuses)
                 revived = self._seek_excuses(stall, slow, control, steps)
         if revived is not None:
             return self._check_excuses(stall, slow, revived)
+        # Refusals are answers, so a round can be whole although an operation never succeeds.
         if not stall.is_provisional and any(map(self._excuses.is_whole, stall.rounds)):
             return self._check_stuck(stall, slow)
         if not stall.is_provisional:
             return self._judge(stall, is_compared=is_compared)
         with self._replay(self._record.schedule, False) as again, again.detach() as events:
+            # The control run has closed the faulty run, so only a replay can get the rest of its time.
             patient = self._probe(again, events, may_stop_early=False)
         return self._check_stall(patient)
 
-    def _check_excuses(self, stall: _Stall, slow: SlowRound, revived: Sequence[Probe]) -> Verdict | Doubt | None:
+    def _check_excuses(self, stall: _Stall, slow: SlowRound, revived: Sequence[Probe]) -> Finding:
         """Judge a stall that the control run has too.  The probes may have caused it there, by their bursts or by their silences."""
-        result = _find_worst(
+        finding = _run_checks(
             partial(self._check_revived, stall, slow, revived),
             partial(self._check_cut_off, stall),
             partial(self._check_lapsed, stall),
         )
-        if result is not None:
-            return result
-        return self._doubt_excuse(stall, revived) or self._check_traffic(stall)
+        if not isinstance(finding, Mark):
+            return finding
+        return self._doubt_excuse(stall, revived) or min(self._check_settled(stall), finding, key=_rank)
 
-    def _check_lapsed(self, stall: _Stall) -> Verdict | Doubt | None:
+    def _check_settled(self, stall: _Stall) -> Finding:
+        """Judge rounds that lack only excused answers."""
+        return min(self._mark_rounds(stall), self._check_traffic(stall), key=_rank)
+
+    def _mark_rounds(self, stall: _Stall) -> Mark:
+        """Return `HELD` if some round needs no excuse, and otherwise name the excused operations."""
+        if not self._probes.names:
+            return _NO_PROBES
+        strict = Excuses()
+        if any(map(strict.is_whole, stall.rounds)):
+            return HELD
+        if not self._probes.latest_ok and all(each.is_dead for each in stall.rounds):
+            return skip("no call succeeded, with or without faults", code="")  # a search reports that as `nothing-ok`
+        excused = [result.probe for result in strict.list_unexcused(stall.rounds[-1])]
+        working = {name for name, _ in self._excuses.recovered}
+        # A stock may have run out, or the faults may have broken the operation.  This run cannot distinguish the two.
+        lost = [probe for probe in excused if probe.identity in self._excuses.answered and probe.operation not in working]
+        if lost:
+            reason = f"{_name_operations(lost)} got no answer after the faults, and stopped working later without faults too"
+            return excuse(reason, _RAISE_FAILED)
+        return _excuse_calls(excused, has_held=bool(working))
+
+    def _check_lapsed(self, stall: _Stall) -> Finding:
         """Compare both runs again without long silences, if a call worked in the control run until one of them.
 
         An idle timeout breaks a connection just as a fault does, so a program that never reconnects would be its own excuse.  A key that
@@ -289,7 +331,7 @@ class HangCheck:
         failed = [result.probe.identity for result in stall.rounds[-1].results if result.outcome is not OK]
         survived = [excuses.lapsed[identity] for identity in failed if identity in excuses.lapsed]
         if not survived or rounds.longest_silence < inf:
-            return None
+            return HELD  # no excuse comes from a silence, or this is the second comparison already
         rounds.longest_silence = max(min(survived), self._terms.deadline / _MOST_EXTRA_ROUNDS)
         self._withdraw_excuses()
         # The faulty run gets the same traffic, because a silence may have caused its stall too.
@@ -314,23 +356,25 @@ class HangCheck:
             control.restart_clients()
         return next((probe for probe in suspects.values() if _keeps_succeeding(control, probe)), None)
 
-    def _check_cut_off(self, stall: _Stall) -> Verdict | Doubt | None:
+    def _check_cut_off(self, stall: _Stall) -> Finding:
         """Judge a client under test that needs a restart even without faults, as when a server limits the age of its connections."""
         probe, deadline = stall.cut_off, self._terms.deadline
         if probe is None:
-            return None
+            return HELD
         with self._replay(self._record.schedule, False) as again, again.detach() as events:
             symptoms, last = Symptoms(again.world, events), Round(0.0, is_complete=False)
             self._keep_late_stacks(again)
             for last in self._rounds.call_all(again, list_starts(deadline), deadline, self._work):
                 if (probe.operation, probe.client) in last.succeeded:
-                    return None
+                    return HELD
             failed = again.call_after_silence(probe)
             lines = symptoms.describe()
             self._crashes = symptoms.find_client_crashes()
             again.restart_clients()
-            if failed.is_answered or not _keeps_succeeding(again, probe):
-                return None
+            if failed.is_answered:
+                return HELD
+            if not _keeps_succeeding(again, probe):
+                return _doubt_mixed(self._describe_errors([failed])[0])  # a restart helps only without faults
         return self._judge_clients([failed], lines, is_certain=self._has_reached_deadline(last))
 
     def _check_stuck(self, stall: _Stall, slow: SlowRound) -> Verdict | Doubt:
@@ -341,8 +385,9 @@ class HangCheck:
             with self._replay_without_faults() as control, control.detach():
                 revived = slow.list_revived(control, contested)
             result = self._check_revived(stall, slow, revived)
-            if result is not None:
+            if not isinstance(result, Mark):
                 return result
+        # A restarted client may fetch a new key, so after a theft its success shows no bug.
         if stall.restarted is not None and not self._is_judging_theft:
             cured = stall.restarted.succeeded.intersection(self._rounds.expected)
             cured.difference_update(self._excuses.refused, *(each.succeeded for each in (*stall.rounds, *stall.overtime)))
@@ -358,6 +403,7 @@ class HangCheck:
         when = "after the recovery phase" if call is None else f"at {call.invoked_at:.3f} s"
         first = f"{self._caller.describe(probe)} by {probe.client} was the first to fail for good, {when}"
         problem = "calls were answered again only when the clients were restarted"
+        # The operations are then only test code, and their mistakes must not fail the system.
         if not self._tests_clients:
             remedy = "To fail such a run, set `clients_under_test = True`.  Otherwise let the operation reconnect after an error."
             return Doubt("stuck-operation", Severity.WARNING, f"After faults, {problem} ({first}; {errors[0]}).", remedy)
@@ -390,9 +436,9 @@ class HangCheck:
         stuck = set(self._rounds.expected).difference(*(each.succeeded for each in stall.rounds))
         return self._excuses.list_contested(last, self._probes, last.select(stuck))
 
-    def _check_revived(self, stall: _Stall, slow: SlowRound, revived: Sequence[Probe]) -> Verdict | Doubt | None:
+    def _check_revived(self, stall: _Stall, slow: SlowRound, revived: Sequence[Probe]) -> Finding:
         """Return an invalid verdict if a call fails throughout a slow round, and succeeds throughout the same round without faults."""
-        doubt = None
+        findings: list[Finding] = [HELD]
         while revived:
             with self._replay(self._record.schedule, False) as again, again.detach() as events:
                 symptoms = Symptoms(again.world, events)
@@ -406,35 +452,39 @@ class HangCheck:
                 again.restart_clients()
                 blames_clients = again.call(probe)[0].outcome is OK
             position, failed = revived.index(probe), attempts.results[-1]
+            # The attempts have changed this replay, so the remaining calls get a new one.
             earlier, revived = revived[:position], revived[position + 1 :]
             is_refused = any(result.is_answered for result in attempts.results)
+            # A revocation is meant to cause refusals.
             if is_refused and self._is_judging_theft:
                 continue
             [error] = self._describe_errors([failed])
             evidence = self._compare_slowly(slow, earlier, failed)
             if evidence is Status.VALID:
-                continue
-            if evidence is Status.UNKNOWN:
-                doubt = _doubt_mixed(error)
+                findings.append(HELD if is_refused else _excuse_calls([probe], has_held=True))
+            elif evidence is Status.UNKNOWN:
+                findings.append(_doubt_mixed(error))
             elif blames_clients:
                 result = self._judge_clients([failed], lines, is_certain=attempts.is_complete)
                 if isinstance(result, Verdict):
                     return result
-                doubt = result
+                findings.append(result)
             elif is_refused and (slow.has_success or not stall.rounds[-1].is_dead):
-                doubt = _doubt_refusal(error, self._terms.deadline)
+                # A working system may rightly refuse one call for ever.
+                findings.append(_doubt_refusal(error, self._terms.deadline))
             else:
                 problem = f"{self._caller.describe(probe)} kept failing for {self._terms.deadline:,.0f} virtual seconds after the faults"
                 calls = [call for call in self._probes.calls if self._probes.copy(call).identity == probe.identity]
                 lines = [error, *failed.describe_reply(), _advise_declaration(failed, None), *lines]
                 doubt = self._doubt_failure(f"{problem} ({error})", is_certain=attempts.is_complete)
                 return doubt or self._fail("no-recovery", problem, lines, calls)
-        return doubt
+        return min(findings, key=_rank)
 
     def _compare_slowly(self, slow: SlowRound, earlier: Sequence[Probe], failed: Result) -> Status:
         """Return `invalid` if only the faults explain a stalled call, `valid` if other calls do, and `unknown` for mixed evidence."""
         with self._replay_without_faults() as control, control.detach():
             other = slow.find_other_cause(control, failed.probe)
+        # The same error without faults needs no further run.
         if other is not None and other.error == failed.error:
             return Status.VALID
         with self._replay_without_faults() as control, control.detach():
@@ -450,15 +500,18 @@ class HangCheck:
         excuses.add(same, is_long=False)
         return Status.VALID if excuses.has_error(failed) else Status.UNKNOWN
 
-    def _check_traffic(self, stall: _Stall) -> Doubt | None:
+    def _check_traffic(self, stall: _Stall) -> Finding:
         """Return a warning if the system has recovered only because the rounds left it alone."""
         traffic = Traffic(self._probes.calls, stall.rounds, self._rounds.expected, self._terms.deadline)
         if is_glance() or not traffic.late:
-            return None
+            return HELD
         with self._replay(self._record.schedule, False) as again, again.detach():
             starved = traffic.find_starved(again)
+        if traffic.is_cut_short:
+            reason = "the system recovered after a silence, and steady traffic took too many events to simulate"
+            return skip(reason, "Lower `recovery_time`.", warn_after=BY_CHANCE)
         if starved is None:
-            return None
+            return HELD
         [error] = self._describe_errors([starved])
         message = f"After faults, the system recovered only when left alone, and not with a call every {traffic.gap:.3g} s ({error})."
         return Doubt("stuck-operation", Severity.WARNING, message, "Do not let a refused call restart the timer of a breaker or a lease.")
@@ -466,6 +519,7 @@ class HangCheck:
     def _list_suspects(self, stall: _Stall) -> list[Result]:
         """Return the problems of single calls that no control run has examined."""
         last, excuses = stall.rounds[-1], self._excuses
+        # The search is expensive, and a single call is unlikely to explain a system that serves nothing.
         if is_glance() or (last.is_dead and not excuses.is_dead):
             return []
         return [each for each in (*excuses.list_unexcused(last), *self._list_stuck(stall)) if each.probe.identity not in excuses.examined]
@@ -484,6 +538,7 @@ class HangCheck:
             self._excuses.recovered.update(probe.identity for probe in revived)  # the slow round has judged them
             mixed = self._excuses.find_mixed(stall.rounds[-1])
             return None if mixed is None else _doubt_mixed(self._describe_errors([mixed])[0])
+        # Every call is excused, so even a system that never recovers would pass.
         error = self._describe_errors(Excuses().list_unexcused(stall.rounds[-1]))[0]
         return _doubt_revocation(error) if self._thefts else _doubt_exhaustion(error)
 
@@ -495,6 +550,7 @@ class HangCheck:
         for each in stall.rounds:
             counts.update({result.probe.identity for result in excuses.list_unexcused(each)})
         results = sorted(excuses.list_unexcused(last), key=lambda result: -counts[result.probe.identity])
+        # Only an incomplete round is not whole without an unanswered call.
         if not results:
             return _doubt_confirmation("the run stopped while its recovery was checked")
         errors = self._describe_errors(results)
@@ -502,6 +558,7 @@ class HangCheck:
         problem = f"{subject} within {last.start:,.0f} virtual seconds after the faults had ended"
         if doubt := self._doubt_failure(f"{problem} ({errors[0]})", is_certain=is_compared and self._has_reached_deadline(last)):
             return doubt
+        # The stall is proved.  The remaining cases find its cause, and the least drastic cure comes first.
         if enough := next(filter(excuses.is_whole, stall.overtime), None):
             advice = _advise_deadline(enough.start)
         elif stall.restarted is not None and excuses.is_whole(stall.restarted):
@@ -513,19 +570,22 @@ class HangCheck:
         calls = [call for call in self._probes.calls if last.is_dead or self._probes.copy(call).identity == results[0].probe.identity]
         return self._fail("no-recovery", problem, [errors[0], *results[0].describe_reply(), *errors[1:], advice, *stall.symptoms], calls)
 
-    def _check_keys(self, missing: Sequence[Value]) -> Verdict | Doubt | None:
+    def _check_keys(self, missing: Sequence[Value]) -> Finding:
         """Return an invalid verdict if a key stays unreadable, although it is readable after the same calls without faults."""
         due = self._list_due_keys(missing)
+        if due is None:
+            return skip("a key was unreadable, and the run without faults ended early", warn_after=BY_CHANCE)
         if not due:
-            return None
+            return HELD  # the run has deleted these keys, or they have expired
         deadline = self._terms.deadline
         with self._replay(self._record.schedule, False) as again, again.detach() as events:
             symptoms = Symptoms(again.world, events)
             waited, failed = await_keys(again, due, list_starts(deadline), self._work)
             if failed is None:
-                return None
+                return HELD
             if self._is_judging_theft and failed.is_answered:
-                return None
+                return HELD  # a revocation is meant to cause refusals
+            # `await_keys` has removed the keys that became readable.
             key, lines = due[0], symptoms.describe()
             self._crashes = symptoms.find_client_crashes()
             longer, still_failed = await_keys(again, due, [(factor - 1) * deadline for factor in _OVERTIME], _OPTIONAL_WORK)
@@ -541,11 +601,14 @@ class HangCheck:
         calls = [call for call in self._probes.calls if key in self._probes.copy(call).arguments.values()]
         return self._fail("unreadable-key", problem, [error, *failed.describe_reply(), advice, *lines], calls)
 
-    def _list_due_keys(self, missing: Sequence[Value]) -> list[Value]:
-        """Return the keys that are readable without faults.  The first attempt has no rests, because keys may expire in them."""
+    def _list_due_keys(self, missing: Sequence[Value]) -> list[Value] | None:
+        """Return the keys that are readable without faults, or None if the control run has stopped."""
+        # The first attempt has no rests, because keys may expire in them.
         slow = SlowRound(self._probes, self._rounds, (), self._full_deadline, self._work)
         with self._replay_without_faults() as control, control.detach():
             due = list_due_keys(self._probes, missing, control.call, lambda key: read_key(control, key) is None)
+            if control.world.stopped:  # all its reads fail, which excuses nothing
+                return None
             if due or not slow.revives_key(control, missing):
                 return due
         with self._replay_without_faults() as control, control.detach():
@@ -589,6 +652,7 @@ class HangCheck:
         self.problem = self.problem or problem
         if not self._terms.is_owed:
             return doubt_outage(problem)
+        # A limit on work never proves a stall, because the system might have recovered in the remaining time.
         return None if is_certain else _doubt_confirmation(problem)
 
     def _fail(self, kind: str, reason: str, lines: Sequence[str], calls: Iterable[Operation], *clients: str) -> Verdict:
@@ -600,6 +664,7 @@ class HangCheck:
             elif not shown or shown[-1].ok:
                 shown.append(call)
         events = [event.index for event in self._record.history if isinstance(event, Incident) and event.kind in ("calm", "restart")]
+        # Without faults the recovery phase means nothing, so the story ends at a call.
         if kind == "hang":
             events = [shown[-1].invoked]
         evidence = Evidence(kind, (), tuple(call.id for call in shown), tuple(events[-1:]), clients + self._hosts, category="stall")
@@ -617,16 +682,31 @@ def judge_overdue(overdue: Overdue, record: Record) -> Verdict:
     return Verdict("NoHang", Status.INVALID, reason, replace_lines(evidence, lines))
 
 
-def _find_worst(*checks: Callable[[], Verdict | Doubt | None]) -> Verdict | Doubt | None:
-    """Run the checks until one finds a violation.  Return it, or else the gravest doubt."""
-    doubts = []
+def _run_checks(*checks: Callable[[], Finding]) -> Finding:
+    """Return the worst finding of the checks.  Stop at a violation, because each check may cost several runs."""
+    findings = []
     for check in checks:
-        result = check()
-        if isinstance(result, Verdict):
-            return result
-        if result is not None:
-            doubts.append(result)
-    return min(doubts, key=lambda doubt: doubt.severity.rank, default=None)
+        findings.append(check())
+        if isinstance(findings[-1], Verdict):
+            break
+    return min(findings, key=_rank)
+
+
+def _rank(finding: Finding) -> tuple[int, int]:
+    """Return a key that sorts the worst finding first."""
+    if isinstance(finding, Verdict):
+        return 0, 0
+    if isinstance(finding, Doubt):
+        return 1, finding.severity.rank
+    return (3 if finding.status is Status.VALID else 2), not finding.is_excuse
+
+
+def _name_operations(probes: Iterable[Probe]) -> str:
+    return ", ".join(sorted({probe.operation for probe in probes}))
+
+
+def _excuse_calls(probes: Iterable[Probe], *, has_held: bool) -> Mark:
+    return excuse(f"calls of {_name_operations(probes)} also go wrong without faults", _RAISE_FAILED, has_held=has_held)
 
 
 def _keeps_succeeding(caller: Caller, probe: Probe) -> bool:
@@ -654,7 +734,7 @@ def _doubt_refusal(error: str, seconds: float) -> Doubt:
 
 def _doubt_mixed(error: str) -> Doubt:
     message = f"A call was answered only without faults, but not always, so its recovery is not confirmed ({error})."
-    return Doubt("stuck-operation", Severity.WARNING, message, "Let the operation return or raise `Failed` for the errors that are right.")
+    return Doubt("stuck-operation", Severity.WARNING, message, _RAISE_FAILED)
 
 
 def _doubt_exhaustion(error: str) -> Doubt:

@@ -84,6 +84,7 @@ class LastingFaults:
         def count_cuts(name: str) -> int:
             return sum(is_cut(name, peer) or is_cut(peer, name) for peer in hosts)
 
+        # The greedy choice may miss the largest quorum.  That demands less, and so raises no false alarm.
         while any(map(count_cuts, hosts)):
             hosts.remove(max(hosts, key=count_cuts))
         return hosts

@@ -58,12 +58,14 @@ def classify_recovery(world: World, scenario: type[Scenario]) -> Recovery:
     """Decide whether the system must recover, once all faults have ended."""
     damaged = impaired(world)
     tolerated = scenario._kp_count_tolerated(world.membership.jobs)
+    # Even a generous `tolerates` needs one intact copy of the data.
     if len(damaged) > tolerated or (damaged and len(damaged) == len(world.membership.services)):
         return Recovery.IMPOSSIBLE
     if scenario.survives_outages:
         return Recovery.OWED
     crashes = list_crashes(world.event_log.history, world.membership.services)
     limit = find_crash_limit(world, scenario)
+    # A host that crashes again loses nothing that its peers do not still have.
     if len({crash.host for crash in crashes}) <= limit:
         return Recovery.OWED
     down_until: dict[str, float] = {}

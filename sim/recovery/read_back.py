@@ -168,6 +168,7 @@ def read_keys_back(caller: Caller, calm: float, *, expects_all: bool) -> Unread:
         plan.report(read, is_ok=caller.call(read.on(client))[0].outcome is OK)
     missing = plan.list_missing()
     problem = ""
+    # If no key is readable, the whole system is down, which `NoHang` judges.
     if expects_all and plan.has_read():
         problem = _find_unreadable(caller, [written.key for written in missing if written.seems_present])
     # Reads may go through a replicated log.  A property that compares the hosts' last states must not see a host that is catching up.

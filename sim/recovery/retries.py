@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ...properties.history import Operation
+from ..base.marks import HELD, Finding
 from ..record import Doubt, Severity, Strike
 from ..scenario.unique_values import has_unique
 from .caller import Caller, Probe, Result
@@ -25,11 +26,12 @@ _SHARES = [(number / CONFIRMATIONS) ** 3 for number in range(CONFIRMATIONS + 1)]
 """The time of each attempt, as a share of the deadline.  Most are early, so that a short lease costs a short wait."""
 
 
-def check_retries(caller: Caller, probes: Probes, strikes: Sequence[Strike], deadline: float) -> Doubt | None:
+def check_retries(caller: Caller, probes: Probes, strikes: Sequence[Strike], deadline: float) -> Finding:
     """Return a warning if a call of the run is never answered with its own `unique` values, although new ones are."""
     names = [name for name in probes.names if has_unique(probes.operations[name])]
     unanswered = [call for call in probes.calls if not call.ok and call.id not in caller.clients.refused]
     calls = [call for call in unanswered if call.function in names]
+    # Only a few calls are retried, so those that most likely left work half done come first.
     calls.sort(key=lambda call: (not _is_interrupted(call, strikes), not call.pending))
     for call in calls[:_MOST_CALLS]:
         began, overdue = caller.world.now, caller.clients.overdue
@@ -40,7 +42,7 @@ def check_retries(caller: Caller, probes: Probes, strikes: Sequence[Strike], dea
             message = f"After faults, {problem} ({stuck.error}), although new requests work."
             remedy = "Let a retry take over the interrupted work.  If a host refuses it as a duplicate, raise `Failed`."
             return Doubt("stuck-operation", Severity.WARNING, message, remedy)
-    return None
+    return HELD
 
 
 def _is_interrupted(call: Operation, strikes: Sequence[Strike]) -> bool:
@@ -66,4 +68,5 @@ def _retry(caller: Caller, request: Probe, deadline: float) -> Result | None:
         excuses.add(others, is_long=False)
         if excuses.has_error(stuck):
             return None
+    # Without a success of a new request, the stall is not specific to this one.
     return stuck if others.has_success and not caller.world.stopped else None

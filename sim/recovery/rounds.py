@@ -89,10 +89,12 @@ class Rounds:
         self._probes = probes
         self._clients = clients
         failed: dict[tuple[str, str], Probe] = {}
+        # Faults most often break the key or the host of a call that went wrong.
         for call in reversed(probes.calls):
             if not call.ok and call.function in probes.names and len(failed) < _MOST_REPEATS:
                 probe = probes.copy(call)
                 failed.setdefault(probe.identity, probe)
+        # A success in the recovery phase is as good as a probe, and costs nothing more.
         working = {name for name, call in probes.latest_ok.items() if call.invoked_at >= since}
         covered = working.union(name for name, _ in failed)
         self._short = [*failed.values(), *(probes.repeat(name, clients[0]) for name in probes.names if name not in covered)]
@@ -101,6 +103,7 @@ class Rounds:
         self.expected: list[Subject] = []
         for name in probes.names:
             calls = [call for call in probes.calls if call.function == name]
+            # `final` promises a success.  Any other operation must first show that it can succeed.
             least = 0 if probes.operations[name].final else 1
             if name not in working and _is_reliable(calls, refused, least):
                 self.expected.append(name)
@@ -131,6 +134,7 @@ class Rounds:
             until = began + deadline if start < deadline else inf
             if number == 0:
                 first = self.call_each(caller, self._short, Round(start), until)
+                # Only the original run chooses probes, so that its reruns make the same calls.
                 if not self._long:
                     self._retry_refused(caller, first)
                     self._long = self._lengthen(first)
@@ -159,6 +163,7 @@ class Rounds:
     def call_each(self, caller: Caller, probes: Iterable[Probe], into: Round, until: float = inf) -> Round:
         """Call the probes one after another.  Stop at the time `until`, unless all so far were answered."""
         for probe in probes:
+            # Timeouts must not stretch the deadline, but a round that can still be whole may finish.
             if caller.world.now > until and not all(result.is_answered for result in into.results):
                 into.is_complete = False
                 break

@@ -45,6 +45,7 @@ class SlowRound:
         revived = [probe for probe in probes if control.call_after_silence(probe).outcome is OK]
         if not revived:
             return []
+        # The first successes may have tripped the limit again, so each other call gets its own rest.
         return [probe for probe in probes if probe in revived or self.call_rested(control, probe).outcome is OK]
 
     def find_stalled(self, caller: Caller, probes: Sequence[Probe]) -> tuple[Probe, Round] | None:
@@ -70,6 +71,7 @@ class SlowRound:
         """Return a lasting error of the call in a new control run, after a call that may have taken effect only in the faulty run."""
         for probe in list_unknown(self._probes, without={stalled.identity}):
             self.call_rested(control, probe)
+        # Probes change the state too, unless they were refused.
         probed = [result.probe for each in self._faulty for result in each.results if result.outcome is not FAIL]
         for change in (stalled, *list_changes(self._probes, list(stalled.arguments.values()), probed)):
             self.call_rested(control, change)
@@ -104,6 +106,7 @@ class SlowRound:
         for _ in range(CONFIRMATIONS):
             attempts.is_complete = caller.wait(self._rest, self._work)
             attempts.results.append(caller.call_after_silence(probe))
+            # One success disproves a stall, but the control run must show that the call always works.
             if not attempts.is_complete or (ends_at_success and attempts.succeeded):
                 break
         return attempts

@@ -2,6 +2,8 @@
 
 Such a run owes recovery.  A schedule does not show which hosts will crash, because of roles, boundaries and rolling restarts.  So each
 crash is intercepted as it happens.  Up to the first change, the run is the same as the original one.
+
+A plan may instead keep the crashes up to some time, and then pause the other hosts.  `experiment.py` says what that shows.
 """
 
 from __future__ import annotations
@@ -34,6 +36,8 @@ class Plan(NamedTuple):
         waits: The virtual seconds of the parts of each recovery.  Without any, a crash beyond the limit is left out.
         traffic: The calls before each part, because a host may catch up only when it is used.
         downtimes: The virtual seconds for which each host stays down after a postponed crash.
+        pauses: The times of the schedule at which the hosts that have not crashed are paused, and the virtual seconds of each pause.
+            No host crashes after the first one.
     """
 
     schedule: Schedule
@@ -43,6 +47,7 @@ class Plan(NamedTuple):
     waits: Sequence[float] = ()
     traffic: Sequence[Probe] = ()
     downtimes: Mapping[str, float] = {}
+    pauses: Sequence[tuple[float, float]] = ()
 
 
 class _Postponed(NamedTuple):
@@ -71,6 +76,8 @@ class Spacer:
         self._world = caller.world
         self._end_faults = end_faults
         self._breaks = list(plan.breaks)
+        self._pauses = list(plan.pauses)
+        self._has_paused = False
         self._crashed: set[str] = set()
         self._postponed: list[_Postponed] = []
         self._is_recovering = False
@@ -90,9 +97,13 @@ class Spacer:
         for action in self._plan.schedule.actions:
             while self._breaks and self._breaks[0] <= action.at:
                 self._take_break()
+            while self._pauses and self._pauses[0][0] < action.at:  # a crash at the same time comes first
+                self._pause_survivors()
             apply(replace(action, at=max(action.at + self.delay, self._world.now)))
         while self._breaks:
             self._take_break()
+        while self._pauses:
+            self._pause_survivors()
 
     def finish(self) -> None:
         """Make the crashes that are still postponed.  Ending a rolling restart can add some."""
@@ -104,9 +115,24 @@ class Spacer:
     def _take_break(self) -> None:
         time = self._breaks.pop(0)
         self._world.run_to(time + self.delay)
+        # A needless break would only move the run further from the original.
         if self._crashed:
             self._catch_up()
         self.delay = self._world.now - time
+
+    def _pause_survivors(self) -> None:
+        world = self._world
+        time, seconds = self._pauses.pop(0)
+        world.run_to(time + self.delay, last=True)
+        self._has_paused = True
+        others = [machine for name, machine in world.machines.items() if name not in self._crashed and name not in world.clients]
+        survivors = [machine for machine in others if machine.alive and not machine.paused]  # a fault ends its own pause
+        for machine in survivors:
+            world.pause(machine)
+        self.is_hurried |= not self._caller.wait(seconds)
+        for machine in survivors:
+            world.resume(machine)
+        self.delay = world.now - time
 
     def _catch_up(self) -> None:
         """Let the system recover, and again after each postponed crash.  Armed faults wait for the schedule's own calls."""
@@ -118,6 +144,7 @@ class Spacer:
         while self._postponed and not self.is_hurried:
             machine, program, version, crash = self._postponed.pop(0)
             if machine.alive and self._admits(machine):
+                # The crash may have been a step of a deployment.
                 machine.install(program, version)
                 crash()
                 self._caller.wait(self._plan.downtimes.get(machine.name, 0.0))
@@ -139,9 +166,10 @@ class Spacer:
 
     def _admits(self, machine: Machine) -> bool:
         """Return True if a host may crash now, and count it."""
+        # `tolerates` does not count clients, outsiders or jobs.
         if machine.name not in self._world.membership.services:
             return True
-        if self._is_recovering or machine.name in self._plan.spared:
+        if self._is_recovering or self._has_paused or machine.name in self._plan.spared:
             return False
         if len(self._crashed | {machine.name}) > self._plan.limit:
             return False
@@ -150,9 +178,11 @@ class Spacer:
 
     def _kill(self, machine: Machine, *, keep: str | None = None, cause: int | None = None) -> str:
         kill = partial(World.kill, self._world, machine, keep=keep, cause=cause)
+        # A kill that ends a shutdown was counted at its SIGTERM.
         if machine.stopping is not None or self._admits(machine):
             return kill()
         fault = self._world.striking
+        # Such a fault goes on to change the host, which must be dead by then.
         if isinstance(fault, Fault) and not only_crashes(fault):
             self._is_over_limit = True
             return kill()

@@ -32,11 +32,13 @@ class Traffic:
     Attributes:
         gap: The virtual seconds between two calls.
         late: A probe for each call and operation that began to work only after a silence.
+        is_cut_short: Whether `find_starved` has ended before the deadline, without a result.
     """
 
     def __init__(self, calls: Sequence[Operation], rounds: Sequence[Round], expected: Container[Subject], deadline: float) -> None:
         gaps = [later.invoked_at - call.invoked_at for call, later in pairwise(calls)]
         self.gap = max(median_low(gaps or [0.0]), _LEAST_GAP, deadline / _MOST_CALLS)
+        self.is_cut_short = False
         self._last = rounds[-1]
         self._expected = expected
         self._deadline = deadline
@@ -59,10 +61,12 @@ class Traffic:
             for each in self._list_working(result):
                 waiting.pop(each, None)
             if is_over and subject in waiting:
+                # Only a success after a silence shows that the traffic was the cause.
                 caller.wait(self._last.start)
                 retries = caller.call(probe) + caller.call(probe)  # the silence may have closed a connection
                 return result if any(subject in self._list_working(retry) for retry in retries) else None
             if not caller.wait(self.gap):
+                self.is_cut_short = bool(waiting)
                 break
         return None
 

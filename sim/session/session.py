@@ -559,13 +559,13 @@ class Session:
         finding = check.check_recovery(self._tear_down) if self._is_disturbed() else check.check_silence()
         if self._recovery.promise in (Recovery.LIKELY, Recovery.POSSIBLE) and check.is_stall(finding):
             finding = self._judge_outage(record, check.problem, finding)
-        return HELD if finding is None else finding
+        return finding
 
-    def _judge_outage(self, record: Record, problem: str, stall: Verdict | Doubt | None) -> Verdict | Doubt | None:
+    def _judge_outage(self, record: Record, problem: str, stall: Finding) -> Finding:
         """Return the result of a run that has stalled after more crashes than the scenario tolerates."""
         terms = self._recovery.state_terms()
 
-        def confirm() -> Verdict | Doubt | None:
+        def confirm() -> Finding:
             if terms.is_owed:
                 return stall
             with self._open_rerun(record.schedule) as other:
@@ -575,18 +575,18 @@ class Session:
         limit = find_crash_limit(self.world, type(self.scenario))
         return Experiment(self._caller, record, limit, self.scenario.calm, terms.deadline).judge(problem, self._find_stall, confirm)
 
-    def _find_stall(self, plan: Plan, is_owed: bool) -> Verdict | Doubt | None:
-        """Play a plan, and return the stall of that run if it has one."""
+    def _find_stall(self, plan: Plan, is_owed: bool) -> Finding:
+        """Play a plan, and return the stall of that run, or else its mark."""
         with self._open_rerun(plan.schedule) as other:
             spacer = other._play_plan(plan)
             if not spacer.is_tolerated or other._recovery.promise is Recovery.IMPOSSIBLE:
-                return None
+                return skip("the rerun owes no recovery either")
             if spacer.is_hurried or other.stopped:
                 return UNFINISHED
             terms = other._recovery.state_terms()._replace(is_owed=is_owed)
             check = HangCheck(other._caller, other._make_record(), terms, other._replay)
             result = check.check_recovery(other._tear_down)
-            return result if check.is_stall(result) else None
+            return result if check.is_stall(result) else make_mark(result)
 
     @contextmanager
     def _replay(self, schedule: Schedule, is_control: bool) -> Iterator[Caller]:

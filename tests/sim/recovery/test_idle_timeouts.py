@@ -6,6 +6,7 @@ import pytest
 import trio
 
 from killpoint import Call, Inject, Scenario, Schedule, Unknown, faults, operation
+from killpoint.sim.base.marks import RECOVERY
 from killpoint.sim.session import run
 
 pytestmark = pytest.mark.medium
@@ -97,5 +98,9 @@ def test_one_error_after_each_silence_does_not_excuse_a_broken_server(idle):
         pytest.param(lambda host, count: host.incarnation == 1 and count < 70, id="sold out"),
     ],
 )
-def test_a_call_that_ends_under_traffic_too_stays_excused(answers, is_tested):
-    assert summarize(reconnects=True, answers=answers, clients_under_test=is_tested) == PASS
+def test_a_call_that_ends_under_traffic_too_is_not_judged(answers, is_tested):
+    record = play(reconnects=True, answers=answers, clients_under_test=is_tested)
+    assert (record.status, list(record.doubts)) == PASS
+    mark = record.marks[RECOVERY]
+    assert (mark.status, mark.is_excuse) == ("unknown", True)
+    assert mark.reason.startswith("query got no answer after the faults")

@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 from killpoint import Failed, Scenario, ScenarioError, Schedule, Unknown, any_key, faults, operation, unique
 from killpoint.explore.campaign.coverage import make_empty_tally
 from killpoint.report.campaigns.stats import Tally
+from killpoint.sim.base.marks import HELD, RECOVERY
 from killpoint.sim.recovery import caller
 from killpoint.sim.schedule import Boundary, Call, Inject
 from killpoint.sim.session import run
@@ -150,6 +151,32 @@ def test_a_lost_key_fails_although_writing_it_again_would_work():
 
 def test_a_key_that_was_never_written_may_be_missing():
     assert summarize(play(in_memory, Call(0.0, "c1", "get", {"key": "k9"}), KILL)) == ("valid", [])
+
+
+def test_only_a_recovery_without_an_excuse_is_marked_as_plainly_held():
+    assert play(after_restart("done")).marks[RECOVERY] == HELD
+    mark = play(in_memory, Call(0.0, "c1", "get", {"key": "k9"}), KILL).marks[RECOVERY]
+    assert (mark.status, mark.is_excuse, mark.reason) == ("valid", True, "calls of get also go wrong without faults")
+
+
+def test_recovery_is_not_judged_if_every_operation_may_block():
+    put = operation(key=any_key, value=unique, may_block=True)(copy(_put))
+    assert play(after_restart("status 500"), put=put, get=None).marks[RECOVERY].status == "unknown"
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("actions", [(PUT,), (PUT, KILL)])
+def test_recovery_is_not_judged_if_nothing_ever_succeeds(actions):
+    async def sleeps(_host):
+        await trio.sleep_forever()
+
+    assert play(sleeps, *actions).marks[RECOVERY].status == "unknown"
+
+
+@pytest.mark.medium
+def test_the_evidence_points_at_the_stuck_call_and_its_last_success():
+    record = play(after_restart("status 500", verbs=["put"]), PUT, KILL, Call(2.0, "c1", "put", {"key": "k1", "value": 2}))
+    assert record.failure.evidence.operations == tuple(call.id for call in record.history.operations[:2])
 
 
 def test_an_update_does_not_promise_that_its_key_exists():
