@@ -97,16 +97,19 @@ FORMAT_WITH_MACHINE = "killpoint.schedule/4"
 """The format of a file that names a state machine."""
 FORMAT_WITH_VALUES = "killpoint.schedule/5"
 """The format of a file with values that plain JSON would change, or with `wall_clock_start`."""
-BEHAVIOUR = 16
+BEHAVIOUR = 17
 """The version of the simulator's behaviour.  Increase it with every change that gives an existing schedule another run digest."""
 
 _SHARED_LEAD = frozenset(map(str, range(2, 12)))
 """The behaviour versions whose files imply `shared_lead`.  A program that seeds a generator from the time needs it to fail again."""
 
+_FRESH_THREADS = frozenset(map(str, range(2, 17)))
+"""The behaviour versions whose files imply `fresh_threads`.  A driver with a connection per thread needs it to fail again."""
+
 _NOTES = ("failure", "made_by", "code")
 _FIELDS: tuple[str, ...] = ("format", "scenario", "mutant", "seed", "budget", "uptime", "calm_at", "settings", "noise", "persistence")
 _FIELDS += ("catch_up", "keeps_fault", "certificates", "jobs", "machine", "steps", "shared_lead", "wall_clock_start")
-_FIELDS += ("repeatable", "until_return", "servers", "reload", "overrides", "actions", *_NOTES)
+_FIELDS += ("repeatable", "until_return", "servers", "reload", "fresh_threads", "overrides", "actions", *_NOTES)
 _NOTHING: Mapping[str, str] = {}
 MAX_BYTES = 20_000_000
 MAX_UPTIME = 1_000_000_000
@@ -189,6 +192,7 @@ def encode(
         **({"jobs": schedule.jobs} if schedule.jobs not in ((), _imply_jobs(schedule)) else {}),
         **({"repeatable": True} if schedule.repeatable else {}),
         **({"shared_lead": True} if schedule.shared_lead else {}),
+        **({"fresh_threads": True} if schedule.fresh_threads else {}),
         **({"reload": list(schedule.reload)} if schedule.reload else {}),
         **({"certificates": schedule.certificates} if schedule.certificates else {}),
         "settings": {name: values.encode(value, f"the setting {name}") for name, value in schedule.settings.items()},
@@ -465,8 +469,9 @@ class _Decoder:
         failure = self._field(document, "failure", Failure, failure)
         made_by = self._field(document, "made_by", dict, {})
         shared_lead = self._field(document, "shared_lead", bool, str(made_by.get("behaviour")) in _SHARED_LEAD)
+        fresh_threads = self._field(document, "fresh_threads", bool, str(made_by.get("behaviour")) in _FRESH_THREADS)
         return Filed(
-            schedule.replace(shared_lead=shared_lead),
+            schedule.replace(shared_lead=shared_lead, fresh_threads=fresh_threads),
             failure if failure.property else None,
             {str(name): str(text) for name, text in made_by.items()},
             self._field(document, "code", str, ""),

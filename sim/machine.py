@@ -86,6 +86,8 @@ class MachineWorld(KernelWorld, Protocol):
     scenario: Hooks | None
     running: Machine | None
     trace_processes: Callable[[Machine], Any]
+    lifetimes: Any
+    """A `Lifetimes`, which only `interpose/` uses."""
     unretrieved: Any
     """An `Unretrieved`, which only `interpose/` uses."""
 

@@ -322,6 +322,7 @@ class Schedule(msgspec.Struct, frozen=True):
         machine: The state machine whose rules and invariants run between the actions, or None.
         shared_lead: Whether repeated readings advance the wall clocks of all hosts.  It is True for the files of 0.7.0 and earlier.
         wall_clock_start: The Unix time at which the hosts' wall clocks start, in whole seconds.  None stands for the scenario's setting.
+        fresh_threads: Whether even a client under test gets a new thread for each call.  It is True for the files of 0.8.0 and earlier.
     """
 
     scenario: str
@@ -346,6 +347,7 @@ class Schedule(msgspec.Struct, frozen=True):
     machine: MachineSteps | None = None
     shared_lead: bool = False
     wall_clock_start: int | None = None
+    fresh_threads: bool = False
 
     @property
     def steps(self) -> tuple[Step, ...]:
@@ -358,6 +360,8 @@ class Schedule(msgspec.Struct, frozen=True):
 
     def __repr__(self) -> str:
         hidden = ["certificates", *(name for name in ("machine", "wall_clock_start") if getattr(self, name) is None)]
+        if not self.fresh_threads:
+            hidden.append("fresh_threads")
         # Certificates are dated by the real clock, and would make the text differ between processes.
         fields = (f"{name}={getattr(self, name)!r}" for name in self.__struct_fields__ if name not in hidden)
         return f"{type(self).__name__}({', '.join(fields)})"

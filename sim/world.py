@@ -65,6 +65,7 @@ from .injecting.membership import REMOVED, SPARE, Hooks, Roster
 from .injecting.targeting import Targeting
 from .interpose.network.trio_sockets import hooks
 from .interpose.process.host_signals import HostInterrupt, send_signal
+from .interpose.process.lifetimes import Lifetimes
 from .interpose.threaded.background_errors import Unretrieved
 from .machine import Delivery, Machine, SimHost
 from .net.network import ARRIVAL, Network
@@ -166,6 +167,7 @@ class World:
         self.errors: ErrorLog = ErrorLog(config.tolerated_errors, config.tolerated_refusals)
         self.supervisor: Supervisor = Supervisor(self)
         self.unretrieved = Unretrieved()
+        self.lifetimes = Lifetimes()
         self.targeting: Targeting[Machine] = Targeting(self)
         self.targeting.after_strike = stop_if_halted
         self.membership: Roster[Machine] = Roster(self)
@@ -198,6 +200,8 @@ class World:
         self.fault_ends = FaultEnds()
         self.trace_processes: Callable[[Machine], Any] = lambda _machine: None
         """Returns the `TracedHost` of an app that starts, if a question asks about it."""
+        self.check_limits: Callable[[World], None] = lambda _world: None
+        """Called between events, once per digest block.  It may raise to end the advance."""
         self._on_death = on_death
         self._choose_keep: Callable[[Machine, str], str] = lambda _machine, keep: keep
         self.strike_index: int | None = None
@@ -351,6 +355,7 @@ class World:
         digest_entries = len(self.event_log.digest.blocks) * BLOCK
         if max(self.event_log.index, digest_entries) > MAX_EVENTS:
             self._stop_flood()
+        self.check_limits(self)
 
     def _stop_flood(self) -> None:
         busiest = max(self.machines.values(), key=lambda machine: (machine.sends + machine.wake_ticket, machine.name))
@@ -762,6 +767,7 @@ class World:
         if self._torn_down:
             return
         self.stopped = True
+        self.lifetimes.close(self.machines.values())
         for machine in self.machines.values():
             if machine.engine is not None:
                 self._dead.append((machine, machine.engine))

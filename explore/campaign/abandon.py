@@ -12,7 +12,7 @@ import signal
 import threading
 import time
 from collections.abc import Callable, Container, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from types import FrameType
 
 from ...properties._support.interruption import check_watcher
@@ -21,9 +21,11 @@ from ...sim.engines.watchdog import watchdog
 from ...sim.interpose.current import stopped_by_debugger
 from ...sim.machine import MachineWorld
 from ...sim.world import open_worlds
+from ..storage.unfinished_runs import find_unfinished, save_unfinished
 from ..support.options import current
 
 __all__ = ["SHOW_CURSOR", "SPARE", "RunAbandoned", "abandon_after", "abandon_runs", "enforce_ctrl_c", "interruptible", "spare_runs"]
+__all__ += ["abandon_at_sigterm"]
 
 POLL = 0.05
 """Seconds between two checks for a stop request."""
@@ -73,7 +75,10 @@ def interruptible() -> Iterator[Callable[[], bool]]:
 
 @contextmanager
 def enforce_ctrl_c() -> Iterator[None]:
-    """Make Ctrl-C end the block with `KeyboardInterrupt`, even if it arrives in a host that catches every exception."""
+    """Make Ctrl-C end the block with `KeyboardInterrupt`, even if it arrives in a host that catches every exception.
+
+    If that interrupts a search, save its unfinished schedule and tell the user.
+    """
     if signal.getsignal(signal.SIGINT) is not signal.default_int_handler:  # Ctrl-C has been given another meaning
         yield
         return
@@ -88,10 +93,36 @@ def enforce_ctrl_c() -> Iterator[None]:
                 requested = True
         raise KeyboardInterrupt
 
-    with suppress(RunAbandoned), _handle_ctrl_c(interrupt), abandon_runs(lambda: requested):
+    try:
+        with _handle_ctrl_c(interrupt), abandon_runs(lambda: requested):
+            yield
+    except KeyboardInterrupt as error:
+        _report_unfinished(error)
+        raise
+    except RunAbandoned as error:
+        _report_unfinished(error)
+        raise KeyboardInterrupt from None
+
+
+def _report_unfinished(interrupt: BaseException) -> None:
+    if (unfinished := find_unfinished(interrupt)) is not None:
+        options = current()
+        options.tell("\n".join(save_unfinished(unfinished, options.folder).describe(options.replay_command)))
+
+
+@contextmanager
+def abandon_at_sigterm() -> Iterator[None]:
+    """Inside the block, make SIGTERM abandon the runs of a worker process.  Its parent sends that signal, and so does `timeout`."""
+    if threading.current_thread() is not threading.main_thread():
         yield
         return
-    raise KeyboardInterrupt
+    received: list[int] = []
+    before = signal.signal(signal.SIGTERM, lambda number, _frame: received.append(number))
+    try:
+        with abandon_runs(lambda: bool(received)):
+            yield
+    finally:
+        signal.signal(signal.SIGTERM, before)
 
 
 @contextmanager

@@ -23,7 +23,9 @@ from ...sim.record import Record
 from ...sim.scenario import Scenario, ScenarioError
 from ..catalog import find_scenario, with_faults, with_persistence
 from ..storage.schedule_files import encode_run
+from ..storage.unfinished_runs import UnfinishedRun, find_unfinished
 from ..support.sources import LoadedSources, ModuleSource
+from .abandon import RunAbandoned, abandon_at_sigterm
 from .check_timeout import LONGEST, CheckTimer, check_time_limit, monitor_checks
 from .coverage import make_empty_tally
 from .doubtful_runs import find_first_runs
@@ -73,6 +75,8 @@ class Batch(msgspec.Struct):
         sources: The digests of the modules that ran.
         code: The digest of the scenario's code.
         worker: The address of the dask worker, if one ran the batch.
+        is_abandoned: True if SIGTERM has ended the batch in the middle of a run.
+        unfinished: The schedule of that run.
     """
 
     first: int
@@ -83,6 +87,8 @@ class Batch(msgspec.Struct):
     sources: dict[str, ModuleSource] = {}
     code: str = ""
     worker: str = ""
+    is_abandoned: bool = False
+    unfinished: UnfinishedRun | None = None
 
 
 def run_batch(campaign: Campaign, first: int, examples: int) -> Batch:
@@ -107,18 +113,22 @@ def run_batch(campaign: Campaign, first: int, examples: int) -> Batch:
             batch.failures.append(_make_failure(scenario, number, record))
 
     while (begin := first + len(batch.tallies)) < examples and not check_watcher.stop():  # `search` returns at each failure
-        search(
-            scenario,
-            seed=campaign.seed,
-            examples=examples,
-            first=begin,
-            mutant=campaign.mutant,
-            budget=campaign.budget,
-            nemesis=campaign.nemesis,
-            reference=campaign.scenario,
-            each=count,
-            stop=check_watcher.stop,
-        )
+        try:
+            search(
+                scenario,
+                seed=campaign.seed,
+                examples=examples,
+                first=begin,
+                mutant=campaign.mutant,
+                budget=campaign.budget,
+                nemesis=campaign.nemesis,
+                reference=campaign.scenario,
+                each=count,
+                stop=check_watcher.stop,
+            )
+        except RunAbandoned as interrupt:
+            batch.is_abandoned, batch.unfinished = True, find_unfinished(interrupt)
+            break
     batch.stopped = check_watcher.stopped
     return batch
 
@@ -135,7 +145,8 @@ def run_for_parent(campaign: Campaign, first: int, examples: int) -> Batch:
         code = _code_digest(campaign.scenario, campaign.faults, campaign.mutant)
         loaded.update()  # now, since the files may be edited while the batch runs
         try:
-            batch = run_batch(campaign, first, examples)
+            with abandon_at_sigterm():
+                batch = run_batch(campaign, first, examples)
         except ScenarioError as error:
             raise AuthorError(str(error)) from error  # its message then reaches the parent in full
     batch.found, batch.sources, batch.code = dict(sampler.found), loaded.update(), code

@@ -23,6 +23,7 @@ import msgspec
 from ...sim.interpose.escapes import VARIABLE as ESCAPES
 from ...sim.scenario.hash_seed import OWN_SEED
 from ..catalog import find_scenario
+from ..storage.unfinished_runs import UnfinishedRun
 from ..support.sources import LocalSources, killpoint_digest
 from ..support.workers import Job, Worker, WorkerDiedError, WorkerPool, answer_calls
 from .batch import Batch, Campaign, run_for_parent
@@ -44,6 +45,8 @@ class Pool(msgspec.Struct):
         end: Makes all batches stop after their current run.  None if the pool does not support that.
         check: Raises `PoolError` if a batch was produced by different code.  If it is set, call it on every batch.
         spawn: `Worker.spawn`, for the functions that the executor runs.  The new process has the caller's folder and settings.
+        abandon: Makes all batches stop in the middle of their current run, if the pool supports that.
+        unfinished: The schedules of those runs, in order.
     """
 
     executor: Executor
@@ -52,6 +55,8 @@ class Pool(msgspec.Struct):
     end: Callable[[], None] | None = None
     check: Callable[[Batch], None] | None = None
     spawn: Callable[..., Worker] = Worker.spawn
+    abandon: Callable[[], None] | None = None
+    unfinished: list[UnfinishedRun] = []
 
 
 @contextmanager
@@ -61,7 +66,7 @@ def processes(number: int) -> Iterator[Pool]:
     When the block ends, each process exits after its current run, or is killed if that run is slow.
     """
     with closing(WorkerPool(number)) as executor:
-        yield Pool(executor, number, run_for_parent, executor.request_stop)
+        yield Pool(executor, number, run_for_parent, executor.request_stop, abandon=executor.terminate_calls)
 
 
 # -- a cluster --------------------------------------------------------------------------------------

@@ -32,7 +32,9 @@ from ...sim.session import run
 from ..generate import calibrate, generate_named
 from ..nemeses.base import NemesisLike
 from ..nemeses.selection import is_built_in
+from ..storage.unfinished_runs import attach_unfinished
 from ..support.catch_up import repeat_with_catch_up
+from .abandon import RunAbandoned
 from .fault_free import find_fault_free_failure
 from .first_run import check_first_run
 
@@ -62,6 +64,7 @@ def search(
 
     Raises:
         ScenarioError: The first run shows that an app cannot serve clients.
+        RunAbandoned: A run was interrupted.  Like a `KeyboardInterrupt`, this carries the schedule for `find_unfinished`.
     """
     # Runs collect garbage at fixed points.  Freezing spares those collections a scan of everything that was imported.
     rebind_imported_names()  # before freezing hides the modules' objects from `gc`
@@ -70,29 +73,34 @@ def search(
         for number in range(first, examples):
             if stop():
                 return None
-            generated = generate_named(scenario, seed, number, mutant=mutant, budget=budget, nemesis=nemesis)
-            schedule = generated.schedule
-            nemeses = generated.nemeses
-            # Every subset of the actions is a valid schedule, so the nemeses need not know `max_actions`.
-            schedule = schedule.replace(scenario=reference or schedule.scenario, actions=schedule.actions[:max_actions])
-            if generated.is_long and schedule.actions != generated.schedule.actions:  # it may now end in the middle of an outage
-                schedule = schedule.replace(catch_up=True)
-            if execute is not None:
-                record = execute(schedule)
-            elif nemeses:
-                has_own_length = generated.is_long or generated.single_fault is not None or schedule.keeps_fault
-                may_cut = not has_own_length and all(map(is_built_in, nemeses))
-                # A live nemesis has run the schedule already, and the calibration may need this very run.
-                record = generated.find_run(schedule) or calibrate(scenario).run(schedule, number, may_cut=may_cut)
-            else:  # a script or a marked test draws its own schedules, and needs no calibration
-                record = run(schedule, scenario)
-            # The first run chooses its own order of calls, which could fail an app whose nemesis has to order them.
-            if number == 0 and nemeses and all(map(is_built_in, nemeses)):
-                record = check_first_run(scenario, record, seed) or record
-            record = repeat_with_catch_up(record, execute or partial(run, scenario=scenario))
-            if record.failure is None and not check_watcher.stopped:  # a request to stop should not wait for another run
-                record = find_fault_free_failure(scenario, number, record) or record
-            record = pin_failure(record, scenario)
+            schedule = None
+            try:
+                generated = generate_named(scenario, seed, number, mutant=mutant, budget=budget, nemesis=nemesis)
+                schedule = generated.schedule
+                nemeses = generated.nemeses
+                # Every subset of the actions is a valid schedule, so the nemeses need not know `max_actions`.
+                schedule = schedule.replace(scenario=reference or schedule.scenario, actions=schedule.actions[:max_actions])
+                if generated.is_long and schedule.actions != generated.schedule.actions:  # it may now end in the middle of an outage
+                    schedule = schedule.replace(catch_up=True)
+                if execute is not None:
+                    record = execute(schedule)
+                elif nemeses:
+                    has_own_length = generated.is_long or generated.single_fault is not None or schedule.keeps_fault
+                    may_cut = not has_own_length and all(map(is_built_in, nemeses))
+                    # A live nemesis has run the schedule already, and the calibration may need this very run.
+                    record = generated.find_run(schedule) or calibrate(scenario).run(schedule, number, may_cut=may_cut)
+                else:  # a script or a marked test draws its own schedules, and needs no calibration
+                    record = run(schedule, scenario)
+                # The first run chooses its own order of calls, which could fail an app whose nemesis has to order them.
+                if number == 0 and nemeses and all(map(is_built_in, nemeses)):
+                    record = check_first_run(scenario, record, seed) or record
+                record = repeat_with_catch_up(record, execute or partial(run, scenario=scenario))
+                if record.failure is None and not check_watcher.stopped:  # a request to stop should not wait for another run
+                    record = find_fault_free_failure(scenario, number, record) or record
+                record = pin_failure(record, scenario)
+            except (KeyboardInterrupt, RunAbandoned) as interrupt:
+                attach_unfinished(interrupt, scenario, schedule, number=number, reference=reference)
+                raise
             # A session knows neither field.  They are set last, because each step above can replace the record with another run's.
             record = msgspec.structs.replace(record, nemeses=nemeses, failover=calibrate(scenario).report_failover())
             if schedule.actions == generated.schedule.actions:

@@ -189,11 +189,11 @@ class Worker:
         self.send_kill()
         return self.join()
 
-    def send_kill(self) -> None:
+    def send_kill(self, number: int = signal.SIGKILL) -> None:
         """End the process without waiting for it.  Unlike `kill`, this is safe while another thread receives from the worker."""
         if self._exit_code is None:
             with suppress(ProcessLookupError):
-                os.kill(self._pid, signal.SIGKILL)
+                os.kill(self._pid, number)
 
 
 def wait_for_any(workers: Collection[Worker], timeout: float | None = None) -> list[Worker]:
@@ -257,6 +257,11 @@ class WorkerPool(ThreadPoolExecutor):
     def request_stop(self) -> None:
         """Make `check_watcher.stop` return True in all workers."""
         self._stop_writer.close()
+
+    def terminate_calls(self) -> None:
+        """Send SIGTERM to the busy workers.  A call may handle it, and return early."""
+        for worker in self._busy.copy():
+            worker.send_kill(signal.SIGTERM)
 
     def close(self) -> None:
         """Request a stop, cancel the calls that have not started, kill the workers that stay busy, and wait until all have exited."""

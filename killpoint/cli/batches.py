@@ -20,7 +20,7 @@ from typing import TypeAlias
 
 from ..explore.campaign.batch import Batch, Campaign
 from ..explore.campaign.executors import Pool, processes
-from ..explore.support.workers import WorkerAuthorError
+from ..explore.support.workers import WorkerAuthorError, WorkerError
 from ..report.campaigns.stats import Tally
 from ..report.formatting import clean
 from .console import tell, tell_progress
@@ -39,6 +39,9 @@ LOOK_EVERY = 0.1
 
 LAST_WORD, LAST_WORD_IF_INTERRUPTED = 5.0, 0.3
 """Seconds that workers get to finish their current run when the time is up, and after Ctrl-C."""
+
+_ABANDONING = 1.5
+"""Further seconds after Ctrl-C in which workers can send their unfinished schedules."""
 
 _CLOSING_SHARE = 0.8
 """The share of `LAST_WORD` in which a batch may run to its end, so that the finished batches after it count."""
@@ -133,8 +136,12 @@ def batches(
                 wait(unfinished, LOOK_EVERY, FIRST_COMPLETED)
                 continue
             start, _end, future = ready[0]
-            submitted.remove(ready[0])
             error = future.exception()
+            if error is None and future.result().is_abandoned:
+                if is_interrupted():
+                    break
+                error = WorkerError("its process received SIGTERM")  # a short batch would pass for the end of the search
+            submitted.remove(ready[0])
             if error is None and pool.check is not None:
                 pool.check(future.result())
             yield start, future.result() if error is None else error
@@ -173,9 +180,14 @@ def _collect_partial(pool: Pool, submitted: list[_Row], *, in_order: bool) -> It
     futures = [future for _start, future in begun]
     wait(futures, LAST_WORD_IF_INTERRUPTED)
     _wait_until(futures, began + LAST_WORD)
-    for start, future in begun:
-        if future.done() and future.exception() is None and future.result().tallies:
-            yield start, future.result()
+    if is_interrupted() and pool.abandon is not None:
+        pool.abandon()
+        wait(futures, _ABANDONING)
+    ended = [(start, future.result()) for start, future in begun if future.done() and future.exception() is None]
+    pool.unfinished += [batch.unfinished for _start, batch in ended if batch.unfinished is not None]
+    for start, batch in ended:
+        if batch.tallies:
+            yield start, batch
 
 
 def _list_overtaken(submitted: Sequence[_Row]) -> list[Future[Batch]]:

@@ -51,6 +51,7 @@ from ..explore.findings.finding import Finding, format_saved_notice, shrink_and_
 from ..explore.findings.regressions import SavedFailure, saved_failures
 from ..explore.generate import check_nemesis
 from ..explore.storage.schedule_files import prepare_folder
+from ..explore.storage.unfinished_runs import SavedRun, UnfinishedRun, find_unfinished, save_unfinished
 from ..explore.support.sources import edited_since
 from ..properties._support.interruption import check_watcher
 from ..properties.verdict import Status
@@ -117,6 +118,8 @@ class _Campaign:
         """The number of saved failures that now pass."""
         self.stale: list[str] = []
         """A message for each saved schedule that passes but no longer tests its failure."""
+        self.unfinished: SavedRun | None = None
+        """The first schedule that an interrupt has cut off."""
         self.examples: int = ENDLESS if options.examples is None else options.examples
         self._progress = progress
         self._progress_log = ProgressLog(quiet=options.json)
@@ -178,7 +181,8 @@ class _Campaign:
                 mandatory = self.next  # a worker saw this schedule fail, so rerun it here even if time is up
             # A worker sends only counts.  The record of its failure, or its exception, comes from running that number here.
             return self._search_here(stop)
-        except RunAbandoned:  # the run was not counted, so a resumed search begins with it
+        except RunAbandoned as abandoned:  # the run was not counted, so a resumed search begins with it
+            self._save_unfinished(find_unfinished(abandoned))
             return None
         except AuthorError as error:
             raise AuthorError(f"{error}.  This was {self._describe_schedule(self.next)}") from error
@@ -206,6 +210,10 @@ class _Campaign:
             each=self._count,
             stop=stop,
         )
+
+    def _save_unfinished(self, unfinished: UnfinishedRun | None) -> None:
+        if unfinished is not None:
+            self.unfinished = save_unfinished(unfinished, self.options.out)
 
     def _is_futile(self) -> bool:
         """Return True if there were at least `_FUTILE_RUNS` runs, and a process host kept each from being decided."""
@@ -239,6 +247,7 @@ class _Campaign:
                 return self._merge_all(tallies)
             finally:
                 self._in_workers = False
+                self._save_unfinished(next(iter(pool.unfinished), None))
                 self._extra_seconds = (pool.size - 1) * (time.monotonic() - began)
 
     def _count(self, number: int, record: Record) -> None:
@@ -482,6 +491,8 @@ def _print_text(campaign: _Campaign, finding: Finding | SavedFailure | None, *, 
     if not stopped:
         show(describe_failed_call(options, campaign.scenario, campaign.tally), console)
     show(filter(None, [str(campaign.novelty), campaign.describe_slowness()]), console)
+    if campaign.unfinished is not None:
+        show(["", *campaign.unfinished.describe()], console)
     if stopped:
         heading = f"Interrupted after {format_count(campaign.tally.schedules, 'schedule')}.  To continue:"
         show(["", heading, f"    {campaign.command(options.examples)}"], console)
@@ -500,6 +511,7 @@ def _print_json(campaign: _Campaign, finding: Finding | SavedFailure | None, *, 
             "start": options.start,
             "next": campaign.next,
             "interrupted": stopped,
+            **({} if campaign.unfinished is None else {"unfinished": campaign.unfinished._asdict()}),
             "stale": campaign.stale,
             "verdict": (Status.INVALID if finding is not None else campaign.tally.status).value,
             # A saved failure ends the command before the search, so there is no search to doubt.

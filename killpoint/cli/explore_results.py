@@ -19,6 +19,7 @@ from ..explore.campaign.profiler import why_slow
 from ..explore.campaign.results import Results, ResultsError
 from ..explore.generate import generate, survey_single_faults
 from ..explore.storage.doubt_files import save_first_runs
+from ..explore.storage.unfinished_runs import save_unfinished
 from ..properties.verdict import Status
 from ..report.campaigns.stats import Tally
 from ..report.formatting import clean, format_count, format_speed
@@ -26,7 +27,7 @@ from ..sim.scenario import Scenario
 from .arguments import FAILED, INTERRUPTED, UsageError
 from .batches import BATCH_SIZE, batches
 from .campaign import show_report
-from .console import ProgressLog, exit_code_for, progress_bar, show
+from .console import ProgressLog, exit_code_for, progress_bar, show, tell
 from .cores import count_usable_cores
 from .heartbeat import judging_limit
 from .interrupt import Interruptible
@@ -124,6 +125,9 @@ def run_into_results(options: Namespace, scenario: type[Scenario], limit: float)
         slowness = why_slow(schedules, pool.size * (time.monotonic() - began), found)
         if slowness and not options.json:
             show(["", slowness])
+        if pool.unfinished:
+            for line in save_unfinished(pool.unfinished[0], options.out).describe():
+                tell(line)
         if interrupt and not options.json:
             show(["", "Interrupted.  Run the same command again to resume."])
         status = report.tally.status

@@ -34,6 +34,7 @@ class WorldConfig(msgspec.Struct, frozen=True, kw_only=True):
     uptime: int = UPTIME
     persistence: str = POSIX
     repeatable: bool = True
+    fresh_threads: bool = False
     shared_lead: bool = False
     wall_clock_start: int | None = None
     reload: frozenset[str] = frozenset()

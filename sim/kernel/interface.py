@@ -55,6 +55,7 @@ class KernelHost(EngineHost, Protocol):
     index: int
     powered: bool
     sends: int
+    slices: int
     addressee: str
     armed: dict[str, list[ArmedFault]]
     disk: DiskImage

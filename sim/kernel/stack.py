@@ -50,6 +50,13 @@ class NetworkStack:
         """Loopback segments that have been sent but not yet received."""
         self.connected = self.refused = 0
         """How many of this machine's connection attempts have succeeded, and how many were refused."""
+        self.attempted = 0
+        self.last_attempt = "", 0
+        """The host and the port of the latest connection attempt."""
+        self.created = 0
+        """The number of connections so far, in both directions."""
+        self.accepted_in = -1
+        """The number of the machine's latest slice that has accepted a connection."""
         self.next_port = FIRST_EPHEMERAL
         self.default_timeout = getdefaulttimeout()
         """The timeout of the running process's new sockets, in seconds."""
@@ -131,6 +138,8 @@ class NetworkStack:
         connection = TcpConnection(self, local, remote, target)
         connection.socket = socket
         self.connections[local, remote] = connection
+        self.attempted += 1
+        self.last_attempt = target.name, remote[1]
         connection.connect()
         return connection
 

@@ -112,6 +112,7 @@ class StreamSocket(SimSocket):
         """Return the next established connection and its address.  The peer may already have reset it."""
         self.stack.descriptors.check_room()
         connection = self._take_connection()
+        self.stack.accepted_in = self.stack.machine.slices
         accepted = StreamSocket(self.stack, self.family, self.proto)
         accepted._connection, connection.socket = connection, accepted
         accepted.bound, accepted.peer = connection.local, connection.remote

@@ -89,6 +89,7 @@ class TcpConnection:
         finished: Whether this end has sent its FIN.
         ended: Whether this end has received the peer's FIN.
         is_cut: Whether a process of the host ended, or was told to, before this end sent its FIN.
+        serial: Its position among the connections of its stack, from 1.
         is_caller: Whether this end has called `connect`.
         is_broken: Whether a fault has reset this end or dropped the connection.
         is_dropped: Whether a fault makes all segments of the connection vanish.
@@ -100,11 +101,13 @@ class TcpConnection:
     __slots__ = (
         "_acknowledged", "_ahead", "_blocked", "_blocked_at", "_held", "_known", "_progress_at", "_target", "buffer", "capacity", "closed",
         "consumed", "deaf", "ended", "error", "expected", "finished", "heard", "is_broken", "is_caller", "is_cut", "is_dropped", "listener",
-        "local", "opened", "other", "remote", "reset", "secret", "sent", "socket", "stack", "timers", "tls",
+        "local", "opened", "other", "remote", "reset", "secret", "sent", "serial", "socket", "stack", "timers", "tls",
     )  # fmt: skip
 
     def __init__(self, stack: NetworkStack, local: Endpoint, remote: Endpoint, target: KernelHost) -> None:
         self.stack = stack
+        stack.created += 1
+        self.serial = stack.created
         self.local = local
         self.remote = remote
         self.socket: SimSocket | None = None

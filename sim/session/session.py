@@ -48,9 +48,10 @@ from ..recording.certificates import CertificateDates, RealValidity
 from ..recording.monitoring import start_monitor
 from ..recording.trace import TraceEvent
 from ..recovery.availability import check_availability, is_service_owed
-from ..recovery.caller import Caller
+from ..recovery.caller import MOST_WORK, Caller
+from ..recovery.dead_threads import check_threads
 from ..recovery.experiment import UNFINISHED, Experiment
-from ..recovery.glances import skips_probes
+from ..recovery.glances import limit_wait, skips_probes
 from ..recovery.hangs import HangCheck, judge_overdue
 from ..recovery.promise import Recovery, find_crash_limit
 from ..recovery.spacing import Plan, Spacer
@@ -60,6 +61,7 @@ from ..trials.learning import prepare_hosts
 from ..trials.warm_up import warm_up
 from ..workload.clients import Clients
 from ..workload.set_ups import run_set_ups
+from ..workload.storms import StormError, limit_storms
 from . import startup
 from .damage import probe_damaged
 from .dispatcher import Dispatcher
@@ -109,6 +111,7 @@ class Session:
     """
 
     _may_lose_power = True
+    _kp_fresh_threads = False
     _shared_lead = False
     _kp_wall_clock_start: int | None = None
     _player: Player | None = None
@@ -153,6 +156,7 @@ class Session:
             repeatable=repeatable,
             until_return=until_return,
             servers=servers,
+            fresh_threads=self._kp_fresh_threads,
             jobs=jobs,
             shared_lead=self._shared_lead,
             wall_clock_start=self._kp_wall_clock_start,
@@ -222,6 +226,7 @@ class Session:
         if (machine := schedule.machine) is not None:  # as in a search, the machine is created before its hosts
             player = PLAYERS.get((machine.reference, machine.name), Player)(machine)
         session = cls.__new__(cls)
+        session._kp_fresh_threads = keywords.pop("fresh_threads")
         session._shared_lead = keywords.pop("shared_lead")  # the set-ups need it too, and older files must not add a keyword
         session._kp_wall_clock_start = keywords.pop("wall_clock_start")
         cls.__init__(session, scenario, **keywords, reference=reference, trace=trace, keep_noise=keep_noise, judge=judge)
@@ -402,7 +407,7 @@ class Session:
         if self._record is None:
             try:
                 self.calm()
-                self._record = self._check_hang(self._make_record())
+                self._record = self._check_recovery(self._make_record())
                 if self._cut_short is None and self.stopped:
                     # Cleaning up lets the stopped world run again.  So it comes after the record, and the stop is remembered first.
                     self._cut_short = True
@@ -524,6 +529,25 @@ class Session:
             other._play(record.schedule, is_control=False)
             other._recovery.promise = Recovery.OWED
             return other._probe(record)
+
+    def _check_recovery(self, record: Record) -> Record:
+        """Return the record with the results of the checks that follow the verdicts."""
+        try:
+            with limit_storms(lambda: MOST_WORK / limit_wait(self._recovery.state_terms().deadline)):
+                record = self._check_hang(record)
+        except StormError as storm:
+            if self._recovery.promise is Recovery.IMPOSSIBLE:  # a damaged host may stay down, which explains the storm
+                return _add_finding(record, skip("a storm of reconnects followed the damage to a disk", warn_after=None))
+            return _add_finding(record, storm.doubt)
+        doubt = check_threads(self._caller, record, self._recovery.state_terms, self._replay) if self._owes_threads(record) else None
+        return record if doubt is None else replace(record, doubts=(*record.doubts, doubt))
+
+    def _owes_threads(self, record: Record) -> bool:
+        """Return True if the run has passed, and should have all its workers again after its faults."""
+        is_cut_short = self.stopped if self._cut_short is None else self._cut_short
+        if is_cut_short or not self.properties or record.failure is not None:
+            return False
+        return self._is_disturbed() and self._recovery.promise is not Recovery.IMPOSSIBLE
 
     def _check_hang(self, record: Record) -> Record:
         """Mark the recovery in a record, and add a verdict or a doubt if the system or a client has stopped working for good."""

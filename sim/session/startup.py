@@ -71,6 +71,7 @@ def build_config(scenario: Scenario, header: Schedule, shared: SharedState | Non
         settings=header.settings,
         uptime=header.uptime,
         persistence=header.persistence,
+        fresh_threads=header.fresh_threads,
         repeatable=header.repeatable,
         shared_lead=header.shared_lead,
         wall_clock_start=header.wall_clock_start,

@@ -56,6 +56,7 @@ class ThreadEngine:
         trio_main: The main task of such a program.  The machine continues it on the trio engine.
         in_trio_run: Whether the main thread waits in `trio.run` for that task.
         app_state: The arguments, environment and modules of a `killpoint.app`, which are swapped in while a thread runs.
+        shelved: The threads that wait for a client's next call.  They are not among `threads`.  See `kept_thread.py`.
         held: The locks that are held.  They belong to the incarnation, so a kill frees even those that modules created.
         own_locks: The locks that the incarnation has created.  Other hosts do not use them.
         waiters: The threads that wait for a queue, by that queue.
@@ -73,6 +74,7 @@ class ThreadEngine:
         self.timers: list[tuple[float, int, SimThread, int]] = []
         self.timer_count = 0
         self.threads: dict[SimThread, None] = {}
+        self.shelved: dict[SimThread, None] = {}
         self.held: dict[object, Hold] = {}
         self.own_locks: WeakSet[object] = WeakSet()
         self.waiters: dict[object, list[Any]] = {}
@@ -103,6 +105,19 @@ class ThreadEngine:
         self.threads[thread] = None
         self.runnable.append(thread)
         return thread
+
+    def shelve(self, thread: SimThread) -> None:
+        """Suspend the calling thread until `unshelve`, and schedule the others as if it had ended."""
+        self.shelved[thread] = None
+        del self.threads[thread]
+        thread.leave()
+
+    def unshelve(self, thread: SimThread) -> None:
+        """Schedule a shelved thread as if it were new.  It keeps its identity and its local data."""
+        thread.renumber()
+        self.threads[thread] = None
+        del self.shelved[thread]
+        self.runnable.append(thread)
 
     def note_woken_worker(self) -> None:
         """Let the running thread be preempted from now on, because it may race with the job that it has just submitted."""
@@ -260,7 +275,7 @@ class ThreadEngine:
             self._forget(thread)
 
     def _forget(self, thread: SimThread) -> None:
-        del self.threads[thread]
+        self.threads.pop(thread, None)  # Ctrl-C may have arrived in `shelve`
         thread.carrier = thread.call = None
         if thread.public is not None:
             _threads_queues.pop(thread.public, None)  # type: ignore[attr-defined]  # or the interpreter would join it at exit
@@ -360,6 +375,8 @@ class ThreadEngine:
             self._preemptor = None
         tracer = sys.gettrace()
         reachable = self._carrier is not GreenletCarrier or self._os_thread == get_ident()
+        self.threads.update(self.shelved)
+        self.shelved.clear()
         while self.threads:
             thread = next(reversed(self.threads))
             thread.unwinds = 1

@@ -120,6 +120,12 @@ class SimThread:
                 self.lines.detach()
             self.done, here.thread = True, None
 
+    def renumber(self) -> None:
+        """Give the thread the number and the counters of a new one."""
+        self.number = self.engine.count("ident")
+        self.spins = self.spin_rounds = self.preempted = 0
+        self.busy_loop = BusyLoop()
+
     def wake(self, _value: object = None) -> None:
         """Make the thread runnable if it is parked."""
         if self.parked:

@@ -103,7 +103,8 @@ def _describe_lock(wait: Wait, stacks: Mapping[SimThread, Sequence[FrameType]]) 
     kind = "Lock" if is_plain_lock(lock) else "RLock"
     if holder not in stacks:
         name = holder.name.replace("{", "{{").replace("}", "}}")
-        wait.goal = Goal(kind, f"waits for {{}}, which thread {name} did not release before it ended")
+        ended = "its call" if holder in thread.engine.shelved else "it"
+        wait.goal = Goal(kind, f"waits for {{}}, which thread {name} did not release before {ended} ended")
         return
     wait.goal, wait.blockers = Goal(kind, "waits for {}, held by {blockers}"), [holder]
     if _is_idle_loop(stacks[holder]):  # any of the loop's tasks may be the holder

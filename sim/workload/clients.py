@@ -18,10 +18,12 @@ from ..recording.payload import copy_values, encode_recorded
 from ..recording.results import freeze_result
 from ..scenario import Client, OperationSpec, Scenario, ScenarioError
 from ..schedule import Call
+from ..threaded.kept_thread import KeptThread
 from ..world import World
 from .cancelling import Canceller
 from .operations import execute_in_thread, execute_operation, revise_outcome
 from .shared_clients import serve_together
+from .storms import StormWatch
 from .stuck import describe_call, is_answered
 
 __all__ = ["Clients"]
@@ -83,6 +85,7 @@ class Clients:
         self._blocking = {name for name, spec in operations.items() if not inspect.iscoroutinefunction(spec.function)}
         self.states: dict[str, _ClientState] = {}
         self.canceller = Canceller()
+        self._storms = StormWatch()
         self.started = self.skipped = 0
         self.last_unanswered = -1.0
         self.first_success: Complete | None = None
@@ -95,6 +98,7 @@ class Clients:
     def attach(self, world: World) -> None:
         """Use the client hosts of `world`, which must run the result of `create_program`."""
         self._world = world
+        world.check_limits = self._storms.check
         for name in world.clients:
             host = world.clients[0] if world.config.clients_share_host else name
             self.states[name] = _ClientState(name, world.machines[host])
@@ -198,6 +202,7 @@ class Clients:
         client, engine = self.states[host.name], host.engine
         handle = client.machine.handle
         limit = engine.create_limiter()
+        kept = KeptThread() if self.are_under_test and not self._world.config.fresh_threads else None
         while True:
             client.waiter = engine.create_waiter()
             spec, action, invoke = await client.waiter.wait()
@@ -207,7 +212,7 @@ class Clients:
             arguments = copy_values(action.arguments)
             is_abandoned = partial(self.canceller.has_abandoned, invoke.index)
             if spec.name in self._blocking:
-                ended = await execute_in_thread(self._scenario, spec, host, arguments, is_abandoned)
+                ended = await execute_in_thread(self._scenario, spec, host, arguments, is_abandoned, kept)
             else:
                 ended = await execute_operation(self._scenario, spec, host, arguments, limit, engine.timeout_type, is_abandoned)
             if client.machine.handle is not handle:  # the client was killed
@@ -267,6 +272,8 @@ class Clients:
             client.process = f"{client.name}.{client.processes}"
         client.ended = end = Complete(index, world.now, invoke.process, invoke.operation, ended, result, error)
         self._note_reply(client, invoke, end)
+        if world.noise.calmed:
+            self._storms.note_call(world, invoke.function, is_answered=ended is OK or invoke.operation in self.refused)
         log.record(end)
 
     def _note_reply(self, client: _ClientState, invoke: Invoke, end: Complete) -> None:

@@ -15,6 +15,7 @@ from ..engines.host_errors import NETWORK_ERRORS, is_among, unwrap_group
 from ..http.client import HttpCalls, NotSent
 from ..interpose import current as running
 from ..scenario import Failed, OperationSpec, Scenario, Unknown
+from ..threaded.kept_thread import KeptThread
 from ..threaded.waiter import calling_thread
 
 __all__ = ["Ended", "call_operation", "execute_in_thread", "execute_operation", "revise_outcome"]
@@ -66,9 +67,14 @@ async def execute_operation(
 
 
 async def execute_in_thread(
-    scenario: Scenario, spec: OperationSpec, client: Any, arguments: Mapping[str, Value], is_abandoned: Callable[[], bool] = bool
+    scenario: Scenario,
+    spec: OperationSpec,
+    client: Any,
+    arguments: Mapping[str, Value],
+    is_abandoned: Callable[[], bool] = bool,
+    kept: KeptThread | None = None,
 ) -> Ended:
-    """Run a plain operation in a new thread.  A thread cannot be cancelled, so after the timeout it runs on and its result is dropped."""
+    """Run a plain operation in the `kept` thread, or in a new one.  After the timeout, it runs on and its result is dropped."""
     engine = calling_thread().engine
     waiter = engine.create_waiter()
 
@@ -80,7 +86,10 @@ async def execute_in_thread(
                 raise
             waiter.give(_ABANDONED)
 
-    engine.spawn(call)
+    if kept is None:
+        engine.spawn(call)
+    else:
+        kept.submit(call)
     ended: Ended = await waiter.wait(spec.timeout)
     if ended is TIMED_OUT:
         return INFO, None, "timed out"

@@ -23,6 +23,7 @@ __all__ = ["run_thread"]
 def run_thread(machine: Machine, public: threading.Thread, run: Callable[[], object]) -> None:
     """Call the function of a thread that the program has started.  Raise only the exceptions that crash the host."""
     world, handle = machine.world, machine.handle
+    life = world.lifetimes.add_thread(machine, public)
     try:
         with suppress(SystemExit):
             run()
@@ -35,7 +36,12 @@ def run_thread(machine: Machine, public: threading.Thread, run: Callable[[], obj
             raise
         mark_seen(error)  # the hook may log it
         world.errors.count(Handling.TOLERATED, error)
+        if life is not None:  # before the hook, which may start a successor
+            life.record_death(error)
         _call_hook(public, error)
+    finally:
+        if life is not None:
+            world.lifetimes.remove_thread(life)
 
 
 def _call_hook(public: threading.Thread, error: BaseException) -> None:

@@ -14,6 +14,8 @@ from typing import Any
 
 from ...engines.patches import Toggle
 from ...threaded.context import here
+from ..current import machine_of
+from ..process.lifetimes import Life, note_task_end
 from .asyncio_delays import adjust_next_poll, describe_timer
 from .asyncio_handlers import note_new_task, run_iteration_and_cancel
 from .asyncio_iterations import has_plain_handles, run_iteration, run_stock_iteration
@@ -26,6 +28,7 @@ class Task(asyncio.Task[Any]):
     """An asyncio task that its incarnation names, hashes and keeps track of."""
 
     __hash__ = hash_by_age
+    _killpoint_life: Life | None = None
 
     def __init__(self, coro: Any, *, name: str | None = None, **options: Any) -> None:
         thread = here.thread
@@ -33,10 +36,26 @@ class Task(asyncio.Task[Any]):
             number = self._killpoint_number = thread.engine.count("task")
             thread.engine.asyncio_tasks[number] = self
             name = f"Task-{number}" if name is None else name
-            faults = thread.engine.machine.cancellations
+            machine = machine_of(thread.engine)
+            self._killpoint_life = machine.world.lifetimes.add_task(machine, self, coro)
+            faults = machine.cancellations
             if faults is not None and faults.waiting and (loop := asyncio._get_running_loop()) is not None:
                 note_new_task(faults, self, coro, loop)
         super().__init__(coro, name=name, **options)
+
+    # A task whose exception is retrieved never reaches the loop's handler.  Unlike methods, properties add no frame to its traceback.
+
+    @property
+    def exception(self) -> Any:
+        """The method `asyncio.Task.exception`."""
+        note_task_end(self)
+        return super().exception
+
+    @property
+    def result(self) -> Any:
+        """The method `asyncio.Task.result`."""
+        note_task_end(self)
+        return super().result
 
 
 def patch_eager_tasks() -> list[Toggle]:

@@ -22,6 +22,7 @@ from ...engines.watchdog import watchdog
 from ...recording.outcomes import Handling
 from ...threaded.context import here
 from .. import current as running
+from ..process.lifetimes import note_task_end
 from ..process.logged_errors import mark_seen
 
 if TYPE_CHECKING:
@@ -146,6 +147,7 @@ def _handle_context(machine: Machine, owner: _Owner, context: dict[str, Any]) ->
         if task is not None and owner.is_running(machine):  # such as a task that was destroyed while it was pending
             machine.world.errors.counts[Handling.LOGGED, str(context.get("message")), defined_at(task.get_coro())] += 1
     elif owner.is_running(machine):
+        note_task_end(context.get("future"))
         _handle(machine, error, "passed to asyncio's exception handler", abandoned=True)
     elif here.thread is None:  # otherwise the cleanup code of a killed host has raised it
         _handle(machine, error, "in a task whose exception was never retrieved", abandoned=False)

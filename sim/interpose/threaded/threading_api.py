@@ -157,8 +157,8 @@ _FUNCTIONS: dict[str, Callable[..., Any]] = {
     "get_native_id": _native_id,
     "current_thread": _public,
     "main_thread": lambda thread: _public(thread.engine.main),
-    "enumerate": lambda thread: [_public(each) for each in thread.engine.threads],
-    "active_count": lambda thread: len(thread.engine.threads),
+    "enumerate": lambda thread: [_public(each) for each in (*thread.engine.threads, *thread.engine.shelved)],
+    "active_count": lambda thread: len(thread.engine.threads) + len(thread.engine.shelved),
     "_newname": lambda thread, template: template % thread.engine.count("thread"),
 }
 
