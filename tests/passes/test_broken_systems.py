@@ -90,7 +90,7 @@ ENTRIES = {
     "own-rules": run_own_rules,
     "own-scenario": run_own_scenario,
     "cluster": run_script,
-    "sweep": lambda module, _examples: run_command("crashes", f"{module.__file__}:System"),
+    "sweep": lambda module, _examples: run_command("crashes", f"{module.__file__}:System", "--operations=2", "--fail-fast"),
     "marker": run_marked,
 }
 
