@@ -7,6 +7,7 @@
 - `hangs` is the check `NoHang`.  It calls the `rounds` of `probes`, and compares them with a `control` run without faults.
 - `slow_round` tests the excuses of that run, and `traffic` tests a recovery that came after a silence.
 - `retries` repeats interrupted calls with their own `unique` values.
+- `dead_threads` warns of a background thread that a fault has ended for good.
 - `experiment` judges a stall after too many crashes, by the reruns that `spacing` plays.
 - `availability` is the check `Available`, under `lasting_faults`.
 - `glances` shortens both checks while a failure is shrunk or explained, and `horizon` ends the replay behind a question.

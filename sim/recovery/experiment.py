@@ -74,7 +74,7 @@ class Experiment:
         for plan, line in self._list_plans(rerun):
             stall = rerun(plan, True)
             if isinstance(stall, Verdict):
-                # The verdict must be that of the original run, because its schedule is saved and replayed.
+                # The verdict must come from the original run, because its schedule is saved and replayed.
                 return _add_evidence(confirm(), line)
             if isinstance(stall, Doubt):
                 doubt = UNFINISHED

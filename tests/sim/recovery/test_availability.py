@@ -253,3 +253,24 @@ def test_a_cluster_machine_finds_a_deaf_leader_in_the_same_run_as_a_search(tmp_p
     with use(ExploreOptions(seed=1, examples=7)), pytest.raises(PropertyFailedError, match="Available"):
         Machine.TestCase("runTest").runTest()
     assert Machine.tally.schedules == 7
+
+
+@pytest.mark.medium
+def test_a_short_limit_leaves_slow_calls_enough_time_to_prove_a_stall():
+    async def echo(host):
+        while True:
+            (await host.receive()).reply(True)
+
+    class NeedsAll(Scenario):
+        hosts = dict.fromkeys(("n1", "n2", "n3"), echo)
+        liveness = (Available(within=3),)
+        clients = 1
+
+        @operation()
+        async def write(self, client):
+            await trio.sleep(1)
+            for host in client.servers:
+                await ask(client, [host], "write")
+
+    actions = Call(0.1, "c1", "write"), Inject(2.0, Kill(target="n3"))
+    assert run(Schedule("any", 0, actions, keeps_fault=True), NeedsAll).failure.signature == ("Available", "unavailable")
