@@ -88,6 +88,9 @@ class _UnprobedSession(_ObservedSession):
     def _may_hang(self) -> bool:
         return False
 
+    def _owes_threads(self, _record: Record) -> bool:
+        return False
+
 
 def rerun(schedule: Schedule, scenario: type[Scenario], observer: Observer, *, check_hangs: bool = True) -> Record:
     """Run a schedule with the full trace and call `observer` on the way.  An exception of the observer ends the run and is raised.

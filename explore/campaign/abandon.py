@@ -122,7 +122,8 @@ def abandon_at_sigterm() -> Iterator[None]:
         with abandon_runs(lambda: bool(received)):
             yield
     finally:
-        signal.signal(signal.SIGTERM, before)
+        if not received:  # if both send it, the second signal must not end the worker before it has answered
+            signal.signal(signal.SIGTERM, before)
 
 
 @contextmanager

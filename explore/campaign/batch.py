@@ -150,7 +150,7 @@ def run_for_parent(campaign: Campaign, first: int, examples: int) -> Batch:
         except ScenarioError as error:
             raise AuthorError(str(error)) from error  # its message then reaches the parent in full
     batch.found, batch.sources, batch.code = dict(sampler.found), loaded.update(), code
-    if not gc.get_freeze_count():
+    if not gc.get_freeze_count() and not batch.is_abandoned:
         gc.collect()
         gc.freeze()
     return batch
