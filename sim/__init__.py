@@ -18,7 +18,7 @@ Other packages import only the following modules, and from each only the names t
 
 - To declare a system: `host`, `scenario`, `scenario.transactions`, `fault`, `faults`, `faults.contract`, `faults.disk`, `budget`,
   `fault_world`, `apps.entry`, `sqlite.connecting`, `servers`, `servers.pgbouncer`, `servers.postgres`, `servers.redis`.
-- To validate it: `scenario.validation`, `scenario.settings`, `scenario.hash_seed`, `scenario.schedule_validation`.
+- To validate it: `scenario.validation`, `scenario.settings`, `scenario.hash_seed`, `scenario.intent`, `scenario.schedule_validation`.
 - To choose the arguments of its calls: `scenario.argument_pools`, `scenario.keys`, `scenario.nested_values`, `scenario.placeholders`,
   `scenario.unique_values`, `workload.shared_arguments`.
 - To prepare its apps: `apps.app_hosts`, `apps.reloading`, `apps.shared_state`, `trials.learning`, `trials.measurements`.
@@ -34,7 +34,7 @@ Other packages import only the following modules, and from each only the names t
 - To find its source files: `apps.sources`, `base.hypothesis_constants`, `base.opened_files`, `state.packages`, `trials.inputs`.
 - To keep private data out of shared files: `base.c_library`, `interpose.filesystem.project_files`, `processes.guest.killpoint_hiding`.
 - To read its bytecode and frames: `cpython.bytecode`, `cpython.line_accesses`, `cpython.opcodes`, `cpython.operands`,
-  `cpython.switch_points`.
+  `cpython.names`, `cpython.switch_points`.
 
 A real run must treat a scenario as a simulated run does, so `real/` also shares these modules:
 

@@ -28,8 +28,8 @@ __all__ = ["note_undecided", "report_script_doubts"]
 
 __tracebackhide__ = True  # pytest shows the user's frames only
 
-_EXPECTED = ("not-judged", "excused-stall")
-"""The codes whose advice gives no `KillpointWarning`, because a script may stall its system on purpose."""
+_EXPECTED = ("not-judged", "excused-stall", "guessed-intent")
+"""The codes whose advice gives no `KillpointWarning`, because a correct script under `-W error` must pass."""
 
 _SHOWN = 3
 """The most properties whose needs are spelt out.  A large scenario has many that one script does not touch."""

@@ -272,6 +272,10 @@ OUTSIDE = {
     "uuid": "entropy",
 }
 ALLOWED = {
+    ("sim/interpose/network/tls_dates.py", "datetime"): "compares dates, and reads no clock",
+    ("sim/scenario/intent.py", "datetime"): "converts the declared date, and reads no clock",
+    ("sim/scenario/declaration.py", "datetime"): "names the type of a setting, and reads no clock",
+    ("sim/codec.py", "datetime"): "stores the declared date, and reads no clock",
     ("properties/values/atoms.py", "datetime"): "stores dates, and reads no clock",
     ("properties/values/atoms.py", "uuid"): "stores UUIDs, and makes none",
     ("sim/interpose/network/tls_connections.py", "datetime"): "formats a host's date, and reads no clock",

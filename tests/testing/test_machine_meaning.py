@@ -367,3 +367,18 @@ def test_a_file_without_steps_is_checked_against_its_actions(has_rule):
             check(Bounded, {"replay": path})
     else:
         assert "stale" not in check(Bounded, {"replay": path})
+
+
+def test_an_interrupted_run_is_saved_with_its_steps():
+    interrupts = [KeyboardInterrupt]
+
+    class Interrupted(Filling):
+        @invariant()
+        def interrupt(self):
+            if self.count == 2 and interrupts:
+                raise interrupts.pop()
+
+    with pytest.raises(KeyboardInterrupt):
+        check(Interrupted)
+    (path,) = Path(".killpoint/unfinished").iterdir()
+    assert [step.rule for step in killpoint.load(path).schedule.steps].count("fill") == 2

@@ -96,6 +96,12 @@ class MachineCore(RuleBasedStateMachine):
         """Return True if a class has the scenario and the mutant of this machine."""
         return (self.scenario, self.mutant) == (getattr(kind, "scenario", None), kind.mutant)
 
+    def _kp_change_class(self, kind: type[MachineCore]) -> None:
+        """Take the rules of a subclass, before the first step."""
+        self.__class__ = kind
+        RuleBasedStateMachine.__init__(self)
+        self._kp_set_up_rules()
+
     def _kp_set_up_rules(self) -> None:
         # Hypothesis runs @initialize rules in any order, but the user's need a running cluster.
         self._kp_release_initializers = postpone_initializers(self, self._kp_opening_rule)
@@ -192,13 +198,18 @@ class MachineCore(RuleBasedStateMachine):
         if simplest and self._kp_machine_run is not None and self._kp_machine_run.batch:
             reject()
 
-    def _kp_attach(self, cluster: Cluster) -> RecoveryCheck:
+    def _kp_join_replay(self, cluster: Cluster, recover: Callable[[], None]) -> RecoveryCheck:
+        self._kp_is_replay = True
+        self._kp_end_replay = recover
+        self._kp_attach(cluster)
+        return self._kp_recovery
+
+    def _kp_attach(self, cluster: Cluster) -> None:
         self._kp_cluster = cluster
         self._kp_log.session = cluster._kp_session
         is_own = self.scenario is getattr(type(self), "scenario", None)  # `__init__` may have chosen another
         standard = self._kp_find_drawn_scenario() if is_own else self.scenario
         self._kp_recovery = RecoveryCheck(self, cluster, self._kp_log, standard.mutant(self.mutant))
-        return self._kp_recovery
 
     def _kp_check_recovery(self) -> None:
         """Check the invariants, and keep their failure until the session has ended."""

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from inspect import isfunction, unwrap
 
-from hypothesis.stateful import RuleBasedStateMachine
-
 from ...sim.cpython.names import list_names
 from .core import MachineCore
 
@@ -34,6 +32,4 @@ def fit_rules(machine: MachineCore, kind: type[MachineCore]) -> None:
     """Give a new machine the standard rules of `find_kind`'s class.  Those of its own class would spare the added hosts."""
     own = type(machine)
     if own is kind.__base__ and hasattr(own, "scenario") and machine._kp_fits(kind):
-        machine.__class__ = kind
-        RuleBasedStateMachine.__init__(machine)
-        machine._kp_set_up_rules()
+        machine._kp_change_class(kind)

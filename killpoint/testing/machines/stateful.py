@@ -19,6 +19,8 @@ import hypothesis
 from hypothesis import HealthCheck, Phase, settings
 from hypothesis.errors import Unsatisfiable
 
+from ...explore.campaign.abandon import RunAbandoned
+from ...explore.storage.unfinished_runs import attach_unfinished
 from ...properties._support.gc_control import gc_frozen
 from ...sim.activation.patching import rebind_imported_names
 from ...sim.base.doubts import Doubt
@@ -36,7 +38,7 @@ from .link import RunPlan
 from .numbered import explore_numbered
 from .progress import Progress, events_of
 from .source import MachineSource
-from .step_log import StepLog
+from .step_log import WHOLE_MACHINE, StepLog
 
 __all__ = ["explore_stateful", "replay_steps", "reuse_examples"]
 
@@ -60,6 +62,7 @@ class MachineRun:
     batch: int = 0
     plan: RunPlan | None = None
     latest: Schedule | None = None
+    running: StepLog | None = None
 
     def build_test(self, chosen: settings, seed: int = 0) -> Callable[[], None]:
         """Return the Hypothesis test of one batch."""
@@ -68,7 +71,16 @@ class MachineRun:
     def make_machine(self) -> MachineCore:
         """Return the machine of the next example.  An example that is rejected at once gets none."""
         self.source.kind._kp_begin_example(self)
-        return self.source.make_machine()
+        machine = self.source.make_machine()
+        self.running = machine._kp_log
+        return machine
+
+    def note_interrupt(self, interrupt: BaseException) -> None:
+        """Let an interrupt carry the unfinished run with its steps, so that it is saved."""
+        log, schedule = self.running, None
+        if log is not None and log.session is not None:
+            schedule = log.complete(log.session.schedule, self.source.register(WHOLE_MACHINE))
+        attach_unfinished(interrupt, self.source.kind.scenario, schedule, reference=self.source.kind.reference)
 
     def count_call(self, name: str) -> None:
         """Count a call of a rule or an invariant."""
@@ -78,6 +90,7 @@ class MachineRun:
     def count_run(self, record: Record, sought: Iterable[str], doubts: Iterable[Doubt]) -> None:
         """Add a finished run to the statistics."""
         self.latest = record.schedule
+        self.running = None
         if self.progress is None:
             return
         for name in events_of(record):
@@ -218,4 +231,7 @@ def _run(state: MachineRun, test: Callable[[], None]) -> FailedRun | None:
             test()
     except FailedRun as failed:
         return failed
+    except (KeyboardInterrupt, RunAbandoned) as interrupt:
+        state.note_interrupt(interrupt)
+        raise
     return None

@@ -101,9 +101,7 @@ class StepPlayer(Player):
         if chosen is not None and not isinstance(session.scenario, chosen):
             self.problem = "the machine has chosen another scenario this time"
             session.world.stop()
-        self._machine._kp_is_replay = True
-        self._machine._kp_end_replay = self.recover
-        self._recovery = self._machine._kp_attach(self._cluster)
+        self._recovery = self._machine._kp_join_replay(self._cluster, self.recover)
         if self._machine.invariants:
             session._watch_recovery(self._check_recovery)
 
