@@ -272,6 +272,7 @@ OUTSIDE = {
     "uuid": "entropy",
 }
 ALLOWED = {
+    ("sim/interpose/process/lifetimes.py", "threading"): "inspects simulated threads, and starts none",
     ("sim/interpose/network/tls_dates.py", "datetime"): "compares dates, and reads no clock",
     ("sim/scenario/intent.py", "datetime"): "converts the declared date, and reads no clock",
     ("sim/scenario/declaration.py", "datetime"): "names the type of a setting, and reads no clock",
