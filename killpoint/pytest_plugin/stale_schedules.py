@@ -41,10 +41,10 @@ class Explored(NamedTuple):
 
 
 class UncollectedTests:
-    """The project's test files outside `testpaths`, or all with `includes_collected`.  They are read, and never imported."""
+    """The project's test files outside the `collected` files and folders.  They are read, and never imported."""
 
-    def __init__(self, config: pytest.Config, *, includes_collected: bool = False) -> None:
-        self._collected = [] if includes_collected else config.args
+    def __init__(self, config: pytest.Config, collected: Iterable[str]) -> None:
+        self._collected = {config.rootpath / name for name in collected}
         self._config = config
 
     def mention(self, *names: str) -> bool:
@@ -65,7 +65,7 @@ class UncollectedTests:
 
     def _is_skipped(self, path: Path) -> bool:
         """Return True if pytest has collected this path, or would not enter it."""
-        is_collected = any(path.is_relative_to(self._config.rootpath / name) for name in self._collected)
+        is_collected = not self._collected.isdisjoint([path, *path.parents])
         is_environment = os.access(path / "pyvenv.cfg", os.F_OK)
         return is_collected or is_environment or any(map(path.match, self._config.getini("norecursedirs")))
 

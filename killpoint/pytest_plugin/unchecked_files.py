@@ -41,7 +41,9 @@ def list_unchecked(
     has_left_out = any(getattr(config.option, name, None) for name in _SELECTING)
     has_left_out |= any(terminal.stats.get(outcome) for outcome in ("deselected", "skipped", "xfailed", "failed", "error"))
     has_run_all = has_collected_all and not has_left_out
-    idle = UncollectedTests(config, includes_collected=not has_run_all)
+    # A `conftest.py` can ignore a module without a trace, so only a passed test shows that its module has run.
+    modules = {report.nodeid.partition("::")[0] for report in terminal.stats.get("passed", ())}
+    idle = UncollectedTests(config, modules if has_run_all else ())
     found = _list_without_machine(notes, idle)
     if has_collected_all:
         tests = [*collected, *(Explored(*test) for each in notes for test in json.loads(each.get("explored", "[]")))]
@@ -76,7 +78,7 @@ def _list_without_scenario(
 ) -> list[Unchecked]:
     """Name the files whose scenario no test explores."""
     lines = []
-    others = UncollectedTests(config) if config.args_source is pytest.Config.ArgsSource.TESTPATHS else None
+    others = UncollectedTests(config, config.args) if config.args_source is pytest.Config.ArgsSource.TESTPATHS else None
     if saved := orphans(ExploreOptions().folder, tests, others):
         them = "it" if len(saved) == 1 else "them"
         why = f"no test of that name explores that scenario any more; rename {them} after the test that does, or delete {them}"

@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from ...properties.verdict import Verdict
-from ..base.marks import HELD, Finding, Mark, excuse
+from ..base.marks import BY_CHANCE, HELD, Finding, Mark, excuse
 from ..fault import Fault
 from ..faults import DiskLoss, DiskSwap, LostFsync, MisdirectedWrite, PowerLoss
 from ..faults.disk import Scar
@@ -25,7 +25,7 @@ from ..recovery.horizon import UNJUDGED, current_horizon
 from ..recovery.probes import Probes
 from ..recovery.rounds import Round, Rounds
 
-__all__ = ["probe_damaged"]
+__all__ = ["excuse_storm", "probe_damaged"]
 
 _LOSSES = (Scar, DiskLoss, DiskSwap, LostFsync, MisdirectedWrite, PowerLoss)
 """The faults after which a damaged disk may lack data.  A power loss drops what a failed `fsync` has left in the cache."""
@@ -53,7 +53,7 @@ def probe_damaged(caller: Caller, record: Record, began: float, confirm: Callabl
         return HELD
     is_running = all(world.machines[name].alive for name in world.membership.services)
     is_silent = is_running and any(not result.has_reply for result in unanswered)
-    may_lack_data = any(issubclass(Fault.registry.get(each.fault, Fault), _LOSSES) for each in record.strikes if each.struck)
+    may_lack_data = _may_lack_data(record)
     if may_lack_data and not is_silent:  # the usual end of a correct run, which is not worth a long wait
         return excuse(_STALL, _REMEDY, warn_after=None)
     if current_horizon.get() is not None:  # a question does not see further runs
@@ -65,3 +65,13 @@ def probe_damaged(caller: Caller, record: Record, began: float, confirm: Callabl
         message = f"After fsync-error, {finding.reason}, although the hosts were running and had all their data."
         return Doubt("no-recovery", Severity.WARNING, message, "Let the host recover, exit, or refuse such calls.")
     return excuse(_STALL, _REMEDY)
+
+
+def excuse_storm(record: Record) -> Mark:
+    """Return the mark of a run whose probes a storm of reconnects has ended.  It counts like a host that stops."""
+    warn_after = None if _may_lack_data(record) else BY_CHANCE
+    return excuse("a storm of reconnects followed the damage to a disk", "Pause before each reconnect.", warn_after=warn_after)
+
+
+def _may_lack_data(record: Record) -> bool:
+    return any(issubclass(Fault.registry.get(each.fault, Fault), _LOSSES) for each in record.strikes if each.struck)

@@ -63,7 +63,7 @@ from ..workload.clients import Clients
 from ..workload.set_ups import run_set_ups
 from ..workload.storms import StormError, limit_storms
 from . import startup
-from .damage import probe_damaged
+from .damage import excuse_storm, probe_damaged
 from .dispatcher import Dispatcher
 from .ending import LINGER, choose_late_properties, choose_properties
 from .injector import Injector
@@ -537,13 +537,15 @@ class Session:
                 record = self._check_hang(record)
         except StormError as storm:
             if self._recovery.promise is Recovery.IMPOSSIBLE:  # a damaged host may stay down, which explains the storm
-                return _add_finding(record, skip("a storm of reconnects followed the damage to a disk", warn_after=None))
+                return _add_finding(record, excuse_storm(record))
             return _add_finding(record, storm.doubt)
         doubt = check_threads(self._caller, record, self._recovery.state_terms, self._replay) if self._owes_threads(record) else None
         return record if doubt is None else replace(record, doubts=(*record.doubts, doubt))
 
     def _owes_threads(self, record: Record) -> bool:
         """Return True if the run has passed, and should have all its workers again after its faults."""
+        if not self.scenario.check_hangs:
+            return False
         is_cut_short = self.stopped if self._cut_short is None else self._cut_short
         if is_cut_short or not self.properties or record.failure is not None:
             return False

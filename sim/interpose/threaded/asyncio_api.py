@@ -24,11 +24,25 @@ from .threading_api import hash_by_age
 __all__ = ["Future", "Task", "TimerHandle", "create_future", "patch_eager_tasks", "run_once"]
 
 
+class _WatchedMethod:
+    """A method whose lookup notes the end of its task.  A wrapper would add a frame to tracebacks, and a property forbids assignment."""
+
+    def __init__(self, method: Any) -> None:
+        self._method = method
+
+    def __get__(self, task: object, owner: type | None = None) -> Any:
+        note_task_end(task)
+        return self._method.__get__(task, owner)
+
+
 class Task(asyncio.Task[Any]):
     """An asyncio task that its incarnation names, hashes and keeps track of."""
 
     __hash__ = hash_by_age
     _killpoint_life: Life | None = None
+    # A task whose exception is retrieved never reaches the loop's handler.
+    exception: Any = _WatchedMethod(asyncio.Task.exception)
+    result: Any = _WatchedMethod(asyncio.Task.result)
 
     def __init__(self, coro: Any, *, name: str | None = None, **options: Any) -> None:
         thread = here.thread
@@ -42,20 +56,6 @@ class Task(asyncio.Task[Any]):
             if faults is not None and faults.waiting and (loop := asyncio._get_running_loop()) is not None:
                 note_new_task(faults, self, coro, loop)
         super().__init__(coro, name=name, **options)
-
-    # A task whose exception is retrieved never reaches the loop's handler.  Unlike methods, properties add no frame to its traceback.
-
-    @property
-    def exception(self) -> Any:
-        """The method `asyncio.Task.exception`."""
-        note_task_end(self)
-        return super().exception
-
-    @property
-    def result(self) -> Any:
-        """The method `asyncio.Task.result`."""
-        note_task_end(self)
-        return super().result
 
 
 def patch_eager_tasks() -> list[Toggle]:

@@ -82,12 +82,13 @@ async def with_tasks(style, host):
             tasks[0] = asyncio.create_task(poll())
 
 
-def kill_store(program, store=answer):
+def kill_store(program, store=answer, *, owes_recovery=True):
     class Polling(Scenario):
         loop = "asyncio"
         hosts = {"front": program, "store": store, "other": answer}
         tolerates = 1
         recovery_time = 30
+        check_hangs = owes_recovery
 
         @operation()
         async def ping(self, client):
@@ -149,3 +150,26 @@ def test_the_handler_of_a_lasting_connection_is_no_warning(delay):
     record = kill_store(front, store)
     assert record.errors
     assert not record.doubts
+
+
+def test_a_system_that_owes_no_recovery_gets_neither_a_warning_nor_a_rerun():
+    starts = []
+
+    def front(host):
+        starts.append(host.name)
+        with_threads("plain", host)
+
+    assert not kill_store(front, owes_recovery=False).doubts
+    assert starts == ["front"]
+
+
+def test_the_watched_methods_of_a_task_still_behave_as_methods():
+    async def front(host):
+        task = asyncio.create_task(asyncio.sleep(0, "done"))
+        await task
+        assert type(task).result(task) == "done"
+        task.exception = "replaced"
+        assert task.exception == "replaced"
+        await answer(host)
+
+    assert not kill_store(front).doubts

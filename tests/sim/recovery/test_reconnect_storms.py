@@ -2,12 +2,16 @@
 
 # ruff: noqa: RUF012  # scenarios declare their hosts in class attributes
 
+import os
 import socket
 import time
+from contextlib import suppress
+from pathlib import Path
 
 import pytest
 
 from killpoint import Scenario, faults, operation
+from killpoint.sim.base.marks import BY_CHANCE, RECOVERY
 from killpoint.sim.schedule import Call, Inject, Schedule
 from killpoint.sim.session import run
 from killpoint.sim.workload import storms
@@ -58,3 +62,30 @@ def test_a_storm_fails_if_the_deadline_is_within_reach():
 def test_a_short_storm_or_a_paced_loop_recovers(attempts, pause):
     record = restart(attempts=attempts, pause=pause)
     assert (record.failure, record.doubts) == (None, ())
+
+
+def test_a_storm_after_a_failed_fsync_counts_towards_a_warning():
+    def front(host):
+        with suppress(OSError), Path("log").open("wb", buffering=0) as log:
+            while True:
+                request = host.receive()
+                log.write(b"x")
+                os.fsync(log)
+                request.reply(None)
+        while True:
+            with socket.socket() as link:
+                link.connect_ex(("store", 7000))
+
+    class Damaged(Scenario):
+        hosts = {"front": front}
+        outsiders = {"store": lambda host: host.receive()}
+        calm = 0.1
+
+        @operation(timeout=0.05)
+        async def ping(self, client):
+            await client.request("front", None, timeout=1)
+
+    actions = Call(0.1, "c1", "ping", {}), Inject(0.5, faults.FsyncError(target="front")), Call(0.6, "c1", "ping", {})
+    mark = run(Schedule("", 1, actions, budget="unlimited"), Damaged).marks[RECOVERY]
+    assert "storm" in mark.reason
+    assert (mark.is_excuse, mark.warn_after) == (True, BY_CHANCE)
