@@ -104,7 +104,10 @@ class BaselineRun(Session):
 
     def conclude(self) -> Record:
         """Run the recovery phase and return the record.  The world may not be freed, so the process should exit afterwards."""
-        return self._check_hang(self._judge())
+        record = self._judge()
+        # The crashes were not applied as actions, but the check of recovery replays the schedule.
+        schedule = record.schedule.replace(actions=(*map(crash_action, self.crashes), *record.schedule.actions))
+        return self._check_recovery(msgspec.structs.replace(record, schedule=schedule))
 
     def _judge(self) -> Record:
         """Run the recovery phase and collect the verdicts of the properties.

@@ -22,7 +22,7 @@ pytestmark = pytest.mark.medium
 SETTINGS = settings(database=None, deadline=None, phases=[Phase.generate], stateful_step_count=50)
 CELLS = [(name, entry) for name, row in ROWS.items() for entry in row.entries]
 if not os.environ.get("NIGHTLY"):
-    CELLS = Random(1).sample(CELLS, 8)
+    CELLS = [*Random(1).sample(CELLS, 6), ("stale-lock", "sweep")]
 
 
 def run_command(*arguments):
