@@ -28,7 +28,7 @@ SOURCE = ("killpoint", "explore", "model", "properties", "real", "report", "sim"
 HARNESS = ("tests/conftest.py", "tests/extras.py", "tests/late_rewriting.py")
 """These files tune the suite through internal names, so they must match the source."""
 PUBLIC_TESTS = re.compile(
-    r"tests/(testing|plugin|cli|analysis|examples|releases|properties/(workloads|invariants|models))/"
+    r"tests/(testing|plugin|cli|analysis|examples|releases|properties/(workloads|invariants|run_properties|models))/"
     r"|tests/test_|tests/project/test_(guide|readme|manual_pages|reference_examples|extensions|released_names)"
 )
 USES_EXAMPLES = re.compile(r'examples/|/ "examples"')

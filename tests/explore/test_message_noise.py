@@ -84,8 +84,11 @@ class OnceMachine(ClusterMachine):
     scenario = forbid("duplicate")
 
 
-TestAMachineNeverDuplicates = pytest.mark.slow(OnceMachine.TestCase)
-TestAMachineNeverDuplicates.settings = settings(max_examples=10, derandomize=True, deadline=None)
+@pytest.mark.smoke
+@pytest.mark.slow
+def test_a_machine_never_duplicates():
+    OnceMachine.TestCase.settings = settings(max_examples=10, derandomize=True, deadline=None)
+    OnceMachine.TestCase("runTest").runTest()
 
 
 @pytest.mark.parametrize("names", ["loss", ["duplicates"], False])

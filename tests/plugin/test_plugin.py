@@ -222,7 +222,7 @@ def test_a_seed_is_chosen_and_shown(project: pytest.Pytester) -> None:
 
 
 @pytest.mark.medium
-def test_machines_are_marked_and_selected_by_invariants(project: pytest.Pytester) -> None:
+def test_machines_are_selected_by_their_marker_and_its_keyword(project: pytest.Pytester) -> None:
     for option in ("-k", "-m"):
         result = project.runpytest_inprocess("--collect-only", "-q", option, "invariants")
         result.stdout.fnmatch_lines(["test_example.py::TestRegister::runTest", "1/2 tests collected*"])

@@ -30,7 +30,7 @@ def require_postgres():
 
 @pytest.mark.smoke
 @pytest.mark.slow
-@pytest.mark.parametrize("transcript", INDEX, ids=lambda transcript: transcript.name)
+@pytest.mark.parametrize("transcript", INDEX, ids=lambda transcript: transcript.name.removesuffix("Invariants"))
 def test_the_transcript_is_current(transcript, request):
     for module in transcript.modules:
         pytest.importorskip(module)

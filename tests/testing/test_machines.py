@@ -164,6 +164,7 @@ def test_a_helper_method_does_not_change_the_schedules_of_a_seed(monkeypatch):
 @pytest.mark.parametrize(
     ("name", "decorate"),
     [("mine", rule()), ("mine", initialize()), ("mine", invariant()), ("__init__", None), ("teardown", None), ("check_invariants", None)],
+    ids=["rule", "initialize", "invariant", "init", "teardown", "check"],
 )
 def test_every_method_that_hypothesis_would_call_is_called_also_from_a_mixin(name, decorate):
     def method(self, *arguments):
@@ -233,8 +234,9 @@ def test_the_saved_steps_of_an_invariant_pass_once_it_holds_unless_it_is_removed
     assert "it was not checked" in str(failure(type("Fewer", (Cutting,), {"nothing_is_cut": None}), unittest.SkipTest, replay=path))
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
-def test_invariants_wait_for_the_initializers_also_in_a_shrunk_example():
+def test_an_invariant_waits_for_the_initializers_also_in_a_shrunk_example():
     class Initialized(machine(Correct, nemesis="poisson")):
         @initialize()
         def set_up(self):
@@ -249,7 +251,7 @@ def test_invariants_wait_for_the_initializers_also_in_a_shrunk_example():
 
 
 @pytest.mark.medium
-def test_rules_and_invariants_that_never_ran_are_named():
+def test_each_rule_and_invariant_that_never_ran_is_named():
     class Idle(Steps):
         @precondition(lambda self: self.cluster.find(role="leadr"))
         @rule()

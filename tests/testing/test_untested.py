@@ -210,7 +210,7 @@ CHECK = NoDuplicates(observed="items")
 @pytest.mark.parametrize(
     ("members", "message"),
     [
-        ({"invariants": [CHECK]}, "`invariants` holds a property that would never be checked"),
+        pytest.param({"invariants": [CHECK]}, "`invariants` holds a property that would never be checked", id="misnamed-list"),
         ({"never": graph_property(lambda graph: False)}, "`never` holds a property"),
         ({"never": invariant()(lambda self: None)}, "`never` is a Hypothesis rule or invariant"),
         ({"step": rule()(lambda self: None)}, "`step` is a Hypothesis rule or invariant"),

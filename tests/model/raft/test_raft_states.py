@@ -9,10 +9,10 @@ from killpoint.model.raft.states import RaftStates
 from killpoint.properties.verdict import Status
 
 
-@pytest.mark.smoke("bounds0")
+@pytest.mark.smoke
 @pytest.mark.slow
 @pytest.mark.parametrize("bounds", [{}, {"restarts": 1, "reads": 0}, {"elections": 1, "commands": 2}])
-def test_the_invariants_hold_in_every_state(bounds):
+def test_each_invariant_holds_in_every_state(bounds):
     visited = visit(RaftStates(**bounds))
     assert visited.status is Status.VALID
     assert visited.states > 1000
