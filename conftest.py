@@ -1,4 +1,4 @@
-"""Choose the paths that pytest collects.
+"""Choose the paths that pytest collects, and keep their import cheap.
 
 `pytest -k invariants` collects only the explorations of the bundled systems, because importing all tests takes half a minute.  A test
 that this shortcut would miss fails in every other session.
@@ -8,6 +8,9 @@ These are packages only as `killpoint.sim` and so on, and refuse their bare name
 `killpoint/sim/`, which is the same folder.
 """
 
+import atexit
+import gc
+from collections.abc import Generator
 from pathlib import Path
 
 import pytest
@@ -25,6 +28,21 @@ def pytest_configure(config: pytest.Config) -> None:
         return
     here = config.invocation_params.dir
     config.args = [through_link(argument, here) for argument in config.args]
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    """Collect no garbage while the test modules are compiled and imported."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.enable()
+
+
+def pytest_unconfigure() -> None:
+    """Spare the interpreter a scan of all imported modules when it exits."""
+    atexit.register(gc.freeze)
 
 
 def pytest_runtest_call(item: pytest.Item) -> None:
