@@ -11,6 +11,7 @@ import inspect
 import os
 import signal
 import sys
+import threading
 from binascii import crc32
 from collections.abc import Callable, Generator
 from contextlib import nullcontext, suppress
@@ -45,6 +46,9 @@ if TYPE_CHECKING or _IS_SUPPORTED:
     _TESTS = pytest.StashKey[dict[tuple[str, str, str, str | None], None]]()
     _UNCHECKED = pytest.StashKey[list[str]]()
     _EXTENDED = pytest.StashKey[object]()
+    _TIMER = pytest.StashKey[Any]()
+    _JOBS = pytest.StashKey[int]()
+    _NEARBY = pytest.StashKey[tuple[object, dict[object, int]]]()
     _ALARM_REPEATS = pytest.StashKey[bool]()
 else:
 
@@ -57,12 +61,13 @@ PREFIX = "killpoint_"
 """The start of the names of Killpoint's properties in test reports and in JUnit XML."""
 
 ALLOWANCE = 90.0
-"""The seconds that a marked test gets on top of its limit, which was meant for one run.  They cover a default search and shrinking."""
+"""The seconds that a marked test or a default search gets on top of its limit.  They cover the search and shrinking."""
 
 _RETRY, _MAX_RETRIES = 0.002, 1000
 """The seconds after which a postponed alarm comes again, and how often it is postponed."""
 
 _SEARCH_MODULES = ("killpoint.sim.", "killpoint.explore.", "killpoint.testing.", "killpoint.pytest_plugin.marked_item")
+_MOST_JOBS = 256
 _CORPUS = "tests/schedules"
 _PROFILES = ("quick", "default", "nightly")
 _OPTIONS_MODULE = "killpoint.explore.support.options"
@@ -107,6 +112,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     add("--killpoint-profile", choices=_PROFILES, help="schedules per test: 25, 150 to 1,000 within a minute, or 5,000")
     add("--killpoint-replay", type=Path, metavar="FILE", help="run only this schedule in the selected test")
     add("--killpoint-strict", action="store_true", help="fail a test on any doubt that is not waived")
+    add("--killpoint-jobs", metavar="N", help="run each machine's schedules in N processes, or `auto` for all cores (default: 1)")
+    parser.addini("killpoint_jobs", "the default of --killpoint-jobs", default="1")
     parser.addini("killpoint_strict", "always apply --killpoint-strict", type="bool", default=False)
 
     add = parser.getgroup("killpoint-advanced", "advanced options of Killpoint", after="killpoint").addoption
@@ -128,6 +135,7 @@ def pytest_configure(config: pytest.Config) -> None:
     _load_requested_parts(config)
     worker = getattr(config, "workerinput", {})
     config.stash[_SEED] = worker["killpoint_seed"] if "killpoint_seed" in worker else _choose_seed(config)
+    config.stash[_JOBS] = _count_jobs(config)
     _resolve_from_root(config)
     replay, corpus = config.getoption("killpoint_replay"), config.getoption("killpoint_corpus")
     if replay is not None and not replay.is_file():
@@ -145,6 +153,24 @@ def pytest_configure(config: pytest.Config) -> None:
         os.environ["KILLPOINT_ESCAPES"] = config.getoption("killpoint_escapes")
     if examples is not None and examples < 1:
         raise pytest.UsageError(f"--killpoint-examples: {examples} is not a positive number")
+
+
+def _count_jobs(config: pytest.Config) -> int:
+    name, given = "--killpoint-jobs", config.getoption("killpoint_jobs")
+    if given is None:
+        name = "killpoint_jobs"
+        try:
+            given = config.getini(name)
+        except TypeError:  # pytest's own TOML tables allow only one type for a setting
+            raise pytest.UsageError(f'{name} must be a string, such as "4" or "auto"') from None
+    if given == "auto":
+        from killpoint.cli.cores import count_usable_cores
+
+        return min(count_usable_cores(), _MOST_JOBS)
+    with suppress(TypeError, ValueError):
+        if 1 <= int(given) <= _MOST_JOBS:
+            return int(given)
+    raise pytest.UsageError(f"{name}: {given!r} is not a number of processes; give 1 to {_MOST_JOBS}, or auto")
 
 
 def _load_requested_parts(config: pytest.Config) -> None:
@@ -350,7 +376,23 @@ def _collect_options(item: pytest.Item) -> dict[str, Any]:
         "clusters": [],
         "tell": lambda line: _print_line(config, line),
         "notes": {},
+        "jobs": config.stash[_JOBS],
+        "has_terminal": bool(getattr(config.pluginmanager.get_plugin("terminalreporter"), "isatty", False)),
+        "extend_timeout": lambda: _restart_timer(item),
+        "passed_nearby": _share_nearby(item),
     }
+
+
+def _share_nearby(item: pytest.Item) -> dict[object, int] | None:
+    """Return the results that consecutive machines with the same set-up share.  Any other test may patch the code that they run."""
+    case, stash = getattr(item, "cls", None), item.config.stash
+    if case is None or "killpoint_machine" not in vars(case) or "setUp" in vars(case):
+        stash[_NEARBY] = None, {}
+        return None
+    set_up = item.path, [mark for mark in item.iter_markers() if mark.name != "invariants"]
+    if stash.get(_NEARBY, (None, None))[0] != set_up:
+        stash[_NEARBY] = set_up, {}
+    return stash[_NEARBY][1]
 
 
 def _test_name(item: pytest.Item) -> str:
@@ -480,8 +522,30 @@ def pytest_defer_fixture(fixturedef: pytest.FixtureDef[Any], request: Any) -> ob
 @_hook(optionalhook=True, tryfirst=True, specname="pytest_timeout_set_timer")
 def pytest_extend_timeout(item: pytest.Item, settings: Any) -> object:
     """Start the timer of a marked test with a longer limit."""
-    if not is_marked(item) or settings is item.stash.get(_EXTENDED, None):
+    if settings is item.stash.get(_EXTENDED, None):
         return None
+    if is_marked(item):
+        return _start_longer_timer(item, settings)
+    item.stash[_TIMER] = settings
+    return None
+
+
+@_hook(optionalhook=True, tryfirst=True)
+def pytest_timeout_cancel_timer(item: pytest.Item) -> None:
+    """Note that a test has no timer to restart."""
+    item.stash[_TIMER] = None
+
+
+def _restart_timer(item: pytest.Item) -> None:
+    """Give a running test a longer limit.  Only then is it known whether it has a default search."""
+    settings = item.stash.get(_TIMER, None)
+    if settings is not None and threading.current_thread() is threading.main_thread():
+        item.config.hook.pytest_timeout_cancel_timer(item=item)
+        _start_longer_timer(item, settings)
+        item.stash[_TIMER] = settings  # the test may run another machine
+
+
+def _start_longer_timer(item: pytest.Item, settings: Any) -> object:
     item.stash[_EXTENDED] = settings._replace(timeout=settings.timeout + ALLOWANCE)
     return item.config.hook.pytest_timeout_set_timer(item=item, settings=item.stash[_EXTENDED])
 

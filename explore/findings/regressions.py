@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
+from typing import NamedTuple, TypeAlias
 
 from ...report.formatting import clean, format_count
 from ...report.text import conditions_text
@@ -30,7 +31,18 @@ from .finding import explain_in_time
 from .nearby import list_nearby
 from .other_seeds import SeededReplays
 
-__all__ = ["SavedFailure", "saved_failures"]
+__all__ = ["NearbyResult", "SavedFailure", "saved_failures"]
+
+
+class NearbyResult(NamedTuple):
+    """The number of nearby timings that were tried, with the description and the run of the one that has failed."""
+
+    tried: int
+    change: str = ""
+    failing: Record | None = None
+
+
+NearbySearch: TypeAlias = Callable[[Record, type[Scenario]], NearbyResult]
 
 
 class SavedFailure:
@@ -100,7 +112,7 @@ class SavedFailure:
         """The result of `list_replay_doubts`."""
         return list_replay_doubts(self.filed, self.record, self._scenario, clean(str(self.path), 1000))
 
-    def try_nearby(self, folder: Path, name: str, stop: Callable[[], bool]) -> None:
+    def try_nearby(self, folder: Path, name: str, stop: Callable[[], bool], search: NearbySearch | None = None) -> None:
         """Try nearby timings if the saved failure passes.  The first that fails in any way is saved, and becomes `record` and `path`.
 
         They are tried even if no fault has visibly moved, because a delay can move a window without changing any count.
@@ -111,21 +123,26 @@ class SavedFailure:
         moves = describe_moves(self.filed, self.record)
         cause = f", but its faults no longer strike where they did ({moves})" if moves else ""
         passes = f"{clean(str(self.path), 1000)} passes as saved{cause}."
-        tried = 0
         with ignoring_breakpoints():
-            for change, schedule in list_nearby(self.record, self._scenario):
-                if stop():
-                    break
-                record = self._execute(schedule)
-                tried += 1
-                if record.failure is not None:
-                    self.notice = f"{passes} It fails at a nearby timing, with {change}."
-                    if record.failure.name != then.property:
-                        self.notice += f" The saved failure was of another property, {clean(then.property, 100)}."
-                    self._adopt(record, folder, name)
-                    return
-        if moves:
+            tried, change, record = self._search_nearby(stop) if search is None else search(self.record, self._scenario)
+        if record is not None and record.failure is not None:
+            self.notice = f"{passes} It fails at a nearby timing, with {change}."
+            if record.failure.name != then.property:
+                self.notice += f" The saved failure was of another property, {clean(then.property, 100)}."
+            self._adopt(record, folder, name)
+        elif moves:
             self.notice = f"{passes} The failure did not return at {format_count(tried, 'nearby timing')}."
+
+    def _search_nearby(self, stop: Callable[[], bool]) -> NearbyResult:
+        tried = 0
+        for change, schedule in list_nearby(self.record, self._scenario):
+            if stop():
+                break
+            record = self._execute(schedule)
+            tried += 1
+            if record.failure is not None:
+                return NearbyResult(tried, change, record)
+        return NearbyResult(tried)
 
     def _adopt(self, record: Record, folder: Path, name: str) -> None:
         self.record, self.shrunk, self._origin = record, True, "A nearby timing"
@@ -179,6 +196,7 @@ def saved_failures(
     owns: Callable[[str, Path], bool] | None = None,
     execute: Callable[[Schedule], Record] | None = None,
     out: Path | None = None,
+    search_nearby: NearbySearch | None = None,
 ) -> Iterator[SavedFailure]:
     """Yield the schedules of the scenario and mutant in `corpus`, and then those in `folder`, in order of file name.
 
@@ -190,6 +208,7 @@ def saved_failures(
         names: If given, only the files in `folder` that were saved under one of these names count.
         owns: Decides whether the scenario reference in a file means this scenario, instead of `refers_to`.
         out: The folder for a failure at a nearby timing (see `try_nearby`), by default `folder`.
+        search_nearby: Runs the nearby timings of a passing run, instead of `execute`.
 
     Raises:
         ScheduleError: A file of the corpus is not a schedule.  Skipping it would silently lose a regression test.
@@ -202,7 +221,7 @@ def saved_failures(
         return refers_to(header.scenario, scenario, path) if owns is None else owns(header.scenario, path)
 
     def retry(saved: SavedFailure) -> SavedFailure:
-        saved.try_nearby(out or folder or saved.path.parent, names[0] if names else scenario.label(), stop)
+        saved.try_nearby(out or folder or saved.path.parent, names[0] if names else scenario.label(), stop, search_nearby)
         return saved
 
     for path in filter(belongs, _list_files(corpus)):

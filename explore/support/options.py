@@ -48,6 +48,10 @@ class ExploreOptions:
         strict: Fail on every doubt that is not waived, except advice.
         verbose: Report a failure in full.
         take_machine: Gets the source of a state machine, whose search then does not run.
+        jobs: The number of processes that run a machine's schedules.
+        has_terminal: `tell` writes to a terminal, so a long search shows its progress.
+        extend_timeout: Makes room for a default search in the limit of pytest-timeout.
+        passed_nearby: The number of nearby timings of each saved run that have passed, in earlier tests with the same set-up.
     """
 
     profile: str = "default"
@@ -73,6 +77,10 @@ class ExploreOptions:
     strict: bool = False
     verbose: bool = False
     take_machine: Callable[[Any], None] | None = None
+    jobs: int = 1
+    has_terminal: bool = False
+    extend_timeout: Callable[[], None] = lambda: None
+    passed_nearby: dict[object, int] | None = None
 
     @property
     def schedules(self) -> int:
@@ -83,6 +91,11 @@ class ExploreOptions:
         """Append a sentence to a note, unless the note already has it."""
         if sentence not in self.notes.get(key, ""):
             self.notes[key] = f"{self.notes.get(key, '')} {sentence}".lstrip()
+
+    def note_one_job(self, reason: str) -> None:
+        """Note why the test does not use the jobs that were asked for."""
+        if self.jobs > 1:
+            self.notes["jobs"] = f"used one job, because {reason}"
 
     def portable(self, path: Path) -> Path:
         """Return the path to print in a command: absolute if `absolute` is set, and otherwise unchanged."""

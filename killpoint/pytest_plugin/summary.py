@@ -30,6 +30,7 @@ def write_summary(terminal: TerminalReporter, config: pytest.Config, unchecked: 
     if config.option.tbstyle in ("no", "line"):
         lines += [notes["replay"] for _, notes in failed if "replay" in notes]
     lines += [f"note: {nodeid.removesuffix('::runTest')}: {notes['costly']}" for nodeid, notes in passed if "costly" in notes]
+    lines += _list_single_jobs([*passed, *failed])
     lines += list_doubts(passed)
     lines += unchecked
     seeds = dict.fromkeys(notes["seed"] for _, notes in (*failed, *passed) if "seed" in notes)
@@ -41,6 +42,19 @@ def write_summary(terminal: TerminalReporter, config: pytest.Config, unchecked: 
         terminal.section("killpoint", sep="-")
         for line in lines:
             terminal.write_line(escape_line(line))
+
+
+def _list_single_jobs(finished: Notes) -> list[str]:
+    """Return a line for each reason why tests have used only one job."""
+    tests: dict[str, list[str]] = {}
+    for nodeid, notes in finished:
+        if "jobs" in notes:
+            tests.setdefault(notes["jobs"], []).append(nodeid.removesuffix("::runTest"))
+    lines = []
+    for reason, (first, *others) in tests.items():
+        more = f" and {len(others):,} more" if others else ""
+        lines.append(f"note: {first}{more} {reason}")
+    return lines
 
 
 def _count_suite(passed: Notes, failed: Notes, skipped: Notes) -> list[str]:

@@ -289,6 +289,7 @@ class MarkedSearch:
         if not self._concurrent and not self._explicit:
             self._options.notes["sequential"] = "yes"
             return None
+        self._options.note_one_job("only machines can use more")
         due = self._started + SECONDS
         is_near_watchdog = time.monotonic() - self._started > watchdog.limit / 2
 

@@ -34,6 +34,10 @@ class Statistics:
         case = {"status": "interesting" if failed else "valid", "runtime": seconds, "drawtime": 0.0, "events": events}
         self._merge({"generate-phase": {"test-cases": [case], "duration-seconds": seconds, "distinct-failures": int(failed)}})
 
+    def merge(self, other: Statistics) -> None:
+        """Add the examples that another process has run."""
+        self._merge(other._merged)
+
     def describe(self, test: str, stop_reason: str) -> str:
         """Return the text that Hypothesis would print for the pytest node `test`."""
         return str(describe_statistics(self._merged | {"nodeid": test, "stopped-because": stop_reason}))

@@ -7,6 +7,7 @@ import unittest
 from collections.abc import Callable
 from contextlib import closing
 from functools import partial
+from math import inf
 from typing import ClassVar
 
 from hypothesis import Phase
@@ -17,7 +18,7 @@ from ...explore.campaign.check_timeout import CheckTimer, check_time_limit, moni
 from ...explore.campaign.failed_call import save_failed_call
 from ...explore.determinism.compare import check_determinism
 from ...explore.determinism.report import divergence_lines
-from ...explore.generate import generate, survey_single_faults
+from ...explore.generate import generate
 from ...explore.storage.schedule_files import prepare_folder
 from ...explore.support.options import current
 from ...explore.support.throttle import Throttle
@@ -75,6 +76,8 @@ def run_machine(source: MachineSource, assigned: Settings) -> None:
         return
     with StandaloneReport(kind.__name__, kind.scenario) as options:
         config = configure(kind, assigned, options, source)
+        if config.limit < inf and options.replay is None:  # the user has not chosen the length of this search
+            options.extend_timeout()
         warn_about_guards(kind.scenario)
         prepare_folder(options.folder, kind.scenario)
         with enforce_ctrl_c(), monitor_checks(CheckTimer(_throttle(options.tell), limit=check_time_limit())):
@@ -132,11 +135,6 @@ def _explore(kind: type[MachineCore], config: Config, regressions: Regressions) 
     except KeyboardInterrupt:
         progress.write_notes(failed=False)
         raise
-    if found is None and tally.single_faults:
-        counts = tally.single_faults
-        counts.names, counts.omissions = survey_single_faults(
-            kind._kp_find_drawn_scenario(), config.seed, counts.reached, mutant=kind.mutant, budget=kind.budget
-        )
     progress.write_notes(failed=found is not None)
     kind.tally, kind.failing = tally, found if isinstance(found, Record) else None
     reporter = Reporter(kind.scenario, config.options, config.name, tried=format_count(tally.schedules, "schedule"), again=progress.again)

@@ -7,6 +7,7 @@ example a distinct run, at the cost that it has on the command line, and a seed 
 from __future__ import annotations
 
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 from hypothesis import Verbosity
@@ -15,14 +16,39 @@ from ...explore.campaign.loop import search
 from ...report.formatting import format_count
 from ...sim.record import Record
 from ..cluster import find_reference
+from .batches import Batch, BatchSearch
 from .core import MachineCore
+from .failed_run import FailedRun
 from .progress import Progress, events_of
 
-__all__ = ["explore_numbered"]
+__all__ = ["explore_numbered", "run_numbered"]
+
+_LARGEST_BATCH, _ROUNDS = 8, 16
+"""Each batch costs some milliseconds.  So batches grow by one schedule whenever each job has run `_ROUNDS` more."""
 
 
-def explore_numbered(kind: type[MachineCore], progress: Progress, only: int | None = None) -> Record | None:
-    """Run schedules until the configuration is satisfied, or `only` the one with that number.  Return the first failing run, or None."""
+def explore_numbered(kind: type[MachineCore], progress: Progress) -> FailedRun | Record | None:
+    """Run schedules until the configuration is satisfied.  Return the first failing run, or None."""
+    config, jobs = progress.config, progress.config.options.jobs
+
+    def plan(done: int, _number: int) -> Batch:
+        size = config.most if jobs == 1 else min(done // (_ROUNDS * jobs) + 1, _LARGEST_BATCH)
+        return Batch(done, min(size, config.most - done))
+
+    def is_over() -> bool:
+        # A worker's failure must be repeated even if the time is up.
+        return jobs == 1 and config.is_enough(progress.tally.schedules, progress.seconds)
+
+    def run(batch: Batch, counts: Progress) -> Record | None:
+        return run_numbered(kind, counts, range(batch.done, batch.done + batch.size), config.max_actions, is_over)
+
+    return BatchSearch(progress, plan, run).find_failure()
+
+
+def run_numbered(
+    kind: type[MachineCore], progress: Progress, numbers: range, max_actions: int | None = None, stop: Callable[[], bool] = lambda: False
+) -> Record | None:
+    """Run and count the schedules with these numbers.  Return the first failing run, or None."""
     config = progress.config
     previous = time.perf_counter()
 
@@ -39,13 +65,13 @@ def explore_numbered(kind: type[MachineCore], progress: Progress, only: int | No
     return search(
         kind.scenario,
         seed=config.seed,
-        first=only or 0,
-        examples=config.most if only is None else only + 1,
+        first=numbers.start,
+        examples=numbers.stop,
         mutant=kind.mutant,
         budget=kind.budget,
         nemesis=kind.chosen_nemesis(),
-        max_actions=config.max_actions if only is None else None,  # a whole schedule is one step of a `ClusterMachine`
+        max_actions=max_actions,
         reference=find_reference(kind.scenario, Path.cwd()),
         each=count,
-        stop=lambda: config.is_enough(progress.tally.schedules, progress.seconds),
+        stop=stop,
     )

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import time
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
 
 from ...explore.campaign.check_timeout import CheckTimer
 from ...explore.campaign.coverage import Novelty
 from ...explore.campaign.doubtful_runs import find_first_runs
+from ...explore.support.throttle import LOG_INTERVAL
 from ...properties._support.interruption import check_watcher
 from ...report.campaigns.checked import describe_guesses, describe_judged
 from ...report.campaigns.failover import describe_failover
@@ -18,16 +20,20 @@ from ...report.doubts import describe_waived
 from ...report.formatting import format_count
 from ...report.handled import describe_errors
 from ...sim.base.doubts import Doubt, Severity
-from ...sim.base.marks import HELD, skip
+from ...sim.base.marks import HELD, make_mark, skip
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ..doubts import note_doubts, save_doubts
 from ..hypothesis_adapter.statistics import Statistics
 from ..observed_names import check_sought_names
+from ..summary import escape_line
 from .config import Config
 from .members import is_users, list_user_checks
 
-__all__ = ["Progress", "events_of"]
+__all__ = ["Progress", "WorkerProgress", "events_of"]
+
+_QUIET = 5.0
+"""The seconds before a test first shows its progress."""
 
 
 def events_of(record: Record) -> Iterator[str]:
@@ -35,6 +41,17 @@ def events_of(record: Record) -> Iterator[str]:
     yield from (f"nemesis: {name}" for name in record.nemeses)
     yield from (f"fault: {kind}" for kind in dict.fromkeys(strike.fault for strike in record.strikes if strike.struck))
     yield from (f"sometimes: {name}" for name, held in record.statistics.conditions.items() if held)
+
+
+class BatchCounts(NamedTuple):
+    """The counts that a worker sends for a batch.  `runs` has the tally and the digest of each run."""
+
+    runs: list[tuple[Tally, str]]
+    doubts: list[Doubt]
+    rule_calls: Counter[str]
+    sought: set[str]
+    statistics: Statistics
+    costs: dict[str, list[float]]
 
 
 class Progress:
@@ -54,6 +71,8 @@ class Progress:
         self._novelty = Novelty()
         self._digests: set[str] = set()
         self._started = time.monotonic()
+        self._next_line = _QUIET
+        self._jobs = 1
         self._timer = check_watcher.listener if isinstance(check_watcher.listener, CheckTimer) else None
         if self._timer is not None:
             self._timer.costs.clear()  # the replays of known failures are not part of the search
@@ -72,10 +91,43 @@ class Progress:
         """Count a finished run."""
         alone = Tally(aims=dict.fromkeys(self.tally.aims, 0), absent=dict.fromkeys(self.tally.absent, 0))
         alone.add(record)
-        self._novelty.add(alone)
         alone.first_runs = find_first_runs(record, alone, self._scenario, (self.config.seed, self.tally.schedules), self.tally.first_runs)
+        self._add_run(alone, record.digest)
+
+    def _add_run(self, alone: Tally, digest: str) -> None:
+        self._novelty.add(alone)
         self.tally.merge(alone)
-        self._digests.add(record.digest)
+        self._digests.add(digest)
+        self.show()
+
+    def add_recovery_doubts(self, doubts: Iterable[Doubt]) -> None:
+        """Count the invariants that a run's recovery phase has left unjudged."""
+        for doubt in doubts:
+            self.tally.checks.owe(f"{doubt.subject}() in recovery", make_mark(doubt))
+            if doubt not in self.tally.given_doubts:
+                self.tally.given_doubts.append(doubt)
+
+    def merge(self, counts: BatchCounts) -> None:
+        """Count a batch that has passed in a worker."""
+        for alone, digest in counts.runs:
+            self._add_run(alone, digest)
+        self.add_recovery_doubts(counts.doubts)
+        self.rule_calls.update(counts.rule_calls)
+        self.sought |= counts.sought
+        self.statistics.merge(counts.statistics)
+        self._jobs = self.config.options.jobs
+        if self._timer is not None:
+            for name, costs in counts.costs.items():
+                self._timer.costs[name] += costs
+
+    def show(self) -> None:
+        """Print the progress on a terminal, at growing intervals."""
+        config, done = self.config, self.tally.schedules
+        if not config.options.has_terminal or self.seconds < self._next_line:
+            return
+        self._next_line = self.seconds + min(self.seconds, LOG_INTERVAL)
+        goal = f"{config.least:,}" if done <= config.least else f"at most {config.most:,}"
+        config.options.tell(escape_line(f"{config.name}: {done:,} of {goal} schedules after {self.seconds:.0f} s"))
 
     def write_notes(self, *, failed: bool) -> None:
         """Leave the summary where the pytest plugin finds it."""
@@ -108,7 +160,7 @@ class Progress:
             notes["single"] = tally.single_faults.describe()
             notes["untried"] = tally.single_faults.describe_rest()
             notes["slow"] = "  ".join(describe_slow_starts(tally.threaded_code))
-            notes["costly"] = "; ".join(self._timer.describe_slow(self.seconds)) if self._timer is not None else ""
+            notes["costly"] = "; ".join(self._timer.describe_slow(self.seconds * self._jobs)) if self._timer is not None else ""
             notes["novelty"] = self._novelty_line()
         if options.statistics:
             notes["statistics"] = self.statistics.describe(options.node, self._stop_reason(failed=failed))
@@ -133,7 +185,7 @@ class Progress:
         tally.given_doubts += check_sought_names(self.sought, tally.observed, self._scenario)
         if self._is_out_of_time():
             message = f"Only {tally.schedules:,} of the usual {config.least:,} schedules ran within the time limit of {config.limit:g} s."
-            remedy = "Set examples= or --killpoint-examples to run more."
+            remedy = "Set examples= or --killpoint-examples to run more, or --killpoint-jobs to use more cores."
             tally.given_doubts.append(Doubt("few-schedules", Severity.WARNING, message, remedy))
 
     def _novelty_line(self) -> str:
@@ -153,3 +205,27 @@ class Progress:
         if self._is_out_of_time():
             return f"{config.limit:g} seconds had passed"
         return f"{config.seconds:g} seconds had passed" if self.seconds >= config.seconds else "nothing left to do"
+
+
+class WorkerProgress(Progress):
+    """The runs of one batch in a worker, after `done` others.  `tally` is the worker's copy of the test's."""
+
+    def __init__(self, config: Config, tally: Tally, scenario: type[Scenario], done: int) -> None:
+        super().__init__(config, tally, scenario)
+        tally.schedules = done
+        self._runs: list[tuple[Tally, str]] = []
+        self._doubts: list[Doubt] = []
+
+    def _add_run(self, alone: Tally, digest: str) -> None:
+        self._runs.append((alone, digest))
+        self.tally.schedules += 1
+        self.tally.first_runs.update(alone.first_runs)
+
+    def add_recovery_doubts(self, doubts: Iterable[Doubt]) -> None:
+        """Keep the doubts for the test."""
+        self._doubts += doubts
+
+    def collect(self) -> BatchCounts:
+        """Return the argument for the test's `merge`."""
+        costs = {} if self._timer is None else self._timer.costs
+        return BatchCounts(self._runs, self._doubts, self.rule_calls, self.sought, self.statistics, costs)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import unittest
 from contextlib import suppress
+from itertools import islice
 from pathlib import Path
 
 from hypothesis import Phase
@@ -13,7 +14,8 @@ from ...explore.campaign.doubtful_runs import repeat_saved_doubts
 from ...explore.catalog import refers_to
 from ...explore.explain.failure import FailureReport
 from ...explore.findings.finding import explain_in_time
-from ...explore.findings.regressions import SavedFailure, saved_failures
+from ...explore.findings.nearby import list_nearby
+from ...explore.findings.regressions import NearbyResult, SavedFailure, saved_failures
 from ...explore.storage.unchanged import list_replay_doubts
 from ...properties.verdict import Status
 from ...report.campaigns.ledger import Ledger
@@ -22,10 +24,12 @@ from ...sim import codec
 from ...sim.base.doubts import Doubt, Severity, list_waived
 from ...sim.base.marks import HELD, skip
 from ...sim.record import Record
+from ...sim.scenario import Scenario
 from ...sim.schedule import EXT4, Schedule, is_rule_action
 from ...sim.session import run
 from ..doubts import list_failing, make_doubt_error, note_doubts
 from ..errors import PropertyFailedError
+from ..jobs.lookahead import Lookahead, describe_failure
 from ..reports import Reporter, attach_notes, attach_report
 from .action_player import ALL_INVARIANTS
 from .config import Config
@@ -96,6 +100,7 @@ class Regressions:
             owns=self._owns,
             execute=self._execute,
             out=self._options.folder,
+            search_nearby=self._search_nearby,
         ):
             if (failed := self._replay(saved)) is not None:
                 return failed
@@ -119,6 +124,36 @@ class Regressions:
             machine = self._config.source.register(saved.check) if is_own else None
             schedule = schedule.replace(machine=machine).with_steps(saved.steps)
         return run(schedule, kind.scenario)
+
+    def _search_nearby(self, record: Record, scenario: type[Scenario]) -> NearbyResult:
+        """Run the nearby timings of a passing run, unless they need no machine and have just passed for another."""
+        passed = self._options.passed_nearby
+        if passed is None or record.schedule.machine is not None:
+            return self._run_nearby(record, scenario)
+        key = self._kind.scenario, repr(record.schedule), record.digest
+        if key in passed:
+            return NearbyResult(passed[key])
+        result = self._run_nearby(record, scenario)
+        if result.failing is None:
+            passed[key] = result.tried
+        return result
+
+    def _run_nearby(self, record: Record, scenario: type[Scenario]) -> NearbyResult:
+        timings = {f"nearby timing {number}": each for number, each in enumerate(list_nearby(record, scenario), 1)}
+
+        def work(task: str) -> object:
+            nearby = self._execute(timings[task][1])
+            return True if nearby.failure is None else describe_failure(nearby, scenario, self._config.name)
+
+        with Lookahead(self._options, self._config.source.roots, work) as jobs:
+            for tried, (task, (change, schedule)) in enumerate(timings.items(), 1):
+                if jobs.take(task, islice(timings, tried, None)):
+                    continue
+                nearby = self._execute(schedule)
+                if nearby.failure is not None:
+                    return NearbyResult(tried, change, nearby)
+                jobs.confirm_pass(task)
+        return NearbyResult(len(timings))
 
     def _owns(self, reference: str, path: Path) -> bool:
         """Return True if a file names this very scenario.  Two test files may have scenarios of the same name."""

@@ -51,6 +51,11 @@ class MachineSource:
         player = ActionPlayer if saved.check == ALL_INVARIANTS else StepPlayer
         return player(saved, self.make_machine, engine, self.errors, program)
 
+    @property
+    def roots(self) -> tuple[object, ...]:
+        """The objects that lead to all of the user's code in a run."""
+        return self.kind, self.create, self.kind.scenario
+
     def make_machine(self) -> MachineCore:
         """Return a machine that has not run."""
         spare, self.spare = self.spare, None

@@ -9,10 +9,10 @@ The first failure stops Hypothesis, and becomes a record for Killpoint's shrinke
 
 from __future__ import annotations
 
-import gc
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from unittest import SkipTest
 
 import hypothesis
@@ -21,21 +21,19 @@ from hypothesis.errors import Unsatisfiable
 
 from ...explore.campaign.abandon import RunAbandoned
 from ...explore.storage.unfinished_runs import attach_unfinished
-from ...properties._support.gc_control import gc_frozen
-from ...sim.activation.patching import rebind_imported_names
 from ...sim.base.doubts import Doubt
-from ...sim.base.marks import make_mark
 from ...sim.noise import keyed_integer
 from ...sim.record import Record
 from ...sim.schedule import Inject, Schedule
 from ..hypothesis_adapter.examples import collect_notes, encode_choices
 from ..hypothesis_adapter.internals import StaleStepsError
 from ..hypothesis_adapter.machine_tests import build_test, repeat_steps
+from .batches import Batch, BatchSearch
 from .config import Config
 from .core import MachineCore
 from .failed_run import FailedRun, hash_rules
 from .link import RunPlan
-from .numbered import explore_numbered
+from .numbered import run_numbered
 from .progress import Progress, events_of
 from .source import MachineSource
 from .step_log import WHOLE_MACHINE, StepLog
@@ -97,11 +95,7 @@ class MachineRun:
             hypothesis.event(name)
         self.progress.add(record)
         self.progress.sought.update(sought)
-        tally = self.progress.tally
-        for doubt in doubts:
-            tally.checks.owe(f"{doubt.subject}() in recovery", make_mark(doubt))
-            if doubt not in tally.given_doubts:
-                tally.given_doubts.append(doubt)
+        self.progress.add_recovery_doubts(doubts)
 
     def make_failure(self, record: Record, log: StepLog, check: str, error: BaseException | None) -> FailedRun:
         """Return the exception that stops Hypothesis at a failing run."""
@@ -111,10 +105,7 @@ class MachineRun:
 
 def explore_stateful(kind: type[MachineCore], progress: Progress) -> FailedRun | Record | None:
     """Run examples until the configuration is satisfied.  Return a run to shrink, a failure that no schedule repeats, or None."""
-    rebind_imported_names()  # before freezing hides the modules' objects from `gc`
-    gc.collect()  # frozen garbage would stay for the whole search
-    with gc_frozen():  # spares the collections within runs a scan of everything that was imported
-        found = _run_batches(kind, progress)
+    found = BatchSearch(progress, partial(_plan_batch, kind, progress), partial(_run_batch, kind)).find_failure()
     if not isinstance(found, FailedRun):
         return found
     progress.config.source.first_failure = found.record
@@ -133,41 +124,30 @@ def explore_stateful(kind: type[MachineCore], progress: Progress) -> FailedRun |
     return found
 
 
-def _run_batches(kind: type[MachineCore], progress: Progress) -> FailedRun | Record | None:
-    config = progress.config
-    state = MachineRun(config.source, progress, config.seed)
-    while not config.is_enough(progress.tally.schedules, progress.seconds):
-        done = progress.tally.schedules
-        state.plan = None
-        if progress.statistics.has_targets:
-            size = min(TARGETED_BATCH, config.most - done)
-        elif kind._kp_plans_runs():
-            size = 1
-            if done:  # the first batch may repeat examples from the database, which have their own plans
-                state.plan = kind._kp_plan_run(done)
-        else:
-            size = min(BATCH, config.most - done)
-        progress.batch_end = done + size
-        if state.plan is not None and state.plan.steps == 0:
-            record = explore_numbered(kind, progress, state.plan.number)
-            if record is not None:
-                return record
-            continue
-        skipped = {Phase.shrink, Phase.explain}
-        if state.batch or not config.reuses_database:
-            skipped.add(Phase.reuse)
-        chosen = _settings(config, skipped, max_examples=size, database=config.database)
-        if state.plan is not None and config.max_actions is None:
-            chosen = settings(chosen, stateful_step_count=state.plan.steps or chosen.stateful_step_count)
-        seed = keyed_integer(config.seed, "batch", state.batch)
-        with progress.statistics.collect():
-            failure = _run(state, state.build_test(chosen, seed))
-        if failure is not None:
-            return failure
-        if progress.tally.schedules == done:  # Hypothesis has tried everything, or may not generate
-            break
-        state.batch += 1
-    return None
+def _plan_batch(kind: type[MachineCore], progress: Progress, done: int, number: int) -> Batch:
+    remaining = progress.config.most - done
+    if progress.statistics.has_targets:
+        return Batch(done, min(TARGETED_BATCH, remaining), number)
+    if not kind._kp_plans_runs():
+        return Batch(done, min(BATCH, remaining), number)
+    # The first batch may repeat examples from the database, which have their own plans.
+    return Batch(done, 1, number, kind._kp_plan_run(done) if done else None)
+
+
+def _run_batch(kind: type[MachineCore], batch: Batch, progress: Progress) -> FailedRun | Record | None:
+    config, plan = progress.config, batch.plan
+    progress.batch_end = batch.done + batch.size
+    if plan is not None and plan.steps == 0:  # a whole schedule is one step, so `max_actions` does not apply
+        return run_numbered(kind, progress, range(plan.number, plan.number + 1))
+    skipped = {Phase.shrink, Phase.explain}
+    if batch.number or not config.reuses_database:
+        skipped.add(Phase.reuse)
+    chosen = _settings(config, skipped, max_examples=batch.size, database=config.database)
+    if plan is not None and config.max_actions is None:
+        chosen = settings(chosen, stateful_step_count=plan.steps or chosen.stateful_step_count)
+    state = MachineRun(config.source, progress, config.seed, batch.number, plan)
+    with progress.statistics.collect():
+        return _run(state, state.build_test(chosen, keyed_integer(config.seed, "batch", batch.number)))
 
 
 def reuse_examples(kind: type[MachineCore], config: Config) -> bool:

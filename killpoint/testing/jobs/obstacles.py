@@ -1,0 +1,122 @@
+"""Find the reasons why a forked worker cannot stand in for the process of a test.  Each reason continues "one job, because"."""
+
+from __future__ import annotations
+
+import io
+import logging
+import os
+import socket
+import sqlite3
+import sys
+import threading
+from collections.abc import Callable, Sequence
+from functools import cache
+from types import FrameType, FunctionType
+from typing import Any
+
+from ...sim.base.frames import walk_frames
+from ...sim.engines.debugging import call_as_debugger, is_traced
+from ...sim.state import (
+    Change,
+    FunctionCache,
+    StateWatch,
+    is_lazy_import,
+    is_library,
+    is_standard_memo,
+    is_user_module,
+    list_standard_objects,
+)
+from ...sim.state.reach import Reach
+from ...sim.state.watch import find_module
+
+__all__ = ["LastingState", "find_process_obstacle", "intercept_effects"]
+
+_HANDLES = (io.IOBase, socket.socket, sqlite3.Connection, threading.Thread)
+_PROMPTS = frozenset({"builtins.breakpoint", "builtins.input", "pdb.Pdb"})
+_EVENTS = _PROMPTS | {"open", "os.mkdir", "os.remove", "os.rename", "os.rmdir", "os.truncate", "os.link", "os.symlink", "sqlite3.connect"}
+_EVENTS |= {"socket.bind", "socket.connect", "socket.sendto", "subprocess.Popen", "os.system"}
+_TOOLS = ("killpoint", "hypothesis", "importlib", "_frozen_importlib", "_frozen_importlib_external")
+"""The packages whose own files are safe for several processes."""
+
+
+def find_process_obstacle() -> str:
+    """Return the reason why this process must not fork, or an empty string."""
+    if sys.platform != "linux":
+        return "forking is safe only on Linux"
+    coverage = getattr(sys.modules.get("coverage"), "Coverage", None)
+    if coverage is not None and coverage.current() is not None:
+        return "coverage would not measure the workers"
+    return "a debugger or a tracer is active" if is_traced() else ""
+
+
+def _is_own(module: str) -> bool:
+    return is_user_module(module) or module == "__main__" or (module not in sys.modules and is_library(module))
+
+
+class LastingState:
+    """The user's objects that `roots` lead to.  They outlive a run, and a worker has only copies of them."""
+
+    def __init__(self, roots: Sequence[object]) -> None:
+        outputs = [sys.stdout, sys.stderr, logging.root, *logging.root.manager.loggerDict.values()]
+        self._objects = Reach(roots, barriers=outputs).objects
+        for output in outputs:
+            self._objects.pop(id(output), None)
+        self._watch = StateWatch(is_library, list_standard_objects())
+        is_own = cache(_is_own)
+        own = [each for each in self._objects.values() if is_own(find_module(each))]
+        for module in dict.fromkeys(map(find_module, own)):
+            self._watch.add_module(sys.modules.get(module))
+        for each in (*roots, *own):  # no module holds local classes and closures
+            named: Any = each if issubclass(type(each), type | FunctionType) else type(each)
+            self._watch.add_object(named.__name__, each)
+
+    def find_handle(self) -> str:
+        """Return a reason if the code holds an object whose use leaves no visible change, or an empty string."""
+        for each in self._objects.values():
+            kind = type(each)
+            if issubclass(kind, _HANDLES) or (kind.__module__ == "unittest.mock" and hasattr(kind, "assert_called")):
+                return f"its code holds a {kind.__name__}, which processes cannot share"
+        return ""
+
+    def find_change(self) -> str:
+        """Return a reason if an object has changed, or an empty string."""
+        for change in self._watch.find_changes():
+            if not _is_cache(change):
+                return f"its runs change {change.path}"
+        return ""
+
+
+def _is_cache(change: Change) -> bool:
+    if type(change.holder) is FunctionCache or "._kp_" in change.path:
+        return True
+    return is_lazy_import(change, is_user_module) or is_standard_memo(change)
+
+
+def intercept_effects(give_up: Callable[[str], None]) -> None:
+    """Call `give_up` before the user's code opens a prompt, or changes something outside this process.  This cannot be undone."""
+
+    def audit(event: str, arguments: tuple[Any, ...]) -> None:
+        if event not in _EVENTS:
+            return
+        if event in _PROMPTS:
+            call_as_debugger(give_up, "it stops at a breakpoint")
+        elif _has_effect(event, arguments) and _is_called_by_user(sys._getframe().f_back):
+            call_as_debugger(give_up, f"its code uses real files, sockets or processes ({event})")
+
+    sys.addaudithook(audit)
+
+
+def _has_effect(event: str, arguments: tuple[Any, ...]) -> bool:
+    if event == "open":
+        return bool(arguments[2] & (os.O_WRONLY | os.O_RDWR))
+    return event != "sqlite3.connect" or arguments[0] != ":memory:"
+
+
+def _is_called_by_user(frame: FrameType | None) -> bool:
+    for each in walk_frames(frame):
+        module = str(each.f_globals.get("__name__"))
+        if module.partition(".")[0] in _TOOLS:
+            return False
+        if _is_own(module):
+            return True
+    return False

@@ -1,0 +1,131 @@
+"""Run the batches of a machine's search in order, and let workers run the next ones meanwhile."""
+
+from __future__ import annotations
+
+import gc
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, replace
+
+from hypothesis import Verbosity
+from hypothesis.database import InMemoryExampleDatabase
+
+from ...explore.generate import survey_single_faults
+from ...properties._support.gc_control import gc_frozen
+from ...sim.activation.patching import rebind_imported_names
+from ...sim.record import Record
+from ..jobs.lookahead import Declined, Lookahead, describe_failure
+from .failed_run import FailedRun
+from .link import RunPlan
+from .progress import Progress, WorkerProgress
+
+__all__ = ["Batch", "BatchSearch"]
+
+__tracebackhide__ = True  # pytest shows the user's frames only
+
+_TARGETS = "hypothesis.target() steers each run by the earlier ones"
+
+
+@dataclass(frozen=True)
+class Batch:
+    """The `size` runs that come after `done` others.  `number` counts the earlier batches of Hypothesis's engine."""
+
+    done: int
+    size: int
+    number: int = 0
+    plan: RunPlan | None = None
+
+    @property
+    def next_number(self) -> int:
+        """The `number` of the next batch."""
+        skips_engine = self.plan is not None and self.plan.steps == 0
+        return self.number if skips_engine else self.number + 1
+
+    def __str__(self) -> str:
+        return f"schedule {self.done + 1}" if self.size == 1 else f"schedules {self.done + 1} to {self.done + self.size}"
+
+
+@dataclass(frozen=True)
+class _Survey:
+    reached: int
+
+    def __str__(self) -> str:
+        return "the survey of single faults"
+
+
+class BatchSearch:
+    """One search.  `plan` takes the `done` and the `number` of a batch.  `run` counts a batch's runs, and returns its failure."""
+
+    def __init__(
+        self, progress: Progress, plan: Callable[[int, int], Batch], run: Callable[[Batch, Progress], FailedRun | Record | None]
+    ) -> None:
+        self._progress = progress
+        self._config = progress.config
+        self._plan = plan
+        self._run = run
+        self._jobs = Lookahead(self._config.options, self._config.source.roots, self._work, progress.show)
+
+    def find_failure(self) -> FailedRun | Record | None:
+        """Run batches until the configuration is satisfied.  Return the first failure, or None."""
+        progress, config, tally = self._progress, self._config, self._progress.tally
+        rebind_imported_names()  # before freezing hides the modules' objects from `gc`
+        gc.collect()  # frozen garbage would stay for the whole search
+        with gc_frozen(), self._jobs as jobs:  # freezing spares the collections within runs a scan of everything that was imported
+            if config.settings.verbosity >= Verbosity.verbose:
+                jobs.use_one_job("Hypothesis's verbosity prints the runs in order")
+            if config.settings.backend != "hypothesis":
+                jobs.use_one_job("Hypothesis's backend may learn from each run")
+            batch = self._plan(0, 0)
+            while not config.is_enough(batch.done, progress.seconds) or jobs.has_begun(batch):
+                found = self._complete(batch)
+                if found is not None:
+                    return found
+                if tally.schedules != batch.done + batch.size:
+                    jobs.discard_predictions()
+                if tally.schedules == batch.done:  # Hypothesis has tried everything, or may not generate
+                    break
+                batch = self._plan(tally.schedules, batch.next_number)
+            self._name_single_faults()
+        return None
+
+    def _complete(self, batch: Batch) -> FailedRun | Record | None:
+        if self._progress.statistics.has_targets:
+            self._jobs.use_one_job(_TARGETS)
+        # The first batch reads the example database, and loads the code that all workers need.
+        counts = self._jobs.take(batch, self._predict(batch)) if batch.done else None
+        if counts is not None:
+            self._progress.merge(counts)
+            return None
+        found = self._run(batch, self._progress)
+        if found is None:
+            self._jobs.confirm_pass(batch)
+        return found
+
+    def _predict(self, batch: Batch) -> Iterator[Batch]:
+        while not self._config.is_enough(batch.done + batch.size, self._progress.seconds):
+            batch = self._plan(batch.done + batch.size, batch.next_number)
+            yield batch
+
+    def _name_single_faults(self) -> None:
+        counts = self._progress.tally.single_faults
+        if counts:
+            survey = _Survey(counts.reached)  # a worker has made most of its runs already
+            counts.names, counts.omissions = self._jobs.take(survey, iter(())) or self._survey(survey)
+
+    def _survey(self, survey: _Survey) -> tuple[list[str], dict[str, int]]:
+        kind = self._config.source.kind
+        return survey_single_faults(
+            kind._kp_find_drawn_scenario(), self._config.seed, survey.reached, mutant=kind.mutant, budget=kind.budget
+        )
+
+    def _work(self, task: Batch | _Survey) -> object:
+        """Run a task in a worker."""
+        if isinstance(task, _Survey):
+            return self._survey(task)
+        config, scenario = self._config, self._config.source.kind.scenario
+        if config.database is not None:  # only the test's first failure belongs into the real one
+            config = replace(config, database=InMemoryExampleDatabase())
+        progress = WorkerProgress(config, self._progress.tally, scenario, task.done)
+        found = self._run(task, progress)
+        if found is not None:
+            return describe_failure(found.record if isinstance(found, FailedRun) else found, scenario, config.name)
+        return Declined(_TARGETS) if progress.statistics.has_targets else progress.collect()

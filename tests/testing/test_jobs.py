@@ -1,0 +1,198 @@
+"""Several jobs give a test the result of one job, or the test uses one job and says why."""
+
+from __future__ import annotations
+
+import os
+import signal
+import sys
+import warnings
+from typing import ClassVar
+
+import pytest
+from hypothesis import Phase, settings, target
+from hypothesis import strategies as st
+from hypothesis.stateful import invariant, rule
+
+from killpoint import ClusterMachine, Scenario, faults, machine, operation
+from killpoint.explore.support.options import ExploreOptions, use
+from killpoint.testing.errors import NotDeterministicError
+from killpoint.testing.jobs.lookahead import Failure, Lookahead, LostWorkerError
+from killpoint.testing.jobs.obstacles import find_process_obstacle
+from killpoint.testing.machines import progress
+
+pytestmark = [pytest.mark.medium, pytest.mark.skipif(bool(find_process_obstacle()), reason="this process cannot fork workers")]
+
+
+async def echo(host):
+    while True:
+        (await host.receive()).reply(None)
+
+
+class Echo(Scenario):
+    hosts: ClassVar = {"a": echo}
+    faults = faults.kills()
+    tolerates = 1
+
+    @operation()
+    async def ping(self, client):
+        await client.request("a", None, timeout=1.0)
+
+
+@pytest.fixture(autouse=True)
+def in_empty_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def explore(kind, jobs=2, examples=4, **more):
+    options = ExploreOptions(seed=3, jobs=jobs, examples=examples, **more)
+    kind.TestCase.settings = settings(database=None, deadline=None, phases=[Phase.generate])
+    with use(options):
+        kind.TestCase().runTest()
+    return options.notes
+
+
+def with_check(check):
+    class Checked(ClusterMachine):
+        scenario = Echo
+
+        @invariant()
+        def holds(self):
+            check(self)
+
+    return Checked
+
+
+def with_rule(base):
+    class Waiting(base):
+        scenario = Echo
+
+        @rule(tenths=st.integers(0, 9))
+        def wait(self, tenths):
+            self.cluster.advance(tenths / 10)
+
+    return Waiting
+
+
+def in_workers(act):
+    test = os.getpid()
+    return with_check(lambda _state: os.getpid() == test or act())
+
+
+KINDS = {
+    "plain": lambda: machine(Echo),
+    "standard rules": lambda: type("Standard", (ClusterMachine,), {"scenario": Echo, "__module__": __name__}),
+    "own rule": lambda: with_rule(ClusterMachine),
+    "rule between actions": lambda: with_rule(machine(Echo)),
+}
+
+
+@pytest.mark.parametrize("name", KINDS)
+def test_the_summary_does_not_depend_on_the_jobs(name):
+    kind = KINDS[name]()
+    assert explore(kind, 3, 12) == explore(kind, 1, 12)
+
+
+def test_the_first_failure_does_not_depend_on_the_jobs():
+    def check(state):
+        assert len(state.cluster.history.operations) < 5 or not state.cluster.down, "planted"
+
+    kind, found = with_check(check), []
+    for jobs in (1, 3):
+        with pytest.raises(AssertionError, match="planted"):
+            explore(kind, jobs, 40)
+        found.append((kind.tally.schedules, kind.failing.digest))
+    assert found[0] == found[1]
+    assert kind.tally.schedules > 1
+
+
+def test_a_list_in_a_closure_sees_every_run():
+    def collect(jobs):
+        times = []
+        return times, explore(with_check(lambda state: times.append(state.cluster.now)), jobs)
+
+    times, notes = collect(2)
+    assert "<times>" in notes["jobs"]
+    assert times == collect(1)[0]
+
+
+def test_no_worker_writes_a_real_file(tmp_path):
+    notes = explore(with_check(lambda _state: (tmp_path / f"{os.getpid()}.pid").write_text("")))
+    assert "real files" in notes["jobs"]
+    assert len(list(tmp_path.glob("*.pid"))) == 1
+
+
+def test_an_open_file_is_not_shared(tmp_path):
+    with (tmp_path / "log").open("w") as log:
+        assert "TextIOWrapper" in explore(with_check(lambda _state: log.write(".")))["jobs"]
+
+
+def test_a_breakpoint_in_a_host_is_left_to_the_test(monkeypatch):
+    async def stop(host):
+        breakpoint()
+        await echo(host)
+
+    class Stopping(Echo):
+        hosts: ClassVar = {"a": stop}
+
+    monkeypatch.setattr(sys, "breakpointhook", int)
+    assert "breakpoint" in explore(machine(Stopping))["jobs"]
+
+
+def test_a_target_needs_one_job():
+    class Steered(ClusterMachine):
+        scenario = Echo
+
+        def teardown(self):
+            target(1.0)
+
+    assert "hypothesis.target" in explore(Steered)["jobs"]
+
+
+def test_macos_does_not_fork(monkeypatch):
+    options = ExploreOptions(jobs=2)
+    monkeypatch.setattr(sys, "platform", "darwin")
+    with Lookahead(options, (), str) as jobs:
+        assert jobs.take(1, iter(())) is None
+    assert "only on Linux" in options.notes["jobs"]
+
+
+def test_the_warning_of_a_worker_reaches_the_test():
+    with pytest.warns(UserWarning, match="planted"):
+        explore(in_workers(lambda: warnings.warn("planted", stacklevel=1)))
+
+
+def test_a_dead_worker_fails_the_test():
+    with pytest.raises(LostWorkerError, match="schedule 2 ended with exit code 0"):
+        explore(in_workers(lambda: os._exit(0)))
+
+
+def test_a_failure_that_only_a_worker_has_seen_fails_the_test(tmp_path):
+    with pytest.raises(NotDeterministicError, match="ZeroDivisionError"):
+        explore(in_workers(lambda: 1 / 0))
+    assert len(list(tmp_path.glob(".killpoint/*.json"))) == 1
+
+
+def test_ctrl_c_saves_a_later_failure_and_ends_the_workers(tmp_path):
+    def work(task):
+        if task == 1:
+            signal.pause()
+        return Failure("planted", f"{task}.json", str(os.getpid()))
+
+    def interrupt():
+        if jobs._setbacks and not interrupts:
+            interrupts.append(True)
+            raise KeyboardInterrupt
+
+    interrupts = []
+    with pytest.raises(KeyboardInterrupt), Lookahead(ExploreOptions(jobs=2), (), work, interrupt) as jobs:
+        jobs.take(1, iter([2]))
+    with pytest.raises(ChildProcessError):
+        os.waitpid(int((tmp_path / ".killpoint/2.json").read_text()), os.WNOHANG)
+
+
+@pytest.mark.parametrize("has_terminal", [False, True])
+def test_only_a_terminal_shows_the_progress(monkeypatch, has_terminal):
+    monkeypatch.setattr(progress, "_QUIET", 0.0)
+    lines = []
+    explore(machine(Echo), 1, 2, tell=lines.append, has_terminal=has_terminal)
+    assert any("1 of 2 schedules" in line for line in lines) == has_terminal
