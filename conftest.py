@@ -25,9 +25,19 @@ def pytest_configure(config: pytest.Config) -> None:
     """Select the explorations, or lead the paths on the command line through the links."""
     if config.option.keyword == KEYWORD and config.args_source is pytest.Config.ArgsSource.TESTPATHS:
         config.args = sorted(map(str, TESTS.rglob(EXPLORATIONS)))
+        use_all_cores(config)
         return
     here = config.invocation_params.dir
     config.args = [through_link(argument, here) for argument in config.args]
+
+
+def use_all_cores(config: pytest.Config) -> None:
+    """Give each exploration all cores, unless the command chooses its own number of processes."""
+    if config.getoption("numprocesses", None) or hasattr(config, "workerinput"):
+        return
+    is_overridden = any(setting.startswith("killpoint_jobs=") for setting in config.option.override_ini or ())
+    if config.option.killpoint_jobs is None and not is_overridden:
+        config.option.killpoint_jobs = "auto"
 
 
 @pytest.hookimpl(wrapper=True)

@@ -50,3 +50,14 @@ def test_a_matching_test_in_another_module_fails(run, tmp_path):
     output = run()
     assert "3 failed, 2 passed" in output
     assert "which collects only test_*_invariants.py" in output
+
+
+@pytest.mark.parametrize(
+    ("arguments", "jobs"),
+    [("-k invariants", "auto"), ("-k invariants --killpoint-jobs=3", "3"), ("-k invariants -o killpoint_jobs=1", None), ("", None)],
+    ids=["plain", "option", "setting", "all-tests"],
+)
+def test_only_the_plain_command_takes_all_cores(run, tmp_path, arguments, jobs):
+    source = f"def test_it(pytestconfig): assert pytestconfig.option.killpoint_jobs == {jobs!r}"
+    (tmp_path / "tests/store/test_store_invariants.py").write_text(source)
+    assert "= 1 passed in" in run(*arguments.split())
