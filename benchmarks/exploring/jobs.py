@@ -1,6 +1,6 @@
 """Compare the schedules per second of one test with one job and with several.  It needs that many idle cores.
 
-    python -m benchmarks.exploring.jobs [--jobs 2] [--seconds 20] [--protocol quorum_register]
+    python -m benchmarks.exploring.jobs [--jobs 2] [--seconds 24] [--protocol quorum_register]
 
 Each search has a fresh process, so it includes the calibration.  One job searches for the given time, and several jobs then run the same
 schedules.  The serial part follows from the ratio by Amdahl's law.  It includes the measurements that every worker repeats, and the wait for
@@ -78,7 +78,7 @@ def main() -> None:
     protocols = sorted(path.stem for path in (ROOT / "benchmarks/protocols").glob("[a-z]*.py"))
     parser.add_argument("--protocol", choices=protocols, default="quorum_register")
     parser.add_argument("--jobs", type=parse_count, default=2)
-    parser.add_argument("--seconds", type=parse_count, default=20, help="the length of each search with one job")
+    parser.add_argument("--seconds", type=parse_count, default=24, help="the length of each search with one job")
     options = parser.parse_args()
     jobs = options.jobs
     if jobs < 2:
@@ -89,7 +89,7 @@ def main() -> None:
         schedules, alone, _ = measure(kind, 1, sys.maxsize, options.seconds)
         _, together, parent = measure(kind, jobs, schedules, inf)
         ratio = alone / together
-        serial = max((jobs / ratio - 1) / (jobs - 1), 0.0)
+        serial = min(max((jobs / ratio - 1) / (jobs - 1), 0.0), 1.0)
         implied = 1 / (serial + (1 - serial) / MANY_CORES)
         times = [f"{seconds:.1f} s" for seconds in (alone, together, parent)]
         table.add_row(name, schedules, *times, f"{ratio:.2f}", f"{serial:.0%}", f"{implied:.1f}")

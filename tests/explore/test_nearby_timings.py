@@ -16,6 +16,7 @@ from killpoint.properties import graph_property
 from killpoint.sim import codec
 from killpoint.sim.schedule import Boundary, Schedule
 from killpoint.sim.session import run
+from killpoint.testing.machines import regressions
 
 pytestmark = pytest.mark.medium
 
@@ -114,6 +115,38 @@ def test_a_nearby_failure_of_another_property_fails_a_test(tmp_path):
         pytest.raises(AssertionError, match=r"(?s)NoCrash.*nearby timing"),
     ):
         case("runTest").runTest()
+
+
+def replay_corpus(scenario, folder, **options):
+    case = machine(scenario).TestCase
+    case.settings = settings(database=None, phases=[Phase.explicit])
+    with use(ExploreOptions(folder=folder, corpus=folder / "corpus", **options)):
+        case("runTest").runTest()
+
+
+def test_each_machine_finds_the_same_nearby_failure_with_any_number_of_jobs(tmp_path):
+    save_other_failure(tmp_path / "corpus")
+    passed, paths = {}, set()
+    for jobs in (1, 3):
+        with pytest.raises(AssertionError, match="nearby timing") as caught:
+            replay_corpus(Delayed, tmp_path, jobs=jobs, passed_nearby=passed)
+        paths.add(caught.value.path)
+    assert len(paths) == 1
+
+
+class Fixed(make_scenario(fixed=True)):
+    """It passes at every timing."""
+
+
+def test_the_next_machine_does_not_repeat_nearby_timings_that_have_passed(tmp_path, monkeypatch):
+    schedule = Schedule(machine(Fixed).reference, 0, (Call(0.1, "c1", "work"), TIMED))
+    save(run(schedule, make_scenario()), Fixed, tmp_path / "corpus", "kept")
+    passed, runs = {}, []
+    monkeypatch.setattr(regressions, "run", lambda *arguments: runs.append(1) or run(*arguments))
+    replay_corpus(Fixed, tmp_path, passed_nearby=passed)
+    first = len(runs)
+    replay_corpus(Fixed, tmp_path, passed_nearby=passed)
+    assert len(runs) - first == 1 < first
 
 
 def test_a_corpus_file_of_another_size_is_replayed_at_that_size(tmp_path):

@@ -247,6 +247,37 @@ def test_a_timeout_that_a_finalizer_swallows_repeats_until_the_test_ends(project
     assert "alarm in 0.0 seconds" in result.stdout.str()
 
 
+@pytest.mark.smoke
+def test_only_a_default_search_gets_more_time_and_coverage_gets_one_job(project):
+    source = """
+    import signal
+    from hypothesis.stateful import run_state_machine_as_test
+    from killpoint import Scenario, machine
+    from killpoint.testing.machines import config
+    config.DEFAULT_LIMIT = 0
+
+    async def wait(host):
+        await host.receive()
+
+    class Idle(Scenario):
+        hosts = dict(n1=wait)
+        run_for = 1
+
+    @pytest.mark.parametrize("examples", [None, 2])
+    def test_search(examples):
+        run_state_machine_as_test(machine(Idle, examples=examples))
+        assert (signal.getitimer(signal.ITIMER_REAL)[0] > 200) == (examples is None)
+    """
+    result = run_tests(project, source, "--timeout=200", "--cov=.", "-o", "killpoint_jobs=2")
+    result.assert_outcomes(passed=2)
+    assert "used one job, because" in result.stdout.str()
+
+
+@pytest.mark.parametrize("option", ["--killpoint-jobs=0", "--killpoint-jobs=many", "--override-ini=killpoint_jobs=9999"])
+def test_a_bad_number_of_jobs_is_a_usage_error(project, option):
+    assert "give 1 to 256, or auto" in run_tests(project, "", option).stderr.str()
+
+
 DJANGO_TESTS = """
 from django.contrib.auth.models import Group
 from django.db import connection
