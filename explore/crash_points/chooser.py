@@ -38,24 +38,30 @@ class DiskShape(NamedTuple):
 
 
 def measure_shape(disk: DiskImage) -> DiskShape:
-    """Return the shape of a disk's unsynced changes.  Cost: linear in its files and its unsynced bytes."""
-    units = disk.unsynced().units
-    sectors = {(unit.node, sector) for unit in units if unit.data for sector in unit.sectors}
-    files = {node for node, _ in sectors}
-    names = sum(not unit.data for unit in units)
-    return DiskShape(min(len(files), 2), min(len(sectors), 2), min(names, 2))
+    """Return the shape of a disk's unsynced changes."""
+    return DiskShape(*disk.count_unsynced(2))
 
 
 class CrashChooser:
     """Choose the crashes to try at each boundary.  The choice is a pure function of the boundaries so far."""
 
-    def __init__(self, states: int, samples: int, *, together: bool, exhaustive: bool, script: bool, kinds: Sequence[str] = KINDS) -> None:
+    def __init__(
+        self,
+        states: int,
+        samples: int,
+        *,
+        together: bool,
+        exhaustive: bool,
+        script: bool,
+        kinds: Sequence[str] = KINDS,
+        disks: dict[str, Contents] | None = None,
+    ) -> None:
         self.coverage = DiskStateCoverage()
         self._wanted = kinds
         self._states = states
         self._sampling = Sampling(samples, everywhere=script)
         self._together = together
-        self._remains = CoveredStates(exhaustive=exhaustive)
+        self._remains = CoveredStates(exhaustive=exhaustive, disks=disks)
         self._kinds: set[tuple[str, str, str]] = set()
 
     def at(self, point: Point, machine: Machine) -> tuple[list[Crash], int]:

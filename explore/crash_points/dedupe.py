@@ -73,9 +73,10 @@ class CoveredStates:
     """The post-crash states that a sweep has already covered.
 
     Unless `exhaustive` is set, states that differ only in the messages sent to other hosts of the system are sampled.
+    Instances that follow the same run can share their digests through `disks`.
     """
 
-    def __init__(self, *, exhaustive: bool = False) -> None:
+    def __init__(self, *, exhaustive: bool = False, disks: dict[str, Contents] | None = None) -> None:
         self._exhaustive = exhaustive
         self._promises = AcknowledgementCounter()
         self._promised: dict[tuple[str, bytes], tuple[int, int]] = {}
@@ -83,7 +84,7 @@ class CoveredStates:
         self._turns = RepeatFilter(MESSAGES)
         self._seen: set[tuple[object, ...]] = set()
         self._silent: set[tuple[str, str]] = set()
-        self._disks: dict[str, Contents] = {}
+        self._disks = {} if disks is None else disks
         self._sent: Counter[str] = Counter()
         self._first: dict[tuple[str, bytes], int] = {}
         """For each host and disk state, the number of messages that the host had sent when that state first became possible."""

@@ -16,7 +16,7 @@ from .holes import mark_blocks
 from .journal import Journal, JournalEntry
 from .mappings import Mapping
 from .models import EXT4, LEGACY, POSIX
-from .nodes import BLOCK, Device, Directory, Inode, Node, Symlink, Write, walk
+from .nodes import BLOCK, SECTOR, Device, Directory, Inode, Node, Symlink, Write, walk
 from .power_loss import Dropped, Pending
 from .sparse import Content, put
 
@@ -378,6 +378,26 @@ class FileSystem:
     def unsynced(self) -> Pending:
         """Return the units that a power loss could lose now.  Cost: linear in the number of files and the pending bytes."""
         return Pending(self.root, self.journal.changes, self.inodes(), self.persistence)
+
+    def count_unsynced(self, most: int) -> tuple[int, int, int]:
+        """Count the files with unsynced data, the sectors of those data and the other unsynced changes, each up to `most`.
+
+        Unlike `unsynced`, this does not cut the changes into units.  Cost: linear in the files and the changes, but not in their bytes.
+        """
+        files, sectors, others = 0, 0, len(self.journal.changes)
+        for inode in self.inodes():
+            touched: set[int] = set()
+            for write in inode.pending:
+                if write.data is None:
+                    others += 1
+                elif len(touched) < most and write.data:
+                    last = (write.offset + len(write.data) - 1) // SECTOR
+                    touched.update(range(write.offset // SECTOR, last + 1)[:most])
+            files += bool(touched)
+            sectors += len(touched)
+            if min(files, others) >= most:
+                break
+        return min(files, most), min(sectors, most), min(others, most)
 
     @property
     def pending(self) -> int:

@@ -150,6 +150,11 @@ class TcpConnection:
         self._transmit(self._segment(SYN))
 
     @property
+    def peer_name(self) -> str:
+        """The name of the host at the other end."""
+        return self._target.name
+
+    @property
     def attempting(self) -> bool:
         """True while this end waits for the answer to its SYN."""
         return not (self.opened or self.reset or self.closed) and self.listener is None

@@ -3,6 +3,17 @@
 from .ending import LINGER, choose_properties
 from .players import PLAYERS, Player, ValueShrinker
 from .releases import await_release
-from .session import Session, run, run_with
+from .session import Session, open_unjudged, run, run_with
 
-__all__ = ["LINGER", "PLAYERS", "Player", "Session", "ValueShrinker", "await_release", "choose_properties", "run", "run_with"]
+__all__ = [
+    "LINGER",
+    "PLAYERS",
+    "Player",
+    "Session",
+    "ValueShrinker",
+    "await_release",
+    "choose_properties",
+    "open_unjudged",
+    "run",
+    "run_with",
+]

@@ -74,7 +74,7 @@ from .recovery_phase import RecoveryPhase
 from .status import SessionStatus
 from .verdicts import collect_verdicts
 
-__all__ = ["LINGER", "Session", "run", "run_with"]
+__all__ = ["LINGER", "Session", "open_unjudged", "run", "run_with"]
 
 _OBSERVED = "observed"
 """A key in `Machine.armed` that makes the machine report its boundaries."""
@@ -676,6 +676,18 @@ class _PoweredSession(_BatchSession):
     """A batch session in which no host can lose power, so that servers need not keep copies of their synced data."""
 
     _may_lose_power = False
+
+
+class _PoweredStepSession(Session):
+    """Like `_PoweredSession`, for a caller that advances the session itself."""
+
+    _may_lose_power = False
+
+
+def open_unjudged(header: Schedule, scenario: type[Scenario], faults: Iterable[Fault]) -> Session:
+    """Return a session that checks no properties.  `faults` has an example of each kind that it must be ready for."""
+    kind = Session if any(map(_may_cut_power, faults)) else _PoweredStepSession
+    return kind.under(header, scenario, judge=False)
 
 
 def _choose_session(faults: Iterable[Fault]) -> type[Session]:

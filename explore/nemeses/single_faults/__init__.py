@@ -9,6 +9,8 @@ list, and a failure among them needs little shrinking.
 | `player` | the calls before, during and after a fault |
 | `survey` | the distinct injection points, with the crashes that a crash sweep would try there |
 | `requests` | the calls to stall, and the faults to repeat |
+| `handshakes` | the starts and reconnects to stall |
+| `periodic` | the places at which a background thread is held |
 | `call_sites` | the send at which a fault is repeated |
 | `nemesis` | the entry point |
 """

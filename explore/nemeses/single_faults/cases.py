@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
+from enum import Enum, auto
 from itertools import accumulate, zip_longest
 from math import inf
 from random import Random
 from typing import NamedTuple, TypeVar
 
 from ....sim.fault import Cast, Fault, vary_fault
-from ....sim.faults import Cancellation, ConnectionDrop, ConnectionReset, Kill, Partition, Pause, PowerLoss, RollingRestart
+from ....sim.faults import Cancellation, ConnectionDrop, ConnectionReset, GracefulStop, Kill, Partition, Pause, PowerLoss, RollingRestart
 from ....sim.scenario import Scenario
 from ....sim.schedule import Boundary
 from ..context import fault_mix, find_contract
@@ -19,10 +20,14 @@ from .call_sites import CallSite
 __all__ = [
     "OUTAGE_SECONDS",
     "Case",
+    "Handshake",
+    "Rank",
     "Request",
     "choose_plainest",
+    "group_by_kind",
     "interleave",
     "list_deployments",
+    "list_further_outages",
     "list_timed_cases",
     "spread_costly",
     "widen_partition",
@@ -32,7 +37,7 @@ _T = TypeVar("_T")
 
 OUTAGE_SECONDS = 120.0
 """The length of a long outage.  Most leases, sessions and heartbeat timeouts last a minute or less."""
-_OUTAGES = (Pause, Partition, Kill, PowerLoss)
+_OUTAGES = (Pause, Partition, Kill, PowerLoss, GracefulStop)
 """The kinds for a long outage, the best first.  A host that keeps its memory returns with an expired lease."""
 
 
@@ -45,6 +50,27 @@ class Request(NamedTuple):
     boundary: Boundary
     call_site: CallSite
     call_site_hits: int
+
+
+class Handshake(NamedTuple):
+    """The moment at which `host` has connected to `peer` and made some `sends`.
+
+    `cause` is the fault that makes it do so again, or None at the first start.
+    """
+
+    host: str
+    peer: str
+    sends: int
+    has_connection: bool
+    cause: Fault | None = None
+
+
+class Rank(Enum):
+    """The part of the list that a case joins.  `LAST` is for another kind of fault at a place that already has a case."""
+
+    EARLY = auto()
+    LATER = auto()
+    LAST = auto()
 
 
 class Case(NamedTuple):
@@ -62,6 +88,10 @@ class Case(NamedTuple):
         work: The estimated `EventLog.work` of its run.  It is 0 in a list that was made without the survey.
         request: The call that the fault stalls, or in a long case hits repeatedly.
         variant: The number of places by which each setting is moved on from its drawn value.
+        handshake: The handshake that the fault stalls.
+        is_periodic: Whether its run waits for periodic threads.
+        operation: The operation that runs while the fault holds such a thread.
+        rank: Its part of the list.  The first cases of each host and of each point have an order of their own.
     """
 
     name: str
@@ -75,6 +105,10 @@ class Case(NamedTuple):
     work: int = 0
     request: Request | None = None
     variant: int = 0
+    handshake: Handshake | None = None
+    is_periodic: bool = False
+    operation: str = ""
+    rank: Rank = Rank.LATER
 
 
 def list_timed_cases(scenario: type[Scenario], mutant: str | None, seed: int, jobs: Collection[str] = ()) -> list[Case]:
@@ -82,12 +116,15 @@ def list_timed_cases(scenario: type[Scenario], mutant: str | None, seed: int, jo
 
     Neither the seed nor the jobs change their number.
     """
+    cases = [Case(f"{fault.kind()} {fault.version}", fault, deployment=fault) for fault in list_deployments(scenario, mutant)]
+    return cases + _start_jobs(_list_kinds_and_outages(scenario, mutant, seed), scenario, mutant, jobs)
+
+
+def _start_jobs(cases: list[Case], scenario: type[Scenario], mutant: str | None, jobs: Collection[str]) -> list[Case]:
+    """Give each case that targets a job the deployment that starts the job."""
     versions = scenario.mutant(mutant).versions
-    deployments = list_deployments(scenario, mutant)
-    cases = [Case(f"{fault.kind()} {fault.version}", fault, deployment=fault) for fault in deployments]
-    starters = {job: fault for fault in deployments for job in jobs if job in versions[fault.version]}
-    others = _list_kinds_and_outages(scenario, mutant, seed)
-    return cases + [case._replace(deployment=starters.get(getattr(case.fault, "target", ""))) for case in others]
+    starters = {job: fault for fault in list_deployments(scenario, mutant) for job in jobs if job in versions[fault.version]}
+    return [case._replace(deployment=starters.get(getattr(case.fault, "target", ""))) for case in cases]
 
 
 def list_deployments(scenario: type[Scenario], mutant: str | None) -> list[RollingRestart]:
@@ -102,13 +139,29 @@ def list_deployments(scenario: type[Scenario], mutant: str | None) -> list[Rolli
     return deployments
 
 
-def _list_kinds_and_outages(scenario: type[Scenario], mutant: str | None, seed: int) -> list[Case]:
-    cast, random = scenario.cast(), Random(seed)
+def list_further_outages(scenario: type[Scenario], mutant: str | None, jobs: Collection[str]) -> list[Case]:
+    """Return the long outages that `list_timed_cases` leaves out.  A host's first crash differs most from those, and comes early."""
+    rows = []
+    for outages in _list_outages(scenario, mutant):
+        crash = next((case for case in outages if isinstance(case.fault, Kill | PowerLoss | GracefulStop)), None)
+        rows.append([case._replace(rank=Rank.EARLY) if case is crash else case for case in outages[1:]])
+    return _start_jobs(interleave(rows), scenario, mutant, jobs)
+
+
+def _sample_by_target(scenario: type[Scenario], mutant: str | None) -> dict[str, dict[str, list[Fault]]]:
+    """Return faults of the mix by their kind, and then by their target."""
+    cast = scenario.cast()
     samples: dict[str, dict[str, list[Fault]]] = {}
     for entry in fault_mix(scenario, mutant):
         for fault in sample_entry(entry, cast):
             target = str(getattr(fault, "target", getattr(fault, "issuer", "")))
             samples.setdefault(fault.kind(), {}).setdefault(target, []).append(fault)
+    return samples
+
+
+def _list_kinds_and_outages(scenario: type[Scenario], mutant: str | None, seed: int) -> list[Case]:
+    cast, random = scenario.cast(), Random(seed)
+    samples = _sample_by_target(scenario, mutant)
     rows = []
     for kind, targets in samples.items():
         ordered = sorted(targets, key=lambda target: (target not in cast.roles[:1], random.random()))
@@ -119,16 +172,30 @@ def _list_kinds_and_outages(scenario: type[Scenario], mutant: str | None, seed: 
     owner = scenario.mutant(mutant)
     if cases and owner.liveness and not owner.survives() and not owner.survives_outages:  # or no run would check liveness
         cases.insert(1, cases[0]._replace(name=f"{cases[0].name} within the budget", is_quorum_safe=True))
+    return cases + [outages[0] for outages in _list_outages(scenario, mutant) if outages]
+
+
+def _list_outages(scenario: type[Scenario], mutant: str | None) -> list[list[Case]]:
+    """Return for each host a long outage of each kind that the mix allows."""
+    owner, cast = scenario.mutant(mutant), scenario.cast()
     if (owner._kp_duration() or inf) <= OUTAGE_SECONDS or not owner._kp_has_long_cases:
-        return cases
-    contract = find_contract(scenario, mutant)
+        return []
+    contract, samples = find_contract(scenario, mutant), _sample_by_target(scenario, mutant)
+    rows = []
     for host in (*cast.hosts, *cast.outsiders):
         drawn = [samples.get(kind.kind(), {}).get(host) for kind in _OUTAGES]
         outages = [vary_fault(choose_plainest(faults, cast, Random(0)), duration=OUTAGE_SECONDS) for faults in drawn if faults]
-        outage = next(filter(contract.allows, outages), None)
-        if outage is not None:
-            cases.append(Case(f"{outage.kind()} {host} for {OUTAGE_SECONDS:g} s", outage, is_long=True))
-    return cases
+        allowed = filter(contract.allows, outages)
+        rows.append([Case(f"{outage.kind()} {host} for {OUTAGE_SECONDS:g} s", outage, is_long=True) for outage in allowed])
+    return rows
+
+
+def group_by_kind(faults: Iterable[Fault]) -> list[list[Fault]]:
+    """Return the faults of each kind, in the order in which the kinds appear."""
+    kinds: dict[str, list[Fault]] = {}
+    for fault in faults:
+        kinds.setdefault(fault.kind(), []).append(fault)
+    return list(kinds.values())
 
 
 def choose_plainest(faults: Sequence[Fault], cast: Cast, random: Random) -> Fault:

@@ -14,7 +14,7 @@ from ....sim.faults import Kill, Partition, PowerLoss
 from ....sim.noise import LATENCY, keyed_integer
 from ....sim.record import Record, SingleFault
 from ....sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Inject, Noise
-from ....sim.session import Session, run_with
+from ....sim.session import Session, open_unjudged, run_with
 from ...calibration import Calibration
 from ...inspection.arguments import argument_drawer
 from ...inspection.cost import list_apps
@@ -23,7 +23,7 @@ from ..context import Context
 from ..long_runs.nemesis import confirm_long_run
 from ..rehearsed.rehearsal import sample_faults
 from ..window import await_return
-from .cases import Case, list_timed_cases, widen_partition
+from .cases import Case, Rank, list_timed_cases, widen_partition
 from .player import Player, measure_unit
 from .survey import Survey
 
@@ -53,7 +53,8 @@ def single_faults(ctx: Context) -> Sequence[Action] | None:
         return None
     cases = list_cases(ctx, ctx.earlier)
     case = cases[ctx.earlier % len(cases)]
-    seed = _find_survey_seed(ctx) if case.hit is not None or case.request is not None else ctx.header.seed
+    is_surveyed = case.hit is not None or case.request or case.handshake or case.is_periodic
+    seed = _find_survey_seed(ctx) if is_surveyed else ctx.header.seed
     record, shortfall = _run_with_least_budget(ctx, seed, case)
     if record.failure is None and (revised := _revise_case(ctx, case, record)) != case:
         record, shortfall = _run_with_least_budget(ctx, seed, revised)
@@ -104,12 +105,15 @@ def extend_list(ctx: Context, place: float) -> Listing:
     parts = _surveys[ctx.calibration][1]
     sizes = [len(_list_distinct(values)) for values in ctx.scenario.settings.values()]
     whole = Listing([], Counter())
-    for variant in range(min(max(sizes, default=1), _MOST_VARIANTS)):
+    variants = min(max(sizes, default=1), _MOST_VARIANTS)
+    for variant in range(variants):
         if variant == len(parts):
             parts.append(_survey(ctx, variant))
-        whole.cases.extend(parts[variant].cases)
+        whole.cases.extend(case for case in parts[variant].cases if case.rank is not Rank.LAST)
         whole.omissions.update(parts[variant].omissions)
         whole.omissions["combinations of settings"] = prod(sizes) - variant - 1
+        if variant == variants - 1:
+            whole.cases.extend(case for part in parts for case in part.cases if case.rank is Rank.LAST)
         if place < len(whole.cases):
             break
     return whole
@@ -126,8 +130,10 @@ def _list_timed(ctx: Context) -> list[Case]:
 
 def _revise_case(ctx: Context, case: Case, record: Record) -> Case:
     """Return a case for a second run if the fault of the first has missed the system's work, or else the same case."""
-    if any(strike.effect == "over-budget" for strike in record.strikes):
+    if case.handshake is not None or any(strike.effect == "over-budget" for strike in record.strikes):
         return case
+    if case.is_periodic:  # the mix has no preemptions, so one that has missed must not raise a doubt
+        return case if any(strike.effective for strike in record.strikes) else case._replace(fault=None)
     if not any(strike.struck for strike in record.strikes):
         has_deadline = ctx.scenario.mutant(ctx.header.mutant)._kp_duration() is not None
         return case._replace(is_early=has_deadline and case.hit is None and case.request is None)
@@ -192,15 +198,16 @@ def _survey(outer: Context, variant: int) -> Listing:
     ctx = _make_context(outer, _find_survey_seed(outer), variant, impaired=1)
     unit = measure_unit(ctx)
     cases = [] if variant else _list_timed(outer)
-    with closing(Session.under(ctx.header, ctx.scenario, judge=False)) as session:
+    with closing(open_unjudged(ctx.header, ctx.scenario, sample_faults(ctx))) as session:
         player = Player(ctx, session, unit)
         survey = Survey(player)
         player.rehearsal.aim(survey.visit)
         with player.rehearsal.observe():
             player.play_surveyed(bool)
-        if session.stopped:  # a program has crashed, and only a checked run can report that
-            cases.append(Case("no fault", None, -1, player.is_loading))
-        cases = [case._replace(work=player.estimate_work(case)) for case in cases] + survey.list_cases()
+            if session.stopped:  # a program has crashed, and only a checked run can report that
+                cases.append(Case("no fault", None, -1, player.is_loading))
+            cases = [case._replace(work=player.estimate_work(case)) for case in cases]
+            cases += survey.finish(has_outages=not variant)
     if variant:
         settings = ", ".join(f"{name}={value!r}" for name, value in ctx.header.settings.items())
         cases = [case._replace(name=f"{case.name} with {settings}", variant=variant) for case in cases]
@@ -215,8 +222,12 @@ def _run_case(ctx: Context, case: Case) -> tuple[Record, str]:
         nonlocal shortfall
         player = Player(ctx, session, unit)
         with player.rehearsal.observe():
-            if case.fault is None:
+            if case.is_periodic:
+                player.play_hold(case.fault, case.operation)
+            elif case.fault is None:
                 player.play_surveyed(bool)
+            elif case.handshake is not None:
+                player.play_handshake(case.fault, case.handshake)
             elif case.deployment is not None:
                 player.play_deployment(case.deployment, case.fault)
             elif case.request is not None and case.is_long:

@@ -3,23 +3,25 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from itertools import cycle
 from math import inf
 
 from ....sim.budget import impaired
 from ....sim.fault import AT_ONCE, Fault, vary_fault
-from ....sim.faults import Cancellation
+from ....sim.faults import Cancellation, Preemption
 from ....sim.noise import LATENCY
 from ....sim.processes import find_process_hosts
 from ....sim.scenario import OperationSpec
-from ....sim.schedule import Inject, Load
+from ....sim.schedule import Boundary, Inject, Load
 from ....sim.session import Session
+from ....sim.threaded import ThreadEngine
 from ...inspection.cost import is_replicated
 from ..context import MAX_ACTIONS, Context
 from ..director.calls import Attempt, divide_operations
 from ..director.live_run import LiveRun
-from ..rehearsed.rehearsal import Rehearsal
+from ..rehearsed.rehearsal import CLIENT, Rehearsal, Site
 from .call_sites import SendMatcher
-from .cases import OUTAGE_SECONDS, Case, Request, list_deployments
+from .cases import OUTAGE_SECONDS, Case, Handshake, Request, list_deployments
 
 __all__ = ["Player", "measure_unit"]
 
@@ -39,6 +41,8 @@ _WORK, _PROCESS_WORK = 60_000, 15_000
 """The most work of a load or of a long outage.  Either takes a few CPU seconds."""
 _FIRST_PAUSE, _PAUSE_GROWTH = 0.003, 1.35
 """The seconds between the calls of a deployment after a host has started, and their growth.  A job may take any time."""
+_LONGEST_PERIOD, _PERIOD_WORK = 3600.0, 15_000
+"""The seconds of the longest sleep of a thread that a run waits for, and the most work of those waits."""
 
 
 def measure_unit(ctx: Context) -> float:
@@ -85,6 +89,11 @@ class Player:
     def is_loading(self) -> bool:
         """True once the load has begun."""
         return self._load is not None
+
+    @property
+    def fault_seconds(self) -> float:
+        """The length of an ordinary pause or cut."""
+        return _FAULT_UNITS * self._unit
 
     def play_timed(self, fault: Fault, *, is_long: bool, is_early: bool) -> None:
         """Inject a fault while a write is under way."""
@@ -165,15 +174,15 @@ class Player:
         if run.session.applied == applied:
             run.inject(fault)
 
-    def _call_through_outage(self, began: float) -> None:
+    def _call_through_outage(self, began: float, seconds: float = OUTAGE_SECONDS) -> None:
         run = self.run
-        calling = min(_FAULT_UNITS * self._unit, OUTAGE_SECONDS / 4)
+        calling = min(_FAULT_UNITS * self._unit, seconds / 4)
         others = [host for host in self._ctx.hosts if host not in impaired(run.world)]  # they must take over its lease
         self._call_for(calling, others)
-        self._wait_within_limit(max(began + OUTAGE_SECONDS - calling - run.world.now, 0.0), bool)
+        self._wait_within_limit(max(began + seconds - calling - run.world.now, 0.0), bool)
         self._call_for(calling, others)
         lasted = run.world.now - began
-        if round(lasted) < OUTAGE_SECONDS and not run.world.stopped:
+        if round(lasted) < int(seconds) and not run.world.stopped:
             self.shortfall = f"{'`run_for`' if run.is_over else 'the work limit'} ended it after {lasted:.0f} s"
 
     def play_surveyed(self, is_done: Callable[[], bool]) -> None:
@@ -285,6 +294,122 @@ class Player:
             self.shortfall = "it could not be repeated"
         elif injected < _REPEATS and not self.shortfall:
             self.shortfall = f"it was injected in only {injected} of {_REPEATS} rounds"
+        self._call_afterwards()
+
+    def play_handshake(self, fault: Fault, handshake: Handshake) -> None:
+        """Stall a handshake while one of its messages is in flight."""
+        run = self.run
+        if handshake.cause is not None:
+            if self._ctx.has_calls:
+                self.rehearsal.await_service()
+                self._call_each()
+                run.wait(self._unit)
+            else:
+                self._call_until(self._watch_handshake(handshake))
+                run.wait(_AGES[-1] * self._unit)
+            run.inject(handshake.cause)
+        if self._call_until(self._watch_handshake(handshake)):
+            number = run.begin(fault, fault.duration)
+            self._call_through_outage(run.world.now, fault.duration)
+            run.end([number])
+        self.rehearsal.aim(None)
+        self._call_afterwards()
+
+    def _watch_handshake(self, handshake: Handshake) -> Callable[[], bool]:
+        """Return a test of whether the next such handshake has reached its moment."""
+        has_begun, sends = not handshake.has_connection, 0
+
+        def count_send(site: Site, _boundary: Boundary) -> bool:
+            nonlocal sends
+            if has_begun and (site.host, site.event, site.peer) == (handshake.host, "send", handshake.peer):
+                sends += 1
+            return False
+
+        def is_reached() -> bool:
+            nonlocal has_begun
+            has_begun = has_begun or self._is_connecting(handshake)
+            return has_begun and sends >= handshake.sends
+
+        self.rehearsal.aim(count_send)
+        return is_reached
+
+    def _is_connecting(self, handshake: Handshake) -> bool:
+        """Return True during an attempt that the peer will not refuse."""
+        world = self.run.world
+        listening = world.machines[handshake.peer].stack
+        for host in world.clients if handshake.host == CLIENT else [handshake.host]:
+            stack = world.machines[host].stack
+            if stack is None or listening is None:
+                continue
+            for end in stack.connections.values():
+                if end.attempting and end.peer_name == handshake.peer and end.remote[1] in listening.listeners:
+                    return True
+        return False
+
+    def _call_until(self, is_done: Callable[[], bool]) -> bool:
+        """Call the operations at growing intervals, because a pool connects only on demand.  Return False if that takes too long."""
+        run, log = self.run, self.run.world.event_log
+        deadline, last_work = run.world.now + OUTAGE_SECONDS, log.work + self._most_work
+        specs, pause = cycle(self.rehearsal.operations), _AGES[-1] * self._unit
+        while run.world.now < deadline and log.work < last_work and not run.is_over:
+            self._wait_within_limit(pause, is_done)
+            if is_done():
+                return True
+            if self._ctx.has_calls:
+                self._call(next(specs))
+            pause *= _PAUSE_GROWTH
+        return False
+
+    def measure_period(self) -> float:
+        """Return the seconds until each sleeping thread that could be held has woken, or 0 if there is none."""
+        world = self.run.world
+        if world.config.preemption is None:
+            return 0.0
+        sleeps = []
+        for host in (*self._ctx.hosts, *self._ctx.cast.outsiders):
+            engine = world.machines[host].engine
+            if isinstance(engine, ThreadEngine) and len(engine.threads) > 1:
+                sleeps += [thread.deadline - engine.now() for thread in engine.threads if thread.parked]
+        longest = _LONGEST_PERIOD if self._ctx.scenario._kp_has_long_cases else self.fault_seconds
+        return max((seconds + _AGES[-1] * self._unit for seconds in sleeps if seconds <= longest), default=0.0)
+
+    def play_periods(self, hold: Fault | None = None) -> bool:
+        """Write and wait for the periodic threads, twice.  Return True as soon as `hold` has stopped one of them."""
+        forced, log = self.run.world.noise.forced, self.run.world.event_log
+        last_work = log.work + _PERIOD_WORK
+
+        def is_held() -> bool:
+            return any(each.count_preemptions() for each in forced)
+
+        for _ in range(2):  # the second turn has files to replace
+            for spec in self._writers:
+                self.operation = spec
+                self.rehearsal.finish(self._call(spec))
+            self.operation = None
+            seconds = round(self.measure_period(), 4)
+            if hold is not None:  # only between the calls, which may pass the same line
+                self.run.inject(vary_fault(hold, duration=seconds))
+            self.run.wait(seconds, lambda: is_held() or log.work >= last_work)
+            if is_held():
+                return True
+            if log.work >= last_work:
+                self.shortfall = "the work limit ended its wait"
+                break
+        return False
+
+    def play_hold(self, hold: Fault | None, operation: str) -> None:
+        """Call an operation while a periodic thread is held, and then let the thread go on."""
+        run, rehearsal = self.run, self.rehearsal
+        rehearsal.await_service()
+        self._call_each()
+        if self.play_periods(hold):
+            assert isinstance(hold, Preemption)
+            spec = run.session.operations[operation]
+            attempt = rehearsal.call(spec, self._latest)
+            rehearsal.finish(attempt)
+            if spec in self._writers:
+                self._latest = attempt
+            run.wait(2 * hold.seconds)
         self._call_afterwards()
 
     def _play_up_to(self, request: Request) -> OperationSpec:

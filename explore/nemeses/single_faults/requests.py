@@ -14,7 +14,7 @@ from ....sim.schedule import Boundary, Inject
 from ...inspection.cost import is_replicated
 from ..rehearsed.rehearsal import CLIENT, Site
 from .call_sites import CallSite, find_call_site
-from .cases import Case, Request, choose_plainest
+from .cases import Case, Rank, Request, choose_plainest
 from .player import Player
 
 __all__ = ["Requests"]
@@ -51,11 +51,12 @@ class Requests:
         place = f"send {ordinal} of {host} in {spec.name}"
         is_request = site.peer != CLIENT and site.host not in self._rehearsal.servers
         if is_request and hits <= 2:  # a second part of a request may look like the first
-            stall = self._choose_stall(site, spec)
-            if stall is None:
+            stalls = self._list_stalls(site, spec)
+            if not stalls:
                 self.forbidden_stalls += 1
-            else:
-                self.stalls.append(Case(f"{stall.kind()} {stall.target} to stall {place}", stall, request=request))
+            for stall in stalls:
+                rank = Rank.LATER if stall is stalls[0] else Rank.LAST
+                self.stalls.append(Case(f"{stall.kind()} {stall.target} to stall {place}", stall, request=request, rank=rank))
         if hits == 1 and self._ctx.scenario._kp_has_long_cases:
             for fault in filter(self._ctx.contract.allows, self._list_repeated(site, spec, ordinal)):
                 action = Inject(0.0, fault, request.boundary)
@@ -64,17 +65,21 @@ class Requests:
                 name = " ".join([fault.kind(), *fault._kp_list_targets()])
                 self.repeats.append(Case(f"{name} repeatedly at {place}", fault, is_long=True, request=request))
 
-    def _choose_stall(self, site: Site, spec: OperationSpec) -> Delay | ConnectionDrop | None:
-        """Return a fault of the mix that holds back only this send and the rest of its connection."""
+    def _list_stalls(self, site: Site, spec: OperationSpec) -> list[Delay | ConnectionDrop]:
+        """Return a fault of each kind that holds back only this send and the rest of its connection."""
         seconds = self._player.measure_stall(spec)
         if self._player.run.world.now + seconds > self._rehearsal.duration:
-            return None
+            return []
         drawn = self._rehearsal.list_faults(site.peer) + self._rehearsal.list_faults(site.host)
         stalls: list[Delay | ConnectionDrop] = []
         if self._ctx.contract.declares_delay(seconds):  # `delays()` alone stands for half a second
             stalls += [vary_fault(each, seconds=seconds, jitter=0.0, duration=LATENCY / 10) for each in drawn if isinstance(each, Delay)]
         stalls += [vary_fault(each, segment=1) for each in drawn if isinstance(each, ConnectionDrop) and each.segment]
-        return next(filter(self._ctx.contract.allows, stalls), None)
+        kinds: dict[str, Delay | ConnectionDrop] = {}
+        for stall in stalls:
+            if stall.kind() not in kinds and self._ctx.contract.allows(stall):
+                kinds[stall.kind()] = stall
+        return list(kinds.values())
 
     def _list_repeated(self, site: Site, spec: OperationSpec, ordinal: int) -> list[Fault]:
         """Return one fault of each kind that can make the call fail at this send."""

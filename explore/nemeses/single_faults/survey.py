@@ -13,6 +13,7 @@ from collections.abc import Hashable
 from dataclasses import dataclass
 from random import Random
 
+from ....sim.disk.digest import Contents
 from ....sim.fault import AT_ONCE, Fault, vary_fault
 from ....sim.faults import Kill, Pause, PowerLoss
 from ....sim.machine import Machine
@@ -22,7 +23,9 @@ from ...crash_points.points import Point
 from ...inspection.cost import is_replicated, list_apps
 from ..rehearsed.rehearsal import CLIENT, Site
 from .call_sites import find_call_site
-from .cases import OUTAGE_SECONDS, Case, choose_plainest, interleave, spread_costly
+from .cases import OUTAGE_SECONDS, Case, Rank, choose_plainest, group_by_kind, interleave, list_further_outages, spread_costly
+from .handshakes import Handshakes
+from .periodic import survey_periodic_threads
 from .player import Player
 from .requests import Requests
 
@@ -36,8 +39,8 @@ _MOST_AT_START = 1000
 """The disk operations that can belong to a first start.  Some apps never send the message that ends it."""
 _PASSES, _PROCESS_PASSES = 2, 8
 """The hits of one call site within a call that are distinct points.  A process shows no stack, so its statements look like a loop."""
-_HEAD_START = 24
-"""The cases at points that look new which come before any other."""
+_BEFORE_EARLY, _BEFORE_LATER = 3, 24
+"""The cases at points that look new which come before those of each `Rank`."""
 _SHARED_STATES = ("none", "zeros")
 """The values of `keep` that mean the same on every disk, for a power loss of all hosts."""
 
@@ -57,8 +60,12 @@ class Survey:
         self._ctx = player.rehearsal.ctx
         self._log = player.run.world.event_log
         self._machines = player.run.world.machines
-        self._choosers: dict[tuple[tuple[str, ...], bool], CrashChooser] = {}
+        self._choosers: dict[tuple[tuple[str, ...], bool, bool], CrashChooser] = {}
+        self._disks: dict[str, Contents] = {}
+        self._last: list[list[Case]] = []
+        self._has_power_loss = any(type(fault) is PowerLoss for fault in player.rehearsal.faults)
         self._requests = Requests(player)
+        self._handshakes = Handshakes(player)
         self._passes: Counter[Hashable] = Counter()
         self._call_sites: set[Hashable] = set()
         self._merged = 0
@@ -76,6 +83,7 @@ class Survey:
         """Count a hit, and list its cases if it is a new point."""
         self._hit += 1
         self._requests.visit(site, boundary.host)
+        self._handshakes.visit(site, boundary.host)
         if site.host == CLIENT:
             return False
         machine = self._machines[site.host]
@@ -88,19 +96,19 @@ class Survey:
         key = self._identify(site, machine), shape, self._player.has_served, previous if shape.units else ""
         call_site = self._find_call_site(key, site, machine)
         if key not in self._points:
-            self._add(key, point, self._list_faults(point, machine), self._choose_group(point, shape))
+            self._add_point(key, point, self._choose_group(point, shape))
             self._points[key].cases += self._list_outages(point)
         elif self._is_at_start(point):  # this code runs once, so a hit that looks like an earlier one is another statement
-            self._add(point, point, self._list_faults(point, machine), "start")
+            self._add_point(point, point, "start")
             self._points[point].hits = _MOST_AT_START  # the points that look new come first
         elif call_site not in self._call_sites:
-            self._add(point, point, self._list_faults(point, machine, is_alike=True), "alike")
+            self._add_point(point, point, "alike")
             self._points[point].cases += self._list_outages(point)
         else:
             self._merged += 1
         self._call_sites.add(call_site)
         self._points[key].hits += 1
-        if self._player.has_served and previous in (CLIENT, "disk:rename"):
+        if self._has_power_loss and self._player.has_served and previous in (CLIENT, "disk:rename"):
             self._visit_together(point, previous)
         if site.event != "send":
             self._previous[site.host] = site.event
@@ -108,27 +116,40 @@ class Survey:
             self._previous[site.host] = CLIENT
         return False
 
-    def list_cases(self) -> list[Case]:
-        """Return the cases.  The groups take turns, and each has one case of each point, the rarest first, before a second one."""
+    def finish(self, *, has_outages: bool) -> list[Case]:
+        """Survey the periodic threads too, and return the cases.
+
+        The groups take turns, and each has one case of each point, the rarest first, before a second one.
+        """
         points = sorted(self._points.values(), key=lambda point: point.hits)
         groups = ("declared", "unsynced", "other", "together", "start")
         *rows, alike = (interleave([point.cases for point in points if point.group == group]) for group in (*groups, "alike"))
-        first = self._arrange(rows)
-        later = self._arrange([alike, self._requests.stalls, self._requests.repeats])
-        return first[:_HEAD_START] + interleave([first[_HEAD_START:], later])
+        outages = list_further_outages(self._ctx.scenario, self._ctx.header.mutant, self._ctx.header.jobs or ()) if has_outages else []
+        stalls = self._estimate(self._requests.stalls)
+        first = spread_costly(self._estimate(interleave(rows)))
+        later = spread_costly(interleave([self._estimate(alike), _select(stalls, Rank.LATER), self._estimate(self._requests.repeats)]))
+        last = [_select(stalls, Rank.LAST), self._estimate(interleave(self._last))]
+        added = [self._estimate(self._handshakes.list_cases()), self._estimate(outages)]
+        added.append(survey_periodic_threads(self._player))  # only now, because its waits would distort the estimates
+        ranked = {rank: interleave(_select(row, rank) for row in added) for rank in Rank}
+        cases = _weave(first, _weave(later, ranked[Rank.LATER], _BEFORE_EARLY), _BEFORE_LATER)
+        # Outages of replicas are costly, and the director already makes them reconnect.
+        cases = _weave(cases, ranked[Rank.EARLY], _BEFORE_LATER if self._is_replicated else _BEFORE_EARLY)
+        return cases + spread_costly(interleave([*last, ranked[Rank.LAST]]))
 
     def count_omissions(self) -> dict[str, int]:
         """Return the numbers of things that the cases do not cover, by their text in a summary."""
         served = {attempt.call.operation for attempt in self._player.calls if attempt is not None and attempt.succeeded}
         return {
             "later hits of listed points": self._merged,
-            "points with more disk states": sum(chooser.coverage.sampled for chooser in self._choosers.values()),
+            "points with more disk states": sum(each.coverage.sampled for (*_, is_extra), each in self._choosers.items() if not is_extra),
             "operations that did not succeed": len(self._player.rehearsal.operations) - len(served),
-            "stalls that the scenario does not allow": self._requests.forbidden_stalls,
+            "stalls that the scenario does not allow": self._requests.forbidden_stalls + self._handshakes.forbidden_stalls,
+            "waits for sleeping threads beyond the work limit": 1 if self._player.shortfall else 0,
         }
 
-    def _arrange(self, rows: list[list[Case]]) -> list[Case]:
-        return spread_costly([case._replace(work=self._player.estimate_work(case)) for case in interleave(rows)])
+    def _estimate(self, cases: list[Case]) -> list[Case]:
+        return [case._replace(work=self._player.estimate_work(case)) for case in cases]
 
     def _find_call_site(self, key: Hashable, site: Site, machine: Machine) -> Hashable:
         """Count a pass, and return the identity of its point among those that look alike."""
@@ -171,28 +192,33 @@ class Survey:
             self._shapes[machine.name] = machine.disk.version, measure_shape(machine.disk)
         return self._shapes[machine.name][1]
 
-    def _list_faults(self, point: Point, machine: Machine, *, is_alike: bool = False) -> list[Fault]:
-        """Return the crashes at a point, and at a send the other kinds too.  Replicas leave those to the director."""
-        crashes = self._list_crashes(point, machine, is_alike=is_alike)
-        if crashes is not None and (point.event != "send" or self._is_replicated):
-            return crashes
-        others: dict[str, list[Fault]] = {}
-        for fault in self._player.rehearsal.list_faults(point.host):
-            if type(fault) not in (Kill, PowerLoss):
-                others.setdefault(fault.kind(), []).append(fault)
-        random = Random(self._hit)  # the context's generator draws the calls, which each case must repeat
-        return [*(crashes or ()), *(choose_plainest(faults, self._ctx.cast, random) for faults in others.values())]
+    def _add_point(self, key: Hashable, point: Point, group: str) -> None:
+        """List each kind at a point as if the mix had no other, so that adding a kind never removes a case.
 
-    def _list_crashes(self, point: Point, machine: Machine, *, is_alike: bool) -> list[Fault] | None:
-        """Return the crashes that leave a new state, or None if the mix never crashes the host."""
+        The crashes that leave new states come first, and at a send the other kinds too.  Replicas leave those to the director at first.
+        """
         drawn = self._player.rehearsal.list_faults(point.host)
         samples = {fault.kind(): fault for fault in drawn if type(fault) in (Kill, PowerLoss)}
-        if not samples:
-            return None
-        kinds = tuple(sorted(samples))
-        key = kinds, is_alike  # a late case must not take a disk state away from an early one
+        random = Random(self._hit)  # the context's generator draws the calls, which each case must repeat
+        kinds = group_by_kind(fault for fault in drawn if type(fault) not in (Kill, PowerLoss))
+        others = [choose_plainest(faults, self._ctx.cast, random) for faults in kinds]
+        is_alike = group == "alike"
+        first = self._list_crashes(point, samples, is_alike=is_alike) if samples else []
+        if not samples or (point.event == "send" and not self._is_replicated):
+            first += others
+        if len(samples) > 1:
+            for kind, sample in samples.items():
+                others += self._list_crashes(point, {kind: sample}, is_alike=is_alike, is_extra=True)
+        self._add(key, point, first, group)
+        last = self._make_cases(point, [fault for fault in others if fault not in first])
+        self._last.append([case._replace(rank=Rank.LAST, at_start=None) for case in last])
+
+    def _list_crashes(self, point: Point, samples: dict[str, Fault], *, is_alike: bool, is_extra: bool = False) -> list[Fault]:
+        """Return the crashes of the sampled kinds that leave a new state."""
+        machine, kinds = self._machines[point.host], tuple(sorted(samples))
+        key = kinds, is_alike, is_extra  # a late case must not take a disk state away from an early one
         if key not in self._choosers:
-            self._choosers[key] = CrashChooser(_STATES, 0, together=False, exhaustive=True, script=False, kinds=kinds)
+            self._choosers[key] = CrashChooser(_STATES, 0, together=False, exhaustive=True, script=False, kinds=kinds, disks=self._disks)
         crashes = [crash.fault for crash in self._choosers[key].at(point, machine)[0]]
         if not machine.disk_operations and machine.role != "system":  # a sweep spares it, but it has memory to lose
             return [vary_fault(samples[kinds[0]], duration=AT_ONCE)]
@@ -225,19 +251,29 @@ class Survey:
         key = previous, *sorted((shape.files, shape.names > 0) for shape in shapes)
         if key not in self._points:
             keeps = _SHARED_STATES if any(shape.units for shape in shapes) else _SHARED_STATES[:1]
-            is_declared = any(type(fault) is PowerLoss for fault in self._player.rehearsal.faults)
-            losses: list[Fault] = [PowerLoss(target="all", keep=keep, duration=AT_ONCE) for keep in keeps if is_declared]
+            losses: list[Fault] = [PowerLoss(target="all", keep=keep, duration=AT_ONCE) for keep in keeps]
             self._add(key, point, losses, "together")
         self._points[key].hits += 1
 
     def _add(self, key: Hashable, point: Point, faults: list[Fault], group: str) -> None:
+        self._points[key] = _Distinct(self._make_cases(point, faults), group)
+
+    def _make_cases(self, point: Point, faults: list[Fault]) -> list[Case]:
         allowed = filter(self._ctx.contract.allows, faults)
         at_start = Boundary(point.host, point.event, point.ordinal) if self._is_at_start(point) else None
-        cases = [
+        return [
             Case(f"{_name(fault)} {_locate(point)}", fault, self._hit, self._player.is_loading, at_start=at_start, work=self._log.work)
             for fault in allowed
         ]
-        self._points[key] = _Distinct(cases, group)
+
+
+def _select(cases: list[Case], rank: Rank) -> list[Case]:
+    return [case for case in cases if case.rank is rank]
+
+
+def _weave(cases: list[Case], others: list[Case], head_start: int) -> list[Case]:
+    """Return the first `head_start` cases, and then the remaining ones in turn with the others."""
+    return cases[:head_start] + interleave([cases[head_start:], others])
 
 
 def _locate(point: Point) -> str:
