@@ -287,7 +287,8 @@ class World:
 
     def advance_before(self, time: float) -> None:
         """Process every event strictly before `time`, then set the clock to `time`."""
-        with self.drive:
+        has_event = bool(self.heap) and self.heap[0][0] < time
+        with self.drive if has_event else nullcontext():  # entering the drive costs as much as ten events
             self.run_to(time)
 
     def run_until(self, predicate: Callable[[], bool], *, within: float) -> bool:

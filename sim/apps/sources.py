@@ -111,8 +111,16 @@ def _parse_imports(source: bytes) -> Iterator[str]:
         tree = ast.parse(source)
     except (SyntaxError, ValueError):  # the host reports it when it imports the file
         return
-    for node in ast.walk(tree):
+    for node in _walk_statements(tree):
         if isinstance(node, ast.Import):
             yield from (alias.name.partition(".")[0] for alias in node.names)
         elif isinstance(node, ast.ImportFrom) and node.module and not node.level:
             yield node.module.partition(".")[0]
+
+
+def _walk_statements(tree: ast.AST) -> Iterator[ast.AST]:
+    """Yield the nodes outside expressions.  Most nodes are inside one, where no statement can be."""
+    nodes = [tree]
+    for node in nodes:
+        yield node
+        nodes.extend(child for child in ast.iter_child_nodes(node) if not isinstance(child, ast.expr))

@@ -127,28 +127,31 @@ class Installer:
     """
 
     def __init__(self, patches: Iterable[Patch | Toggle]) -> None:
-        self._toggles: list[Toggle] = []
+        toggles: list[Toggle] = []
         owners: dict[Any, dict[str, Any]] = {}
         for patch in patches:
             if isinstance(patch, Toggle):
-                self._toggles.append(patch)
+                toggles.append(patch)
             elif isinstance(patch.replacement, Toggle):
-                self._toggles.append(patch.replacement)
+                toggles.append(patch.replacement)
             elif patch.name in owners.setdefault(patch.owner, {}):
                 raise ValueError(f"{patch.owner.__name__}.{patch.name} has two patches; remove one, such as its refusal in unsupported.py")
             else:
                 owners[patch.owner][patch.name] = patch.replacement
         self.attributes = [(owner, name, value) for owner, values in owners.items() for name, value in values.items()]
         self._of_modules: list[tuple[ModuleType, dict[str, Any], dict[str, Any]]] = []
-        self._of_classes: list[tuple[Any, str, Any]] = []
+        self._of_classes: list[tuple[Any, Mapping[str, Any], str, Any]] = []
         for owner, values in owners.items():
             if isinstance(owner, ModuleType):
                 self._of_modules.append((owner, vars(owner), values))
             elif is_immutable(owner):
                 methods = TypeMethods(owner, values)
-                self._toggles.append(Toggle(methods.replace, methods.restore))
+                toggles.append(Toggle(methods.replace, methods.restore))
             else:
-                self._of_classes += [(owner, name, value) for name, value in values.items()]
+                self._of_classes += [(owner, vars(owner), name, value) for name, value in values.items()]
+        # Unpacking a named tuple in the loop would cost more than most toggles do.
+        self._replacers = [toggle.replace for toggle in toggles]
+        self._restorers = [toggle.restore for toggle in toggles]
         self._saved: list[tuple[list[Any], list[Any]]] = []
 
     def install(self) -> None:
@@ -159,23 +162,23 @@ class Installer:
             try:
                 namespaces.append((namespace, values, tuple(map(namespace.__getitem__, values))))
             except KeyError:  # `undo` has to delete a name
-                singles = singles + [(module, name, value) for name, value in values.items()]
+                singles = singles + [(module, namespace, name, value) for name, value in values.items()]
             else:
                 namespace.update(values)  # ten times as fast as many `setattr` calls
-        self._saved.append((namespaces, [(owner, name, vars(owner).get(name, _ABSENT)) for owner, name, _ in singles]))
-        for owner, name, value in singles:
+        self._saved.append((namespaces, [(owner, name, names.get(name, _ABSENT)) for owner, names, name, _ in singles]))
+        for owner, _, name, value in singles:
             setattr(owner, name, value)
-        for replace, _ in self._toggles:
+        for replace in self._replacers:
             replace()
 
     def undo(self) -> None:
         """Undo the latest `install`."""
         namespaces, singles = self._saved.pop()
         if not self._saved:
-            for _, restore in self._toggles:
+            for restore in self._restorers:
                 restore()
         for namespace, names, before in namespaces:
-            namespace.update(zip(names, before, strict=True))
+            namespace.update(zip(names, before))  # noqa: B905  # the keyword doubles the cost
         for owner, name, before in singles:
             if before is _ABSENT:
                 delattr(owner, name)

@@ -42,12 +42,12 @@ class Input(NamedTuple):
 
     def has_changed_since(self, time: float) -> bool:
         """Return True if the file, or a file in the listed folder, has changed since a real Unix time."""
-        path = Path(self.path)
         with suppress(OSError, ValueError):
-            if not path.is_dir():
-                return path.stat().st_ctime >= time
-            if self.is_listed and path.stat().st_ctime >= time:
-                return any(entry.lstat().st_ctime >= time for entry in path.iterdir() if entry.name not in _VOLATILE)
+            status = os.stat(self.path)  # noqa: PTH116  # this is called for thousands of paths
+            if not stat.S_ISDIR(status.st_mode):
+                return status.st_ctime >= time
+            if self.is_listed and status.st_ctime >= time:
+                return any(entry.lstat().st_ctime >= time for entry in Path(self.path).iterdir() if entry.name not in _VOLATILE)
         return False
 
 

@@ -9,7 +9,7 @@ Cost: about three microseconds for each send, delivery and disk operation.
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Hashable
 from dataclasses import dataclass, field
 
@@ -50,7 +50,7 @@ class MilestoneCounter:
         self.stage = Stage()
         self._excluded: Collection[str] = ()
         self._milestone_time = self._instant = -1.0
-        self._hits: Counter[tuple[str, str]] = Counter()
+        self._hits: dict[tuple[str, str], int] = defaultdict(int)  # most hits are first ones, for which a `Counter` is slow
         self._roles = {name: machine.observed.get("role") for name, machine in world.machines.items()}
         self._sent: Counter[str] = Counter()
         self._classified: tuple[object, Hashable] = None, None
