@@ -60,6 +60,7 @@ __all__ = [
     "log_uniform",
     "measure_failover",
     "measure_programs",
+    "measure_work",
     "merge_points",
     "observe_run",
 ]
@@ -176,7 +177,7 @@ class Calibration:
     """A weak reference, so that a cache of calibrations does not keep scenarios alive."""
     _draw_runs: Callable[[Calibration], Sequence[Schedule]]
     _survey_threads: Callable[[Calibration, str | None], tuple[Target, ...]]
-    _draw_sample: Callable[[Calibration, bool], Schedule]
+    _measure_sample: Callable[[Calibration, bool], int]
     _observations: dict[int, RunObservation] = field(default_factory=dict)
     _targets: dict[str | None, tuple[Target, ...]] = field(default_factory=dict)
     _caches: dict[str | None, MeasurementCache] = field(default_factory=dict)
@@ -237,26 +238,26 @@ class Calibration:
     @cached_property
     def ordinary_work(self) -> int:
         """The work of an opening schedule of medium length, as `EventLog.work` counts it.  Cost: one run."""
-        return self._recall_work("ordinary", lambda: self._schedules[RUNS // 2])
+        return self._recall_work("ordinary", lambda: measure_work(self._schedules[RUNS // 2], self.scenario))
 
     @cached_property
     def directed_work(self) -> int:
-        """The work of a schedule of the director.  Cost: two runs."""
-        return self._recall_work("directed", partial(self._draw_sample, self, True))
+        """The work of a schedule of the director.  Cost: one run, or two if it has a violation."""
+        return self._recall_work("directed", partial(self._measure_sample, self, True))
 
     @cached_property
     def usual_work(self) -> int:
         """The mean work of two runs, one of which is the director's in a protocol.  It scales long runs."""
         if is_protocol(self.scenario) and self.scenario.faults and self.scenario._kp_draws_calls():
             return (self.ordinary_work + self.directed_work) // 2
-        return (self.ordinary_work + self._recall_work("second", partial(self._draw_sample, self, False))) // 2
+        return (self.ordinary_work + self._recall_work("second", partial(self._measure_sample, self, False))) // 2
 
     def count_runs(self, work: float) -> float:
         """Return the number of ordinary runs that cost as much as one run with this work."""
         return max(work, _SMALL_RUN) / max(self.ordinary_work, _SMALL_RUN)
 
-    def _recall_work(self, name: str, draw: Callable[[], Schedule]) -> int:
-        return self._recall(f"{name} work", int, lambda: max(_measure_work(draw(), self.scenario), 1))
+    def _recall_work(self, name: str, measure: Callable[[], int]) -> int:
+        return self._recall(f"{name} work", int, lambda: max(measure(), 1))
 
     @property
     def most_work(self) -> float:
@@ -379,7 +380,8 @@ class _BoundedTrace(list[TraceEvent]):
             self._on_full()
 
 
-def _measure_work(schedule: Schedule, scenario: type[Scenario]) -> int:
+def measure_work(schedule: Schedule, scenario: type[Scenario]) -> int:
+    """Run a schedule and its recovery phase without properties, and return the work."""
     with closing(Session.under(schedule, scenario, judge=False)) as session, session.world.drive:
         for action in schedule.actions:
             session.apply(action)

@@ -37,11 +37,12 @@ from ..sim.fault import vary_fault
 from ..sim.faults import Flap, Partition, Swizzle
 from ..sim.noise import keyed_integer
 from ..sim.record import Record, SingleFault
+from ..sim.recovery import skip_probes
 from ..sim.scenario import Scenario
 from ..sim.scenario.unique_values import number_in_order
 from ..sim.scenario.validation import first_scenario_problem
 from ..sim.schedule import UNLIMITED, Action, Inject, Schedule
-from .calibration import RUNS, Calibration, InjectionPoint, Target
+from .calibration import RUNS, Calibration, InjectionPoint, Target, measure_work
 from .inspection.arguments import argument_drawer, draw_argument
 from .nemeses.base import Nemesis, NemesisLike
 from .nemeses.calls import Arguments, drop_placeholders
@@ -125,7 +126,7 @@ def calibrate(scenario: type[Scenario]) -> Calibration:
     `Calibration` is given the functions that draw its schedules.  It cannot import them, because they depend on it.
     """
     if scenario not in _calibrations:
-        _calibrations[scenario] = Calibration(ref(scenario), _draw_calibration_runs, _survey_threads, _draw_sample)
+        _calibrations[scenario] = Calibration(ref(scenario), _draw_calibration_runs, _survey_threads, _measure_sample)
     return _calibrations[scenario]
 
 
@@ -213,21 +214,30 @@ def draw_schedule(
         return Generated(own, ())
     ctx = _make_context(calibration, seed, number, mutant, budget, where)
     ctx.calls.arguments = arguments or ctx.calls.arguments
-    _count_turns(ctx, seed, number)  # a requested nemesis gets every schedule
-    if not ctx.calibrating and number >= 0:
-        ctx.number = number
-        _offer_turn(ctx, seed, budget, nemesis, without)
-    # Another nemesis could ask for the measurements that these schedules are drawn to provide.  So could the plan of preemptions.
-    selected = DEFAULT if ctx.calibrating else select(scenario.mutant(mutant), nemesis)
-    schedule = apply_nemesis(ctx, selected)
-    if not ctx.calibrating and schedule.noise.threads:
-        schedule = plan_preemptions(schedule, calibration.find_targets(mutant), ctx.stream("planned preemptions"))
+    schedule = _draw_numbered(ctx, seed, number, budget, nemesis, without)
     if ctx.is_long and ctx.record is not None and ctx.record.failure is None:
         # Only the drawn run is known to need no time to catch up.  Rewrites change it, and so may Hypothesis.  Waiting could hide a failure.
         may_differ = arguments is not None or schedule != ctx.record.schedule.replace(certificates=schedule.certificates)
         schedule = schedule.replace(catch_up=schedule.catch_up or may_differ)
     is_alone = len(ctx.used) == 1
     return Generated(schedule, tuple(ctx.used), ctx.record, ctx.is_long, ctx.single_fault if is_alone else None)
+
+
+def _draw_numbered(
+    ctx: Context, seed: int, number: int, budget: str | None, nemesis: str | NemesisLike | None, without: Collection[str]
+) -> Schedule:
+    """Return the schedule of a new context, with its planned preemptions."""
+    mutant = ctx.header.mutant
+    _count_turns(ctx, seed, number)  # a requested nemesis gets every schedule
+    if not ctx.calibrating and number >= 0:
+        ctx.number = number
+        _offer_turn(ctx, seed, budget, nemesis, without)
+    # Another nemesis could ask for the measurements that these schedules are drawn to provide.  So could the plan of preemptions.
+    selected = DEFAULT if ctx.calibrating else select(ctx.scenario.mutant(mutant), nemesis)
+    schedule = apply_nemesis(ctx, selected)
+    if not ctx.calibrating and schedule.noise.threads:
+        schedule = plan_preemptions(schedule, ctx.calibration.find_targets(mutant), ctx.stream("planned preemptions"))
+    return schedule
 
 
 def list_single_faults(scenario: type[Scenario], seed: int, *, mutant: str | None = None, budget: str | None = None) -> list[str]:
@@ -442,11 +452,14 @@ def _draw_calibration_runs(calibration: Calibration) -> list[Schedule]:
     return [generated.schedule for generated in _draw_opening(calibration, _CALIBRATION_SEED)]
 
 
-def _draw_sample(calibration: Calibration, is_directed: bool) -> Schedule:
-    """Return a schedule whose work the calibration measures."""
-    if is_directed:
-        return draw_schedule(calibration, _CALIBRATION_SEED, 1, nemesis=DIRECTED).schedule
-    return draw_schedule(calibration, _CALIBRATION_SEED, 1, where=()).schedule
+def _measure_sample(calibration: Calibration, is_directed: bool) -> int:
+    """Draw a schedule, and return its work.  The director's schedule is repeated only if a violation has cut its run short."""
+    if not is_directed:
+        return measure_work(draw_schedule(calibration, _CALIBRATION_SEED, 1, where=()).schedule, calibration.scenario)
+    ctx = _make_context(calibration, _CALIBRATION_SEED, 1, None, None, None)
+    with skip_probes():  # the verdicts of this run are never read
+        schedule = _draw_numbered(ctx, _CALIBRATION_SEED, 1, None, DIRECTED, _LIVE_NAMES)
+    return ctx.directed_work or measure_work(schedule, calibration.scenario)
 
 
 def _survey_threads(calibration: Calibration, mutant: str | None) -> tuple[Target, ...]:

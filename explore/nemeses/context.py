@@ -150,6 +150,8 @@ class Context:
         """The number of schedules that this one's main nemesis has had before."""
         self.record: Record | None = None
         """The run that the director has made to draw this schedule."""
+        self.directed_work: int | None = None
+        """The work of the director's run up to its verdicts, unless the run has stopped before them."""
         self.is_long = False
         """Whether the system may need time to catch up after this schedule."""
         self.single_fault: SingleFault | None = None

@@ -70,6 +70,8 @@ def _direct(ctx: Context, style: Style) -> Sequence[Action] | None:
         Director(ctx, run, session.operations, style, unit).play(phases)
         run.apply_remaining()
         session.end_faults_at(round(session.now + tuning.CLOSING_UNITS * unit, 4))
+        session.calm()
+        ctx.directed_work = None if session.stopped else session.world.event_log.work
 
     examples = [*list_examples(ctx.kinds, ctx.cast), *(action.fault for action in background if isinstance(action, Inject))]
     ctx.record = run_with(play, ctx.header, ctx.scenario, examples)

@@ -37,6 +37,8 @@ _MOST_WORK = 700_000
 """The largest budget.  It leaves room below the event limit for catching up and for probes."""
 _MOST_PROCESS_WORK = 120_000
 """The largest budget with process hosts or servers, where a unit of work takes 0.1 to 0.3 ms.  It covers over 1,000 HTTP requests."""
+_FIRST_WORK = _MOST_WORK // 3
+"""The limit of a search's first long run.  It takes 15 to 30 CPU seconds in-process, and a default test has 60."""
 
 _CHECK_STEPS = 150_000
 """The steps that one check of the history may take, or as many as the run's work.  A search with its full budget can take a minute."""
@@ -72,7 +74,8 @@ def long_runs(ctx: Context) -> Sequence[Action] | None:
         ctx.header = ctx.header.replace(budget=UNLIMITED if needs_room or ctx.random.random() < _UNLIMITED else QUORUM_SAFE)
     ctx.header = ctx.header.replace(noise=ctx.random.choice(_NOISES), overrides=())
     background = ctx.draw_backgrounds()
-    work = _choose_budget(ctx)
+    most_work = _choose_limit(ctx.earlier)
+    work = min(_choose_budget(ctx), most_work)
     _ = ctx.election_seconds  # measuring it takes runs of its own
     ctx.calls.collect_examples()
 
@@ -81,7 +84,7 @@ def long_runs(ctx: Context) -> Sequence[Action] | None:
     def play(session: Session, *, is_light: bool = False) -> None:
         if not is_light:
             session.limit_checks(max(round(work), _CHECK_STEPS))
-        live = LiveRun(session, ctx.contract, MAX_ACTIONS, until, background)
+        live = LiveRun(session, ctx.contract, MAX_ACTIONS, until, background, most_work=most_work)
         LongRun(ctx, live, Traffic(ctx, live, session.operations, is_light=is_light), work, until).play(plans)
         live.apply_remaining()
         session.end_faults_at(min(round(session.now + 0.001, 4), until))
@@ -103,10 +106,11 @@ def play_long_run(ctx: Context, session: Session, operations: Mapping[str, Opera
     """Play long rounds in a run that has begun already, with calls of these `operations`."""
     session.allow_catch_up()
     until = session.scenario._kp_duration() or inf
-    live = LiveRun(session, ctx.contract, MAX_ACTIONS, until)
+    most_work = _choose_limit(earlier=0)  # a rule does not know how long its search is
+    live = LiveRun(session, ctx.contract, MAX_ACTIONS, until, most_work=most_work)
     if live.is_over:
         return
-    long_run = LongRun(ctx, live, Traffic(ctx, live, operations), _choose_budget(ctx), until)
+    long_run = LongRun(ctx, live, Traffic(ctx, live, operations), min(_choose_budget(ctx), most_work), until)
     with session.world.drive:  # `LiveRun` processes events without entering it
         long_run.play(draw_plans(ctx.random, ctx.turn))
 
@@ -115,6 +119,14 @@ def estimate_long_run(ctx: Context) -> float:
     """Return the cost of a long run in ordinary runs.  Many end below their budget, so the mean is close to the smallest one."""
     ctx.turn = 0
     return ctx.calibration.count_runs(_choose_budget(ctx))
+
+
+def _choose_limit(earlier: int) -> int:
+    """Return the work after which a long run takes no action, even in the middle of a round.
+
+    A budget alone is not a limit, because a round also waits for failovers and reads.  Only a long search gets to the higher limits.
+    """
+    return _FIRST_WORK * (earlier + 1)
 
 
 def _choose_budget(ctx: Context) -> float:

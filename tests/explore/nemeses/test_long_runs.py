@@ -10,10 +10,11 @@ import pytest
 import trio
 
 from killpoint import Call, ClusterMachine, Failed, Inject, PropertyFailedError, Scenario, any_key, faults, operation, servers, unique
+from killpoint.explore.calibration import measure_work
 from killpoint.explore.campaign import fault_free
 from killpoint.explore.campaign.fault_free import find_fault_free_failure
 from killpoint.explore.campaign.loop import search
-from killpoint.explore.generate import check_nemesis, find_turn, generate_named
+from killpoint.explore.generate import calibrate, check_nemesis, find_turn, generate_named
 from killpoint.explore.nemeses.long_runs import nemesis, plans
 from killpoint.properties import Compose, Converges, Durable, NoCrash, Status, Verdict, graph_property
 from killpoint.properties.batch_monitor import BatchMonitor
@@ -344,6 +345,40 @@ def test_servers_lower_the_largest_budget():
 
     assert max(list_budgets(WithServer, 50_000)) * 5 < max(list_budgets(Log, 50_000))
     assert list_budgets(WithServer, 2_000) == pytest.approx([0.7 * budget for budget in list_budgets(Log, 2_000)])
+
+
+async def poll(host):
+    while True:  # noqa: ASYNC110  # polling makes the system busy
+        await trio.sleep(0.01)
+
+
+class BusyLog(Log):
+    outsiders: ClassVar = {"poller": poll}
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("seed", [0, 2, 6])
+def test_the_first_long_run_of_a_busy_system_keeps_to_its_limit_and_is_checked(seed, monkeypatch):
+    monkeypatch.setattr(nemesis, "_FIRST_WORK", 1_000)
+    record = generate_named(BusyLog, seed, 0, nemesis="long-runs").record
+    assert measure_work(record.schedule, BusyLog) < 3_000  # with the start and the recovery phase
+    assert record.status == "valid"
+    assert run(record.schedule, BusyLog).digest == record.digest
+
+
+@pytest.mark.medium
+def test_a_later_long_run_passes_a_threshold_beyond_the_first_limit(monkeypatch):
+    monkeypatch.setattr(nemesis, "_FIRST_WORK", 3_000)
+    first, later = (generate_named(BoundedLog, 2, number, nemesis="long-runs").record for number in (0, len(plans.FIRST_PLANS)))
+    assert first.failure is None
+    assert later.failure
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("scenario", [Log, Mirror])
+def test_the_measured_work_of_a_directed_run_is_that_of_its_replay(scenario):
+    schedule = generate_named(scenario, 0, 1, nemesis="hand-overs").schedule
+    assert calibrate(scenario).directed_work == measure_work(schedule, scenario)
 
 
 def test_merged_tallies_state_the_longest_outage_and_history():
