@@ -109,7 +109,7 @@ class Handshakes:
 
     def _list_causes(self, step: Handshake) -> list[Fault | None]:
         """Return the brief faults after which the handshake comes again, and None for the first start."""
-        causes: list[Fault | None] = []
+        causes: list[Fault] = []
         for host in (step.peer, step.host) if step.has_connection else (step.host,):
             drawn = self._rehearsal.list_faults(host)
             faults = [
