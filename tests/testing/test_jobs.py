@@ -115,6 +115,12 @@ def test_a_list_in_a_closure_sees_every_run():
     assert times == collect(1)[0]
 
 
+def test_a_fork_handler_is_not_taken_for_a_run():
+    forks = []
+    os.register_at_fork(after_in_child=lambda: forks.append(1))
+    assert "jobs" not in explore(with_check(lambda _state: forks))
+
+
 def test_no_worker_writes_a_real_file(tmp_path):
     notes = explore(with_check(lambda _state: (tmp_path / f"{os.getpid()}.pid").write_text("")))
     assert "real files" in notes["jobs"]

@@ -269,6 +269,7 @@ def _serve(work: Callable[[Any], object], state: LastingState, parent: Connectio
         os._exit(0)  # the user's code could catch an exception
 
     gc.freeze()  # collecting the parent's garbage would run its finalizers twice
+    state.accept_fork()
     intercept_effects(give_up)
     with abandon_at_sigterm():
         while True:

@@ -14,8 +14,10 @@ from functools import cache
 from types import FrameType, FunctionType
 from typing import Any
 
+from ...sim.apps.shared_state import shared_state_of
 from ...sim.base.frames import walk_frames
 from ...sim.engines.debugging import call_as_debugger, is_traced
+from ...sim.scenario import Scenario
 from ...sim.state import (
     Change,
     FunctionCache,
@@ -69,6 +71,19 @@ class LastingState:
         for each in (*roots, *own):  # no module holds local classes and closures
             named: Any = each if issubclass(type(each), type | FunctionType) else type(each)
             self._watch.add_object(named.__name__, each)
+        self._scenarios = dict.fromkeys(root for root in roots if isinstance(root, type) and issubclass(root, Scenario))
+        self._before_fork = {change.path for change in self._list_shared_changes()}
+
+    def _list_shared_changes(self) -> list[Change]:
+        states = filter(None, map(shared_state_of, self._scenarios))
+        return [change for state in states for change in state.find_changes()]
+
+    def accept_fork(self) -> None:
+        """Accept the changes of fork handlers, such as anyio's.  They would count as the work of a run, and raise `shared-state`."""
+        self._watch.accept()
+        for change in self._list_shared_changes():
+            if change.path not in self._before_fork:
+                change.holder.saved = change.holder.read()
 
     def find_handle(self) -> str:
         """Return a reason if the code holds an object whose use leaves no visible change, or an empty string."""

@@ -54,7 +54,7 @@ class MachineSource:
     @property
     def roots(self) -> tuple[object, ...]:
         """The objects that lead to all of the user's code in a run."""
-        return self.kind, self.create, self.kind.scenario
+        return self.kind, self.create, self.kind.scenario, self.kind.scenario.mutant(self.kind.mutant)
 
     def make_machine(self) -> MachineCore:
         """Return a machine that has not run."""
