@@ -288,7 +288,7 @@ def _answer(work: Callable[[], object], state: LastingState) -> object:
         except RunAbandoned as interrupt:
             return find_unfinished(interrupt)
         except BaseException as error:  # noqa: BLE001  # the test raises it when it repeats the task
-            result = Failure(mask(describe_user_error(error)))
+            result = Failure(mask(describe_user_error(error)) if isinstance(error, Exception) else type(error).__name__)
     if isinstance(result, Failure | Declined):
         return result
     if reason := state.find_change():
