@@ -22,7 +22,7 @@ pytestmark = pytest.mark.medium
 SETTINGS = settings(database=None, deadline=None, phases=[Phase.generate], stateful_step_count=50)
 CELLS = [(name, entry) for name, row in ROWS.items() for entry in row.entries]
 if not os.environ.get("NIGHTLY"):
-    CELLS = [*Random(1).sample(CELLS, 6), ("stale-lock", "sweep")]
+    CELLS = [*Random(1).sample(CELLS, 5), ("stale-lock", "sweep"), ("stuck-job", "standard-rules")]
 
 
 def run_command(*arguments):

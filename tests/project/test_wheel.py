@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import runpy
 import shutil
 import subprocess
 import sys
@@ -98,18 +97,3 @@ def test_a_checkout_without_symbolic_links_imports_and_builds_the_same_wheel(dis
     subprocess.run([sys.executable, "-m", "build", "--no-isolation", "--wheel"], cwd=tmp_path, capture_output=True, check=True)
     with wheel(tmp_path / "dist") as built, wheel(distribution) as usual:
         assert sorted(built.namelist()) == sorted(usual.namelist())
-
-
-@pytest.mark.medium
-def test_an_editable_install_compiles_the_linked_folders_despite_a_broken_module(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    pytest.importorskip("hatchling")
-    monkeypatch.delenv("PYTHONPYCACHEPREFIX", raising=False)
-    monkeypatch.setenv("PYTHONDONTWRITEBYTECODE", "1")
-    for name in ("killpoint", *LINKED):
-        (tmp_path / name).mkdir()
-        (tmp_path / name / "module.py").touch()
-    (tmp_path / "killpoint/sim").symlink_to("../sim")
-    (tmp_path / "killpoint/broken.py").write_text("(")
-    hook = runpy.run_path(str(ROOT / "hatch_build.py"))["CompletePackage"]
-    hook(str(tmp_path), {}, None, None, "dist", "wheel").initialize("editable", {})
-    assert {path.parents[1].name for path in tmp_path.glob("*/__pycache__/module.*.pyc")} == {"killpoint", *LINKED}

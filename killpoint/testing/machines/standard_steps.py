@@ -108,6 +108,8 @@ class StandardSteps(MachineCore):
             raise ScenarioError(f"--killpoint-nemesis cannot apply to {cls.__name__}, whose steps Hypothesis draws; deselect this test")
         tally = super().expected()
         tally.nemeses.clear()
+        for job in calibrate(cls.scenario).jobs or ():  # only the header of a drawn schedule says that they are meant to return
+            tally.absent.pop(job, None)
         for name, spec in cls.scenario.mutant(cls.mutant).operations().items():
             if getattr(cls, f"call_{name}", True) is None and not spec.final:
                 tally.operations.pop(name, None)
