@@ -1,4 +1,4 @@
-"""Choose the paths that pytest collects.
+"""Choose the paths that pytest collects, and keep their import cheap.
 
 `pytest -k invariants` collects only the explorations of the bundled systems, because importing all tests takes half a minute.  A test
 that this shortcut would miss fails in every other session.
@@ -8,6 +8,9 @@ These are packages only as `killpoint.sim` and so on, and refuse their bare name
 `killpoint/sim/`, which is the same folder.
 """
 
+import atexit
+import gc
+from collections.abc import Generator
 from pathlib import Path
 
 import pytest
@@ -28,7 +31,6 @@ def pytest_configure(config: pytest.Config) -> None:
     config.args = [through_link(argument, here) for argument in config.args]
 
 
-<<<<<<< HEAD
 def use_all_cores(config: pytest.Config) -> None:
     """Give each exploration all cores, unless the command chooses its own number of processes."""
     if config.getoption("numprocesses", None) or hasattr(config, "workerinput"):
@@ -53,8 +55,6 @@ def pytest_unconfigure() -> None:
     atexit.register(gc.freeze)
 
 
-=======
->>>>>>> parent of 9eaa481a (Compile an editable install, as pip does a wheel)
 def pytest_runtest_call(item: pytest.Item) -> None:
     """Fail a test that matches the keyword, but is not in a module that the shortcut collects."""
     if not item.path.is_relative_to(TESTS) or item.path.match(EXPLORATIONS):

@@ -140,16 +140,6 @@ def only_slow_tests_run_long(request: pytest.FixtureRequest) -> Iterator[None]:
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_collection() -> Generator[None, object, object]:
-    """Collect no garbage while the test modules are compiled and imported."""
-    gc.disable()
-    try:
-        return (yield)
-    finally:
-        gc.enable()
-
-
-@pytest.hookimpl(wrapper=True)
 def pytest_make_collect_report(collector: pytest.Collector) -> Generator[None, object, object]:
     """Let one worker at a time import a test module.  The others then load its bytecode, instead of all compiling it at once."""
     if not isinstance(collector, pytest.Module) or not hasattr(collector.config, "workerinput"):
