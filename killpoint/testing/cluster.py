@@ -703,6 +703,18 @@ class Cluster:
                     self._kp_session.apply(action)
         self._kp_raise_if_violated()
 
+    @contextmanager
+    def _kp_join_advances(self) -> Iterator[None]:
+        """Patch the standard library once for all actions in the block, and raise a violation only at its end."""
+        self._kp_ensure_open()
+        check, self._kp_check = self._kp_check, False
+        try:
+            with self._kp_session.world.drive:
+                yield
+        finally:
+            self._kp_check = check
+        self._kp_raise_if_violated()
+
     def _kp_play(self, play: Callable[[Session], None]) -> None:
         """Let a function apply actions to the session, as one advance."""
         self._kp_ensure_open()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import nullcontext
 from functools import cached_property
 from random import Random
 from typing import ClassVar
@@ -183,9 +184,10 @@ class StandardSteps(MachineCore):
         """
         if self._kp_follower is None:
             raise ScenarioError("follow_schedule() needs start(schedule=...); use inject_chain() for actions of your own")
-        for action in actions:
-            self._kp_follower.apply(action)
-            run_invariants(self)
+        with nullcontext() if self.invariants else self.cluster._kp_join_advances():
+            for action in actions:
+                self._kp_follower.apply(action)
+                run_invariants(self)
 
     def advance(self, seconds: float) -> None:
         """Let virtual time pass.
