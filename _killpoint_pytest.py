@@ -377,6 +377,7 @@ def _collect_options(item: pytest.Item) -> dict[str, Any]:
         "tell": lambda line: _print_line(config, line),
         "notes": {},
         "jobs": config.stash[_JOBS],
+        "fixtures": tuple(getattr(item, "fixturenames", ())),
         "has_terminal": bool(getattr(config.pluginmanager.get_plugin("terminalreporter"), "isatty", False)),
         "extend_timeout": lambda: _restart_timer(item),
         "passed_nearby": _share_nearby(item),

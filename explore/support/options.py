@@ -49,6 +49,7 @@ class ExploreOptions:
         verbose: Report a failure in full.
         take_machine: Gets the source of a state machine, whose search then does not run.
         jobs: The number of processes that run a machine's schedules.
+        fixtures: The names of the test's fixtures.
         has_terminal: `tell` writes to a terminal, so a long search shows its progress.
         extend_timeout: Makes room for a default search in the limit of pytest-timeout.
         passed_nearby: The number of nearby timings of each saved run that have passed, in earlier tests with the same set-up.
@@ -78,6 +79,7 @@ class ExploreOptions:
     verbose: bool = False
     take_machine: Callable[[Any], None] | None = None
     jobs: int = 1
+    fixtures: tuple[str, ...] = ()
     has_terminal: bool = False
     extend_timeout: Callable[[], None] = lambda: None
     passed_nearby: dict[object, int] | None = None

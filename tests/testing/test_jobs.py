@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import os
+import queue
+import random
 import signal
 import sys
+import threading
 import warnings
 from typing import ClassVar
 
@@ -165,6 +168,55 @@ def test_macos_does_not_fork(monkeypatch):
 def test_the_warning_of_a_worker_reaches_the_test():
     with pytest.warns(UserWarning, match="planted"):
         explore(in_workers(lambda: warnings.warn("planted", stacklevel=1)))
+
+
+def take_one(act, **options):
+    options = ExploreOptions(jobs=2, **options)
+    with Lookahead(options, [act], lambda _task: bool(act())) as jobs:
+        jobs.take(1, iter(()))
+    return options.notes.get("jobs", "")
+
+
+class CodedWarning(UserWarning):
+    def __init__(self, text, code):
+        super().__init__(f"{text} {code}")
+
+
+def test_a_warning_may_have_its_own_arguments():
+    with pytest.warns(CodedWarning, match="planted 7"):
+        take_one(lambda: warnings.warn(CodedWarning("planted", 7), stacklevel=1))
+
+
+def test_a_filter_for_one_module_applies_to_the_warning_of_a_worker():
+    with warnings.catch_warnings(record=True, action="error") as caught:
+        warnings.filterwarnings("always", module=__name__)
+        take_one(lambda: warnings.warn("planted", stacklevel=1))
+    assert [str(each.message) for each in caught] == ["planted"]
+
+
+def test_a_change_outside_containers_is_left_to_the_test():
+    def note():
+        note.is_called = True
+
+    event, items, generator = threading.Event(), queue.SimpleQueue(), random.Random(0)
+    assert "attributes of note" in take_one(note)
+    assert "Event" in take_one(event.set)
+    assert "SimpleQueue" in take_one(lambda: items.put(1))
+    assert "Random" in take_one(generator.random)
+    assert "os.environ" in take_one(lambda: os.environ.update(PLANTED="1"))
+    assert not take_one(event.is_set)
+
+
+def test_the_exception_of_a_finalizer_is_left_to_the_test():
+    class Leaking:
+        def __del__(self):
+            raise ValueError
+
+    assert "finalizer" in take_one(Leaking)
+
+
+def test_a_capturing_fixture_needs_one_job():
+    assert "caplog" in take_one(int, fixtures=("tmp_path", "caplog"))
 
 
 def test_a_dead_worker_fails_the_test():

@@ -34,7 +34,7 @@ from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.state import is_user_module
 from ..errors import NotDeterministicError
-from .obstacles import LastingState, find_process_obstacle, intercept_effects
+from .obstacles import LastingState, find_fixture_obstacle, find_process_obstacle, intercept_effects
 
 __all__ = ["Declined", "Failure", "Lookahead", "describe_failure"]
 
@@ -74,6 +74,15 @@ def describe_failure(record: Record, scenario: type[Scenario], test: str) -> Fai
         content = encode_run(record, scenario)
     name = file_name(test, record.digest).removesuffix(".json") + UNSHRUNK
     return Failure(mask(str(record.failure)), name, content)
+
+
+def _show_warning(text: str, category: type[Warning], file: str, line: int) -> None:
+    """Show a warning that has passed a worker's filters.  Filtering it again would need the name of its module."""
+    message: Warning | str = text
+    with suppress(Exception):  # the class may need other arguments
+        if str(rebuilt := category(text)) == text:
+            message = rebuilt
+    warnings.showwarning(message, category, file, line)
 
 
 class Lookahead:
@@ -156,7 +165,7 @@ class Lookahead:
         if isinstance(answer, _Passed):
             self._note_secrets(answer)
             for warning in answer.warned:
-                warnings.warn_explicit(*warning)
+                _show_warning(*warning)
             return answer.result
         self._end_workers()
         if isinstance(answer, Failure):
@@ -177,7 +186,7 @@ class Lookahead:
             note_labels([(secret, label) for secret, label in answer.labels if secret.encode(errors="surrogatepass") in content])
 
     def _start_workers(self) -> None:
-        if reason := find_process_obstacle():
+        if reason := find_process_obstacle() or find_fixture_obstacle(self._options.fixtures):
             self.use_one_job(reason)
             return
         state = LastingState(self._roots)
@@ -282,6 +291,8 @@ def _serve(work: Callable[[Any], object], state: LastingState, parent: Connectio
 
 def _answer(work: Callable[[], object], state: LastingState) -> object:
     modules = set(sys.modules)
+    unraisable: list[object] = []
+    sys.unraisablehook = unraisable.append
     with warnings.catch_warnings(record=True) as caught:
         try:
             result = work()
@@ -291,6 +302,8 @@ def _answer(work: Callable[[], object], state: LastingState) -> object:
             result = Failure(mask(describe_user_error(error)) if isinstance(error, Exception) else type(error).__name__)
     if isinstance(result, Failure | Declined):
         return result
+    if unraisable:
+        return Declined("pytest must see the exception of a finalizer")
     if reason := state.find_change():
         return Declined(reason)
     if any(map(is_user_module, sys.modules.keys() - modules)):  # it may have state, and Hypothesis draws its constants from now on

@@ -5,6 +5,8 @@ from __future__ import annotations
 import io
 import logging
 import os
+import queue
+import random
 import socket
 import sqlite3
 import sys
@@ -31,9 +33,15 @@ from ...sim.state import (
 from ...sim.state.reach import Reach
 from ...sim.state.watch import find_module
 
-__all__ = ["LastingState", "find_process_obstacle", "intercept_effects"]
+__all__ = ["LastingState", "find_fixture_obstacle", "find_process_obstacle", "intercept_effects"]
 
 _HANDLES = (io.IOBase, socket.socket, sqlite3.Connection, threading.Thread)
+_READERS: dict[type, Callable[[Any], object]] = {
+    threading.Event: threading.Event.is_set,
+    queue.SimpleQueue: queue.SimpleQueue.qsize,
+    random.Random: random.Random.getstate,
+}
+"""The standard classes that `StateWatch` does not enter, each with a function that reads its state."""
 _PROMPTS = frozenset({"builtins.breakpoint", "builtins.input", "pdb.Pdb"})
 _EVENTS = _PROMPTS | {"open", "os.mkdir", "os.remove", "os.rename", "os.rmdir", "os.truncate", "os.link", "os.symlink", "sqlite3.connect"}
 _EVENTS |= {"socket.bind", "socket.connect", "socket.sendto", "subprocess.Popen", "os.system"}
@@ -49,6 +57,14 @@ def find_process_obstacle() -> str:
     if coverage is not None and coverage.current() is not None:
         return "coverage would not measure the workers"
     return "a debugger or a tracer is active" if is_traced() else ""
+
+
+def find_fixture_obstacle(fixtures: Sequence[str]) -> str:
+    """Return a reason if one of these fixtures records only the test's own process, or an empty string."""
+    for name in ("caplog", "capsys", "capsysbinary", "capteesys"):
+        if name in fixtures:
+            return f"{name} would miss the output of workers"
+    return ""
 
 
 def _is_own(module: str) -> bool:
@@ -71,8 +87,16 @@ class LastingState:
         for each in (*roots, *own):  # no module holds local classes and closures
             named: Any = each if issubclass(type(each), type | FunctionType) else type(each)
             self._watch.add_object(named.__name__, each)
+            if type(each) is FunctionType:
+                self._watch.add_object(f"the attributes of {each.__name__}", vars(each))
+        self._opaque = [each for each in self._objects.values() if type(each) in _READERS]
+        self._saved = self._read_opaque()
         self._scenarios = dict.fromkeys(root for root in roots if isinstance(root, type) and issubclass(root, Scenario))
         self._before_fork = {change.path for change in self._list_shared_changes()}
+
+    def _read_opaque(self) -> list[tuple[str, object]]:
+        states = [(f"an instance of {type(each).__name__}", _READERS[type(each)](each)) for each in self._opaque]
+        return [*states, ("os.environ", dict(os.environ))]
 
     def _list_shared_changes(self) -> list[Change]:
         states = filter(None, map(shared_state_of, self._scenarios))
@@ -81,6 +105,7 @@ class LastingState:
     def accept_fork(self) -> None:
         """Accept the changes of fork handlers, such as anyio's.  They would count as the work of a run, and raise `shared-state`."""
         self._watch.accept()
+        self._saved = self._read_opaque()
         for change in self._list_shared_changes():
             if change.path not in self._before_fork:
                 change.holder.saved = change.holder.read()
@@ -98,6 +123,9 @@ class LastingState:
         for change in self._watch.find_changes():
             if not _is_cache(change):
                 return f"its runs change {change.path}"
+        for (name, old), (_, new) in zip(self._saved, self._read_opaque(), strict=True):
+            if old != new:
+                return f"its runs change {name}"
         return ""
 
 
