@@ -387,13 +387,25 @@ def _collect_options(item: pytest.Item) -> dict[str, Any]:
 def _share_nearby(item: pytest.Item) -> dict[object, int] | None:
     """Return the results that consecutive machines with the same set-up share.  Any other test may patch the code that they run."""
     case, stash = getattr(item, "cls", None), item.config.stash
-    if case is None or "killpoint_machine" not in vars(case) or "setUp" in vars(case):
+    if case is None or "killpoint_machine" not in vars(case) or _has_own_set_up(item, case):
         stash[_NEARBY] = None, {}
         return None
     set_up = item.path, [mark for mark in item.iter_markers() if mark.name != "invariants"]
     if stash.get(_NEARBY, (None, None))[0] != set_up:
         stash[_NEARBY] = set_up, {}
     return stash[_NEARBY][1]
+
+
+def _has_own_set_up(item: Any, case: type) -> bool:
+    """Return True if a machine's set-up can differ from its neighbour's.  A fixture can distinguish them through `request`."""
+    if vars(case).keys() & {"setUp", "setUpClass", "setup_method", "setup_class"}:
+        return True
+    for definitions in item._fixtureinfo.name2fixturedefs.values():
+        for fixture in definitions:
+            is_built_in = str(fixture.func.__module__).startswith("_pytest.")
+            if fixture.scope in ("function", "class") and "request" in fixture.argnames and not is_built_in:
+                return True
+    return False
 
 
 def _test_name(item: pytest.Item) -> str:
