@@ -273,13 +273,12 @@ def list_spelling_warnings(scenario: type[Scenario]) -> list[str]:
     if not isinstance(waived, str | list | tuple | set | frozenset) and not callable(waived):
         lines.append(f"`waive` has no effect, because it is {_kind(waived)}: set it to a list of codes")
     lines += [setting.describe("a scenario") for setting in list_misplaced(scenario, scenario)]
-    lines += list_ignored(scenario)
     return lines
 
 
 def list_spelling_advice(scenario: type[Scenario]) -> list[str]:
     """Return a message for each attribute that may be meant to replace a guess, but does not."""
-    return list(_check_spelling(scenario, tuple(FORMS)))
+    return [*_check_spelling(scenario, tuple(FORMS)), *list_ignored(scenario)]
 
 
 def _check_spelling(scenario: type[Scenario], declared: Sequence[str]) -> Iterator[str]:
