@@ -1,6 +1,7 @@
 """A machine shrinks, prints, stores and checks what it would under Hypothesis alone."""
 
 import json
+import random
 import re
 import shutil
 import textwrap
@@ -115,9 +116,9 @@ def test_hypothesis_shrinks_an_argument_of_any_strategy(strategy, is_bad, expect
 
 def test_the_values_of_a_random_and_of_a_function_are_shrunk_and_replayed():
     class Rolling(Calm):
-        @rule(random=st.randoms(use_true_random=False), function=st.functions(returns=st.integers(0, 900)))
-        def roll(self, random, function):
-            rolls = random.randint(0, 900), function(), random.randint(0, 900)
+        @rule(dice=st.randoms(use_true_random=False), function=st.functions(returns=st.integers(0, 900)))
+        def roll(self, dice, function):
+            rolls = dice.randint(0, 900), function(), dice.randint(0, 900)
             assert min(rolls) < 5, rolls
 
     assert fail(Rolling).startswith("(5, 5, 5)")
@@ -382,3 +383,15 @@ def test_an_interrupted_run_is_saved_with_its_steps():
         check(Interrupted)
     (path,) = Path(".killpoint/unfinished").iterdir()
     assert [step.rule for step in killpoint.load(path).schedule.steps].count("fill") == 2
+
+
+def test_a_rule_gets_the_same_global_random_numbers_in_a_replay():
+    class Guessing(Calm):
+        @rule()
+        def guess(self):
+            assert len(self.cluster.call("put", random.getrandbits(60))) < 2
+
+    fail(Guessing)
+    before = random.getstate()
+    assert killpoint.load(find_file()).identical
+    assert random.getstate() == before

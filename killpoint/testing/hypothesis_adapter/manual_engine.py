@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from random import Random
+from random import Random, getstate, setstate
 from typing import Any, NamedTuple
 
 from hypothesis.stateful import multiple
@@ -43,6 +43,7 @@ class ManualEngine:
         self.is_shrinking = data is not None
         self._data = data or _make_data()
         self._context = BuildContext(self._data, wrapped_test=lambda: None)
+        self._random_state: tuple[Any, ...] | None = Random(0).getstate()
 
     @property
     def choices(self) -> Sequence[object]:
@@ -57,10 +58,25 @@ class ManualEngine:
             StaleStepsError: a strategy rejects its choices.
         """
         try:
-            with with_context(self._context):
+            with with_context(self._context), self._use_own_random():
                 yield
         except StopTest:
             raise StaleStepsError("a strategy rejects its saved value") from None
+
+    @contextmanager
+    def _use_own_random(self) -> Iterator[None]:
+        """Give the module `random` the state of this run.  Hypothesis seeds it with 0 for each example."""
+        own, self._random_state = self._random_state, None
+        if own is None:  # an outer block has done so
+            yield
+            return
+        outer = getstate()
+        setstate(own)
+        try:
+            yield
+        finally:
+            self._random_state = getstate()
+            setstate(outer)
 
     def attach(self, machine: Any, is_kept: Callable[[Function], bool], restore: Callable[[Any], Any]) -> None:
         """Take a machine.  `is_kept` selects the `@initialize` rules to run, and `restore` answers each draw of a running rule."""
