@@ -27,7 +27,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal, NamedTuple, TypeAlias
 
-from ._support.atomic_write import write_atomically
+from ._support.unmasked_files import write_unmasked
 from .graph_events import TraceEventLike, describe_event, history_events
 from .history import History, Operation, Value
 
@@ -180,7 +180,7 @@ def write_graphml(graph: HistoryGraph, path: str | Path) -> None:
     """
     from .graph_export import graphml  # noqa: PLC0415  # imports networkx
 
-    write_atomically(path, [graphml(graph)])
+    write_unmasked(path, [graphml(graph)])
 
 
 def _add_edge(graph: HistoryGraph, earlier: Node, later: Node, kind: str) -> None:

@@ -22,6 +22,7 @@ import msgspec
 import trio
 
 from ..explore.catalog import find_scenario
+from ..properties._support.unmasked_files import check_folder
 from ..properties.history import Event, History, Outcome
 from ..properties.verdict import Property, Status, Verdict, is_about_final_state
 from ..sim import codec
@@ -145,6 +146,8 @@ def run_for_real(
             return trio.run(run.run)
     except BaseExceptionGroup as group:
         raise _first_error(group) from None
+    finally:
+        check_folder(folder)
 
 
 class Resized(Scenario):

@@ -13,7 +13,7 @@ from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
 
-from ...properties._support.atomic_write import write_atomically
+from ...properties._support.unmasked_files import write_unmasked
 from ...report.campaigns.stats import Tally
 from ...report.formatting import clean
 from ...report.safeguards import Entry, Outcome, Report, Result
@@ -282,7 +282,7 @@ class Study:
     def _save_failure(self, failed: Run) -> str:
         path = self.folder / f"{self._name}-{failed.number}.json"
         try:
-            write_atomically(path, [failed.schedule.encode()])
+            write_unmasked(path, [failed.schedule.encode()])
         except OSError as error:
             raise ResultsError(f"{path} cannot be written: {error.strerror}\n{self._describe_unsaved(failed)}") from None
         return short_path(path)

@@ -3,6 +3,8 @@
 - Text for readers is masked.
 - The schedule of a failure keeps only the secrets that its replay needs, and the report warns of them.
 - The schedule of any other run is not saved unasked if its replay needs a secret.
+- A file that the user has asked for stays exact, with a warning.
+- A result with a secret is not cached.
 """
 
 from __future__ import annotations
@@ -19,11 +21,11 @@ from uuid import UUID
 import msgspec
 from msgspec.structs import force_setattr, replace
 
+from ...properties._secrets.content import describe_secret
 from ...properties._secrets.masking import list_secrets, mask_for_storage, note_settings
 from ...properties._secrets.secret_patterns import is_distinctive
 from ...properties.rendering import render
 from ...properties.values import Decoder, RestoreError
-from ...report.formatting import clean
 from ...report.run_secrets import note_run_secrets
 from ...report.value_secrets import Part, list_parts
 from ...sim.record import Record
@@ -98,7 +100,7 @@ def _find_secret(value: object) -> str:
             continue
         checked.add((text, name))
         if secrets := list_secrets(text, name):
-            return _describe_secret(secrets[0], part.name)
+            return describe_secret(secrets[0], part.name)
     return ""
 
 
@@ -112,15 +114,6 @@ def _read_text(part: Part) -> tuple[str, str]:
     if isinstance(value, UUID | PurePath):
         return str(value), part.name
     return (render(value) if isinstance(value, int | Decimal) else ""), ""
-
-
-def _describe_secret(secret: str, field: str) -> str:
-    for name, value in sorted(os.environ.items()):
-        if secret == value:
-            return f"the value of ${clean(name, 60)}"
-        if is_distinctive(secret) and secret in value:
-            return f"a secret from ${clean(name, 60)}"
-    return f"a secret in `{clean(mask_for_storage(field), 60)}`" if field else "a secret"
 
 
 def _strip_drawn(drawn: Drawn) -> Drawn:

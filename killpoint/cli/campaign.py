@@ -10,6 +10,7 @@ import msgspec
 
 from ..explore.campaign.results import Results, ResultsError
 from ..properties._support.atomic_write import write_atomically
+from ..properties._support.unmasked_files import write_unmasked
 from ..report.campaigns.campaign import CampaignReport, campaign_page, failure_lines, seed_lines
 from ..report.campaigns.stats import as_json
 from ..report.campaigns.summary import summary_table
@@ -65,7 +66,7 @@ def _write_failures(results: Results, folder: Path) -> int:
         refuse_foreign(path)
         try:
             folder.mkdir(parents=True, exist_ok=True)
-            write_atomically(path, [failed.schedule.encode()])
+            write_unmasked(path, [failed.schedule.encode()])
         except OSError as error:
             raise ResultsError(f"{path} cannot be written: {error.strerror}") from None
         written += 1

@@ -29,7 +29,7 @@ from ..explore.storage.schedule_files import SAVE_ERRORS, UNSHRUNK, SaveAttempt,
 from ..explore.support.import_path import add_folders
 from ..explore.support.reasons import pattern_of
 from ..explore.support.workers import Worker, WorkerDiedError, WorkerError, messages
-from ..properties._support.atomic_write import write_atomically
+from ..properties._support.unmasked_files import write_unmasked
 from ..properties.verdict import Status
 from ..report.campaigns.crashes import DiskStateCoverage, coverage_text, crash_table
 from ..report.campaigns.decision import Decision, decide
@@ -336,7 +336,7 @@ class _Sweep:
             raise AuthorError(f"{violation.property} failed after a crash ({violation.reason}), but passed when rerun: {again}")
         path = self.options.out / f"{self.name}-{repeated.outcomes[0].digest[:8]}.json"
         with SaveAttempt(self.options.out) as attempt:
-            write_atomically(path, [repeated.schedule.encode()])
+            write_unmasked(path, [repeated.schedule.encode()])
         if attempt.problem:
             self._unsaved = attempt.problem
             return

@@ -22,9 +22,11 @@ from ..explore.drills.drill import Drill, DrillError, drills_of, resolve_drill_s
 from ..explore.drills.plan import planned
 from ..explore.drills.runner import Ended, StoppedError, conduct, simulated
 from ..explore.storage.schedule_files import sanitize_name
+from ..explore.storage.secret_check import find_needed_secret
 from ..explore.support.hash_seeds import HASH_SEED
 from ..properties._secrets.masking import mask, mask_document
 from ..properties._support.atomic_write import write_atomically
+from ..properties._support.unmasked_files import warn_of_secret
 from ..properties.readers.jsonl import write_history
 from ..properties.verdict import Status
 from ..real.run import FolderError, run_for_real
@@ -208,6 +210,7 @@ class _Drills:
         report = msgspec.structs.replace(ended.report, replay=replay)
         journal = mask_document(msgspec.to_builtins(drill_journal(report, self.begun[ended.drill.name]), enc_hook=repr))
         codec.write(schedule, ended.schedule, code=report.code, strict=False, notes={} if OWN_SEED is None else {HASH_SEED: str(OWN_SEED)})
+        warn_of_secret(schedule, find_needed_secret(ended.schedule))
         write_atomically(folder / f"{name}.json", [msgspec.json.format(encode_json(journal), indent=1) + b"\n"])
         write_atomically(folder / f"{name}.md", [mask(drill_markdown(report)).encode()])
         write_atomically(folder / f"{name}.html", [drill_page(report).encode()])

@@ -24,10 +24,12 @@ from ..explore.explain.races import explain_races
 from ..explore.explain.story import build_story
 from ..explore.references import read
 from ..explore.storage.schedule_files import encode_run
+from ..explore.storage.secret_check import find_needed_secret
 from ..explore.storage.stale import has_code_changed, list_server_changes, stale_warning, variant_warning
 from ..explore.storage.unchanged import list_changed_inputs, note_inputs
 from ..explore.support.hash_seeds import parse_hash_seed
 from ..properties._support.atomic_write import write_atomically
+from ..properties._support.unmasked_files import warn_of_secret
 from ..properties.graph import causal_past, history_graph, list_evidence_nodes
 from ..properties.graph_check import GraphCheck
 from ..properties.graph_events import merge_events
@@ -321,6 +323,7 @@ class Run:
             OSError: The file cannot be written.
         """
         write_atomically(path, [encode_run(self.record, self.scenario, note_inputs(self.record, self.scenario), Path(path)).encode()])
+        warn_of_secret(path, find_needed_secret(self.record.schedule))
 
     # -- inspection -------------------------------------------------------------------------------
 

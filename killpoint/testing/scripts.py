@@ -7,11 +7,13 @@ from binascii import crc32
 from pathlib import Path
 
 from ..explore.storage.schedule_files import encode_run, sanitize_name
+from ..explore.storage.secret_check import find_needed_secret
 from ..explore.storage.shared_text import shorten_reference
 from ..explore.storage.unchanged import note_inputs
 from ..explore.support.import_path import note_import_path
 from ..explore.support.options import ExploreOptions
 from ..properties._support.atomic_write import write_atomically
+from ..properties._support.unmasked_files import warn_of_secret
 from ..sim import codec
 from ..sim.record import Record
 from ..sim.scenario import Scenario
@@ -38,6 +40,7 @@ def save_script(path: Path, run: Record | Schedule, scenario: type[Scenario]) ->
         run = run.replace(scenario=shorten_reference(run.scenario, path))
         code = scenario.mutant(run.mutant)._kp_private_hooks().digest_shared_code()
         codec.write(path, run, code=code, notes=note_import_path(), scenario=scenario)
+    warn_of_secret(path, find_needed_secret(run.schedule if isinstance(run, Record) else run))
 
 
 def is_final_attempt() -> bool:

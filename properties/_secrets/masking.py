@@ -34,6 +34,7 @@ from .secret_patterns import (
 __all__ = [
     "LONGEST_SECRET",
     "are_secrets_shown",
+    "list_configured",
     "list_labels",
     "list_secrets",
     "mask",
@@ -116,6 +117,11 @@ def are_secrets_shown() -> bool:
 def list_labels() -> tuple[tuple[str, str], ...]:
     """Return each spelling of the known secrets with its label, for a process that will print this one's report."""
     return (*_secrets.seen.items(), *_secrets.configured.items())
+
+
+def list_configured() -> list[bytes]:
+    """Return each spelling of the secrets that came from settings, arguments and files, rather than from a run."""
+    return list(map(_encode, _secrets.configured))
 
 
 def note_labels(labels: Sequence[tuple[str, str]]) -> None:

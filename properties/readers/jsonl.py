@@ -21,7 +21,7 @@ from typing import Any, BinaryIO, Literal
 
 import msgspec
 
-from .._support.atomic_write import write_atomically
+from .._support.unmasked_files import write_unmasked
 from ..history import Complete, Event, History, HistoryError, HistoryValidator, Incident, Invoke, Observe, Outcome, Value, render
 from ..values import Decoder, Encoder, RestoreError, StoreError, is_value
 from ..values.atoms import ATOMS, PARSERS
@@ -88,7 +88,7 @@ def write_history(history: Iterable[Event], path: str | Path) -> None:
         HistoryError: A value has an unsupported type.
         OSError: The file cannot be written.
     """
-    write_atomically(path, [encode_history(history)])
+    write_unmasked(path, [encode_history(history)])
 
 
 def has_native_header(head: bytes) -> bool:

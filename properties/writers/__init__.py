@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from .._support.atomic_write import write_atomically
+from .._support.unmasked_files import write_unmasked
 from ..history import History, HistoryError
 from ..readers.jsonl import encode_history
 from ..refusals import doubt_about, with_refusals
@@ -77,7 +77,7 @@ def write_as(history: History, path: str | Path, form: str) -> tuple[str, ...]:
     """
     exported = export(history, form)
     try:
-        write_atomically(path, exported.parts)
+        write_unmasked(path, exported.parts)
     except OSError as error:
         raise ExportError(f"{path} cannot be written: {error.strerror or error}") from error
     return exported.notes

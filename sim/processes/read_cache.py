@@ -22,6 +22,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from ...properties._secrets.content import has_configured_secret
 from ..base.c_library import find_cache_folder
 from .file_states import ABSENT, Input, read_inputs, read_state
 from .fork_server import build_preload
@@ -109,9 +110,11 @@ class ReadCache:
         return Entry(_replace_roots(manifest["data"], moves), files, inputs)
 
     def store(self, entry: Entry, began: float) -> None:
-        """Store a result, unless an input has changed since the real Unix time `began`, at which the command started."""
+        """Store a result, unless it holds a secret or an input has changed since `began`, the real Unix time of the command's start."""
         _note_use(entry)
         if any(each.has_changed_since(began) for each in entry.inputs):
+            return
+        if has_configured_secret([json.dumps(entry.data).encode(), *entry.files.values()]):
             return
         folder = self._file.parent
         with suppress(OSError), tempfile.TemporaryDirectory(dir=folder) as staging:  # a full disk must not end the search

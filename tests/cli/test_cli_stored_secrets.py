@@ -1,5 +1,6 @@
 """No file holds a secret, unless the replay of a failure needs it."""
 
+import warnings
 from base64 import b64encode
 from dataclasses import dataclass, field
 from itertools import product
@@ -8,20 +9,25 @@ from typing import NamedTuple
 
 import msgspec
 import pytest
-from hypothesis import settings
+from hypothesis import settings, target
 from hypothesis import strategies as st
 from hypothesis.database import DirectoryBasedExampleDatabase
 from hypothesis.stateful import initialize
 
-from killpoint import ClusterMachine, Failed, Scenario, faults, load, operation
+from killpoint import ClusterMachine, Failed, Run, Scenario, faults, load, operation
 from killpoint.explore.campaign.batch import Campaign, run_batch
 from killpoint.explore.crashes.results import SweepTally, SweepViolation, save_sweep_state
 from killpoint.explore.safeguards.jobs import _summarize
 from killpoint.explore.safeguards.progress import Progress
 from killpoint.explore.storage.secret_check import find_needed_secret, find_secret, mask_results, strip_secrets
-from killpoint.properties._secrets import masking
+from killpoint.properties._secrets import content, masking
+from killpoint.properties._support.unmasked_files import check_folder
+from killpoint.properties.graph import graph_of, write_graphml
+from killpoint.properties.readers import write_history
 from killpoint.properties.values import to_json
+from killpoint.properties.writers import write_as
 from killpoint.sim import codec
+from killpoint.sim.processes.read_cache import Entry, ReadCache
 from killpoint.sim.schedule import Call, Drawn, MachineSteps, Schedule, Step
 from killpoint.sim.session import run
 
@@ -175,3 +181,71 @@ def test_a_failure_that_no_file_can_hold_is_reported(killpoint, monkeypatch):
     assert "Unsaved:  it does not read back" in ended.out
     [failed] = run_batch(Campaign(scenario=f"{__file__}:Stopping", seed=1), 0, 1).failures
     assert "unsaved: it does not read back" in failed.reason
+
+
+@pytest.mark.parametrize("offset", [0, *(content._WINDOW - cut for cut in (0, 3, len(WORD))), 3 * content._WINDOW])
+def test_a_secret_is_found_wherever_a_stream_is_cut(offset):
+    assert content.find_content_secret([b" " * offset + WORD[:7].encode(), WORD[7:].encode()]) == "a secret from $BROKER_URL"
+    assert content.find_content_secret([b" " * offset, b"plain"]) == ""
+
+
+@pytest.mark.parametrize("item", ["plain", WORD, WORD.encode(), ("header", f"Bearer {WORD[::-1]}")])
+@pytest.mark.parametrize(
+    "write",
+    [
+        lambda record, path: write_history(record.history, path),
+        lambda record, path: write_as(record.history, path, "jsonl"),
+        lambda record, path: write_graphml(graph_of(record.history), path),
+        lambda record, path: Run(record, Service).save(path),
+    ],
+    ids=["history", "export", "graph", "schedule"],
+)
+def test_a_requested_file_stays_exact_and_warns_of_its_secret(write, item, capsys):
+    write(run(Schedule("", 1, (Call(0.1, "c1", "send", {"item": item}),)), Service), "saved")
+    printed = capsys.readouterr().err
+    assert ("Warning: 'saved' holds a secret" in printed) == (item != "plain")
+    assert WORD not in printed
+    assert masking.MASK not in Path("saved").read_text()
+
+
+def test_a_folder_is_checked_without_following_links(capsys):
+    Path("run/db").mkdir(parents=True)
+    Path("outside").write_text(WORD)
+    Path("run/link").symlink_to("../outside")
+    check_folder(Path("run"))
+    assert capsys.readouterr().err == ""
+    Path("run/db/rows").write_bytes(b"\xff\0" + WORD.encode())
+    check_folder(Path("run"))
+    assert "'run/db/rows' holds a secret from $BROKER_URL" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("value", ["plain", WORD])
+@pytest.mark.parametrize("place", ["data", "files"])
+def test_a_result_is_cached_only_without_a_secret(place, value, tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    cache = ReadCache("key", str(tmp_path), has_processes=False)
+    entry = Entry({"output": value}, {}, ()) if place == "data" else Entry(None, {"rows": b"\xff" + value.encode()}, ())
+    cache.store(entry, began=0)
+    assert (cache.load() is None) == (value == WORD)
+    assert list_leaks() == []
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("is_secret", [False, True])
+def test_hypothesis_stores_no_secret_of_a_passing_example(is_secret, monkeypatch):
+    word = "q" * 20
+    if is_secret:
+        monkeypatch.setenv("MY_SECRET", word)
+
+    class Entering(ClusterMachine):
+        scenario = Service
+
+        @initialize(word=st.text("q", min_size=20, max_size=20))
+        def enter(self, word):
+            assert self.cluster.call("send", item=0) == 1
+            target(1.0)
+
+    Entering.TestCase.settings = settings(database=DirectoryBasedExampleDatabase("examples"), derandomize=False, max_examples=3)
+    with warnings.catch_warnings(action="ignore"):  # three schedules raise doubts
+        Entering.TestCase().runTest()
+    assert bool(list_leaks(word)) != is_secret

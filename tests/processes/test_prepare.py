@@ -109,3 +109,16 @@ def test_the_holes_of_a_prepared_file_are_neither_stored_nor_written(tmp_path):
 def test_a_bad_command_is_refused(prepare, process):
     with pytest.raises(ScenarioError, match="`prepare`"):
         app("shop", prepare=prepare, process=process)
+
+
+@pytest.mark.smoke
+@pytest.mark.slow
+@pytest.mark.parametrize("source", ["env", "file"])
+def test_a_prepared_secret_reaches_the_host_but_not_the_cache(script, tmp_path, monkeypatch, source):
+    secret = f"inVented41Kq77zP{source}"
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    prepare = "echo $API_KEY > rows" if source == "env" else "cat db_password > rows"
+    program = script("wc -c < rows", "main.sh", prepare=prepare, env={"API_KEY": secret} if source == "env" else {}, preload=False)
+    (tmp_path / "project/db_password").write_text(f"{secret}\n")
+    assert printed(play({"a": program})) == [str(len(secret) + 1)]
+    assert [path for path in (tmp_path / "cache").rglob("*.zip") if secret.encode() in path.read_bytes()] == []

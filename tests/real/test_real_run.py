@@ -384,3 +384,10 @@ def test_an_unlimited_run_owes_liveness_as_its_simulation_does(tmp_path):
 def test_a_wrong_final_state_is_unknown_without_the_time_to_catch_up(tmp_path):
     simulated, real = both(Schedule(f"{FILE}:Unanswered", 1, (), catch_up=True), tmp_path)
     assert (simulated.status, real.status) == (Status.INVALID, Status.UNKNOWN)
+
+
+@pytest.mark.real_time
+@pytest.mark.parametrize("value", ["plain", "sk_live_inVented41Kq77zP"])
+def test_a_real_run_warns_of_a_secret_in_its_folder(tmp_path, capsys, value):
+    both(Schedule(KEPT, 1, (Call(0.1, "c1", "write", {"value": value}),)), tmp_path / "run")
+    assert ("holds a secret" in capsys.readouterr().err) == (value != "plain")

@@ -27,7 +27,7 @@ from ...explore.storage.unfinished_runs import UnfinishedRun, find_unfinished, s
 from ...explore.support.options import ExploreOptions
 from ...explore.support.workers import POLL, ForkError, Worker, WorkerDiedError, WorkerError, wait_for_any
 from ...properties._secrets.masking import list_labels, mask, note_labels
-from ...properties._support.atomic_write import write_atomically
+from ...properties._support.unmasked_files import write_unmasked
 from ...report.formatting import clean
 from ...sim.base.user_errors import describe_user_error
 from ...sim.record import Record
@@ -263,7 +263,7 @@ class Lookahead:
             return []
         path = Path(self._options.folder, failure.name)
         try:
-            write_atomically(path, [failure.content.encode()])
+            write_unmasked(path, [failure.content.encode()])
         except OSError as error:
             return [f"    {path} cannot be written: {error.strerror}"]
         return [f"    Replay: {self._options.replay_command(path)}"]

@@ -31,6 +31,7 @@ from ..hypothesis_adapter.machine_tests import build_test, repeat_steps
 from .batches import Batch, BatchSearch
 from .config import Config
 from .core import MachineCore
+from .database import CheckedDatabase
 from .failed_run import FailedRun, hash_rules
 from .link import RunPlan
 from .numbered import run_numbered
@@ -142,7 +143,8 @@ def _run_batch(kind: type[MachineCore], batch: Batch, progress: Progress) -> Fai
     skipped = {Phase.shrink, Phase.explain}
     if batch.number or not config.reuses_database:
         skipped.add(Phase.reuse)
-    chosen = _settings(config, skipped, max_examples=batch.size, database=config.database)
+    database = None if config.database is None else CheckedDatabase(config.database)
+    chosen = _settings(config, skipped, max_examples=batch.size, database=database)
     if plan is not None and config.max_actions is None:
         chosen = settings(chosen, stateful_step_count=plan.steps or chosen.stateful_step_count)
     state = MachineRun(config.source, progress, config.seed, batch.number, plan)
