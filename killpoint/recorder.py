@@ -17,6 +17,7 @@ from datetime import time as clock
 from decimal import Decimal
 from enum import Enum
 from fractions import Fraction
+from functools import partial
 from pathlib import Path, PurePath
 from uuid import UUID
 
@@ -58,6 +59,10 @@ class Recorder:
     Arguments and results are converted to history values.  Lists, sets, mappings, arrays and dataclasses become tuples.  Enum members
     become their values, decimals become fractions, and dates, paths and UUIDs become strings.
 
+    Args:
+        keep_types: Record immutable values unchanged, so that `Paid(7)` differs from `Cancelled(7)`.  A set becomes a frozen set, and the
+            tuple of any other dataclass starts with the name of its class.
+
     Example:
         >>> log = Recorder()
         >>> with log.call("c1", "read") as attempt:
@@ -66,7 +71,8 @@ class Recorder:
         3
     """
 
-    def __init__(self) -> None:
+    def __init__(self, *, keep_types: bool = False) -> None:
+        self._kp_keeps_types = keep_types
         self._kp_events: list[Invoke | Complete] = []
         self._kp_lock = threading.Lock()
         self._kp_began = time.monotonic()
@@ -90,7 +96,7 @@ class Recorder:
         Raises:
             HistoryError: The argument or result cannot be converted to a history value.
         """
-        name, given, attempt = str(process), _to_value(argument), Attempt()
+        name, given, attempt = str(process), _to_value(argument, self._kp_keeps_types), Attempt()
         with self._kp_lock:
             incarnation, number = self._kp_incarnations.setdefault(name, 1), self._kp_operations
             called = name if incarnation == 1 else f"{name}/{incarnation}"
@@ -99,7 +105,7 @@ class Recorder:
         outcome, error, result = Outcome.INFO, "interrupted", None
         try:
             yield attempt
-            result = _to_value(attempt.result) if attempt.failure is None else None
+            result = _to_value(attempt.result, self._kp_keeps_types) if attempt.failure is None else None
             outcome = Outcome.OK
         except Exception as unknown:
             error = f"{type(unknown).__name__}: {unknown}".removesuffix(": ").encode(errors="backslashreplace").decode()
@@ -129,24 +135,30 @@ class Recorder:
         return len(self._kp_events), time.monotonic() - self._kp_began
 
 
-def _to_value(thing: object) -> Value:
+def _to_value(thing: object, keep_types: bool) -> Value:
+    if keep_types and is_value(thing):
+        return thing
+    convert = partial(_to_value, keep_types=keep_types)
     if isinstance(thing, Mapping):
-        return tuple(sorted(((_to_value(key), _to_value(inner)) for key, inner in thing.items()), key=repr))
+        return tuple(sorted(((convert(key), convert(inner)) for key, inner in thing.items()), key=repr))
     if isinstance(thing, AbstractSet):
-        return tuple(sorted(map(_to_value, thing), key=repr))
+        if keep_types:  # a set equals its frozen copy
+            return frozenset(map(convert, thing))
+        return tuple(sorted(map(convert, thing), key=repr))
     if isinstance(thing, list | tuple):
-        return tuple(map(_to_value, thing))
+        return tuple(map(convert, thing))
     if isinstance(thing, Enum):
-        return _to_value(thing.value)
+        return convert(thing.value)
     if isinstance(thing, Decimal) and thing.is_finite():
         exact = Fraction(thing)
         return int(exact) if exact.denominator == 1 else exact
     if isinstance(thing, Decimal | date | clock | PurePath | UUID):
         return str(thing)
     if is_dataclass(thing) and not isinstance(thing, type):
-        return tuple(_to_value(getattr(thing, one.name)) for one in fields(thing))
+        parts = tuple(convert(getattr(thing, one.name)) for one in fields(thing))
+        return (type(thing).__qualname__, *parts) if keep_types else parts
     if type(thing).__module__ == "numpy" and hasattr(thing, "tolist"):  # avoids importing numpy, which is optional
-        return _to_value(thing.tolist())
+        return convert(thing.tolist())
     if isinstance(thing, bytearray):
         return bytes(thing)
     if is_value(thing) or isinstance(thing, int | float | Fraction | str | bytes | Struct):

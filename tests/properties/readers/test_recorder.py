@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, make_dataclass
 from datetime import date
 from decimal import Decimal
 from enum import Enum
@@ -147,3 +147,17 @@ def test_an_unsupported_value_raises_at_once_and_leaves_the_history_valid() -> N
     with log.call("a", "read"):
         pass
     assert [one.outcome for one in log.history().operations] == [Outcome.INFO, Outcome.OK]
+
+
+@pytest.mark.parametrize("is_frozen", [True, False])
+@pytest.mark.parametrize("wrap", [lambda item: item, lambda item: [item], lambda item: {"state": item}])
+@pytest.mark.parametrize(("read", "status"), [("Paid", "valid"), ("Cancelled", "invalid")])
+def test_kept_types_distinguish_records_with_equal_fields(tmp_path, is_frozen, wrap, read, status):
+    kinds = {name: make_dataclass(name, ["order"], frozen=is_frozen) for name in ("Paid", "Cancelled")}
+    log = Recorder(keep_types=True)
+    with log.call("c1", "write", wrap(kinds["Paid"](7))):
+        pass
+    with log.call("c1", "read") as attempt:
+        attempt.result = wrap(kinds[read](7))
+    log.save(tmp_path / "history.jsonl")
+    assert check(log, "register").status == check(tmp_path / "history.jsonl", "register").status == status
