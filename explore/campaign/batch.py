@@ -39,7 +39,8 @@ __all__ = ["Batch", "Campaign", "CampaignFailure", "run_batch", "run_for_parent"
 class Campaign(NamedTuple):
     """The parameters that a worker process needs to run a campaign's schedules.
 
-    `judging` is the time limit of one check in seconds.  The worker's `KILLPOINT_JUDGING` overrides it.
+    `judging` is the time limit of one check in seconds.  The worker's `KILLPOINT_JUDGING` overrides it.  `limits_work` is passed to
+    `search`.
     """
 
     scenario: str
@@ -50,6 +51,7 @@ class Campaign(NamedTuple):
     judging: float = LONGEST
     nemesis: str | None = None
     persistence: str | None = None
+    limits_work: bool = False
 
 
 class CampaignFailure(msgspec.Struct, frozen=True):
@@ -125,6 +127,7 @@ def run_batch(campaign: Campaign, first: int, examples: int) -> Batch:
                 reference=campaign.scenario,
                 each=count,
                 stop=check_watcher.stop,
+                limits_work=campaign.limits_work,
             )
         except RunAbandoned as interrupt:
             batch.is_abandoned, batch.unfinished = True, find_unfinished(interrupt)

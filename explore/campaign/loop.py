@@ -26,6 +26,7 @@ from ...properties._support.gc_control import gc_frozen
 from ...properties._support.interruption import check_watcher
 from ...sim.activation.patching import rebind_imported_names
 from ...sim.record import Record
+from ...sim.recovery import SPENT, grant_allowance, is_spent
 from ...sim.scenario import Scenario
 from ...sim.schedule import Schedule
 from ...sim.session import run
@@ -55,12 +56,14 @@ def search(
     execute: Callable[[Schedule], Record] | None = None,
     each: Callable[[int, Record], None] = lambda _number, _record: None,
     stop: Callable[[], bool] = lambda: False,
+    limits_work: bool = False,
 ) -> Record | None:
     """Run schedules `first` to `examples - 1`, and return the first failing record or None.
 
     `each` is called with the number and record of every run, including the failing one.  `stop` is called before every run, and ends the
     search by returning True.  `execute` replaces `run`, for a caller that watches the runs.  `reference` is the name by which a saved
-    schedule finds the scenario.  `mutant`, `budget` and `nemesis` are passed to `generate`.
+    schedule finds the scenario.  `mutant`, `budget` and `nemesis` are passed to `generate`.  With `limits_work`, the checks of each
+    schedule's recovery share an allowance (`sim/recovery/allowance.py`).
 
     Raises:
         ScenarioError: The first run shows that an app cannot serve clients.
@@ -75,28 +78,30 @@ def search(
                 return None
             schedule = None
             try:
-                generated = generate_named(scenario, seed, number, mutant=mutant, budget=budget, nemesis=nemesis)
-                schedule = generated.schedule
-                nemeses = generated.nemeses
-                # Every subset of the actions is a valid schedule, so the nemeses need not know `max_actions`.
-                schedule = schedule.replace(scenario=reference or schedule.scenario, actions=schedule.actions[:max_actions])
-                if generated.is_long and schedule.actions != generated.schedule.actions:  # it may now end in the middle of an outage
-                    schedule = schedule.replace(catch_up=True)
-                if execute is not None:
-                    record = execute(schedule)
-                elif nemeses:
-                    has_own_length = generated.is_long or generated.single_fault is not None or schedule.keeps_fault
-                    may_cut = not has_own_length and all(map(is_built_in, nemeses))
-                    # A live nemesis has run the schedule already, and the calibration may need this very run.
-                    record = generated.find_run(schedule) or calibrate(scenario).run(schedule, number, may_cut=may_cut)
-                else:  # a script or a marked test draws its own schedules, and needs no calibration
-                    record = run(schedule, scenario)
-                # The first run chooses its own order of calls, which could fail an app whose nemesis has to order them.
-                if number == 0 and nemeses and all(map(is_built_in, nemeses)):
-                    record = check_first_run(scenario, record, seed) or record
-                record = repeat_with_catch_up(record, execute or partial(run, scenario=scenario))
-                if record.failure is None and not check_watcher.stopped:  # a request to stop should not wait for another run
-                    record = find_fault_free_failure(scenario, number, record) or record
+                with grant_allowance(enabled=limits_work):
+                    generated = generate_named(scenario, seed, number, mutant=mutant, budget=budget, nemesis=nemesis)
+                    schedule = generated.schedule
+                    nemeses = generated.nemeses
+                    # Every subset of the actions is a valid schedule, so the nemeses need not know `max_actions`.
+                    schedule = schedule.replace(scenario=reference or schedule.scenario, actions=schedule.actions[:max_actions])
+                    if generated.is_long and schedule.actions != generated.schedule.actions:  # it may now end in the middle of an outage
+                        schedule = schedule.replace(catch_up=True)
+                    if execute is not None:
+                        record = execute(schedule)
+                    elif nemeses:
+                        has_own_length = generated.is_long or generated.single_fault is not None or schedule.keeps_fault
+                        may_cut = not has_own_length and all(map(is_built_in, nemeses))
+                        # A live nemesis has run the schedule already, and the calibration may need this very run.
+                        record = generated.find_run(schedule) or calibrate(scenario).run(schedule, number, may_cut=may_cut)
+                    else:  # a script or a marked test draws its own schedules, and needs no calibration
+                        record = run(schedule, scenario)
+                    # The first run chooses its own order of calls, which could fail an app whose nemesis has to order them.
+                    if number == 0 and nemeses and all(map(is_built_in, nemeses)):
+                        record = check_first_run(scenario, record, seed) or record
+                    record = repeat_with_catch_up(record, execute or partial(run, scenario=scenario))
+                    if record.failure is None and not check_watcher.stopped:  # a request to stop should not wait for another run
+                        record = find_fault_free_failure(scenario, number, record) or record
+                    record = _note_spent_allowance(record)
                 record = pin_failure(record, scenario)
             except (KeyboardInterrupt, RunAbandoned) as interrupt:
                 attach_unfinished(interrupt, scenario, schedule, number=number, reference=reference)
@@ -109,6 +114,13 @@ def search(
             if record.failure is not None:
                 return record
     return None
+
+
+def _note_spent_allowance(record: Record) -> Record:
+    """Return the record with the doubt of any run of its schedule whose check was ended, such as the run without faults."""
+    if not is_spent() or record.failure is not None or SPENT in record.doubts:
+        return record
+    return msgspec.structs.replace(record, doubts=(*record.doubts, SPENT))
 
 
 def pin_failure(record: Record, scenario: type[Scenario]) -> Record:

@@ -209,6 +209,7 @@ class _Campaign:
             reference=options.scenario,
             each=self._count,
             stop=stop,
+            limits_work=self._is_timed,
         )
 
     def _save_unfinished(self, unfinished: UnfinishedRun | None) -> None:

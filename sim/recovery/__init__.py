@@ -10,9 +10,11 @@
 - `dead_threads` warns of a background thread that a fault has ended for good.
 - `experiment` judges a stall after too many crashes, by the reruns that `spacing` plays.
 - `availability` is the check `Available`, under `lasting_faults`.
+- `allowance` limits the work of all these checks in a default search.
 - `glances` shortens both checks while a failure is shrunk or explained, and `horizon` ends the replay behind a question.
 """
 
+from .allowance import SPENT, grant_allowance, is_spent, renew_allowance
 from .availability import find_patience, list_promises
 from .glances import glance, is_glance, is_stall, skip_probes
 from .horizon import UNJUDGED, Horizon
@@ -20,15 +22,19 @@ from .lasting_faults import can_last
 from .promise import find_deadline, measure_longest_outage
 
 __all__ = [
+    "SPENT",
     "UNJUDGED",
     "Horizon",
     "can_last",
     "find_deadline",
     "find_patience",
     "glance",
+    "grant_allowance",
     "is_glance",
+    "is_spent",
     "is_stall",
     "list_promises",
     "measure_longest_outage",
+    "renew_allowance",
     "skip_probes",
 ]

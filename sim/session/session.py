@@ -47,6 +47,7 @@ from ..record import Doubt, Record, Strike
 from ..recording.certificates import CertificateDates, RealValidity
 from ..recording.monitoring import start_monitor
 from ..recording.trace import TraceEvent
+from ..recovery.allowance import SPENT, AllowanceError, charge_or_give_up, charge_work, watch_work
 from ..recovery.availability import check_availability, is_service_owed
 from ..recovery.caller import MOST_WORK, Caller
 from ..recovery.dead_threads import check_threads
@@ -185,6 +186,7 @@ class Session:
         self._isolation = Isolation(kind, holder=clients)  # the world keeps its clients alive, but not its session
         config = startup.build_config(self.scenario, header, self._isolation.shared, trace=trace, may_lose_power=self._may_lose_power)
         self.world = world = startup.build_world(self.scenario, header, clients, config, keep_noise=keep_noise)
+        watch_work(world)
         self._certificates = world.event_log.certificates = CertificateDates(certificates)
         self._injector = Injector(world, clients, header.scenario)
         status = SessionStatus(self, clients)
@@ -478,7 +480,8 @@ class Session:
             self._hooks.prolong_phase(self.world)
             # This is the last moment with active faults, because the recovery phase ends them.
             if self._header.keeps_fault:
-                check_availability(self._caller, self.scenario, self._injector.strikes)
+                with charge_or_give_up(self.world):
+                    check_availability(self._caller, self.scenario, self._injector.strikes)
 
     def _calm_down(self) -> None:
         self.linger()
@@ -532,6 +535,14 @@ class Session:
 
     def _check_recovery(self, record: Record) -> Record:
         """Return the record with the results of the checks that follow the verdicts."""
+        try:
+            with charge_work():
+                return self._check_hang_and_threads(record)
+        except AllowanceError:
+            return _add_finding(record, SPENT)
+
+    def _check_hang_and_threads(self, record: Record) -> Record:
+        """Return the record with the results of `NoHang` and of the search for dead threads."""
         try:
             with limit_storms(lambda: MOST_WORK / limit_wait(self._recovery.state_terms().deadline)):
                 record = self._check_hang(record)

@@ -54,6 +54,11 @@ class Config:
         """The user's `stateful_step_count`, if there is one."""
         return self.settings.stateful_step_count if self.settings.stateful_step_count != _STEP_COUNT else None
 
+    @property
+    def limits_work(self) -> bool:
+        """True in a default search, which no single schedule may use up."""
+        return self.limit < inf
+
     def has_phase(self, phase: Phase) -> bool:
         """Return True if the settings enable the phase."""
         return phase in self.settings.phases

@@ -74,4 +74,5 @@ def run_numbered(
         reference=find_reference(kind.scenario, Path.cwd()),
         each=count,
         stop=stop,
+        limits_work=config.limits_work,
     )

@@ -25,6 +25,7 @@ from ...report.campaigns.stats import Tally
 from ...sim import faults
 from ...sim.fault import Fault
 from ...sim.faults.message_noise import restrict_noise
+from ...sim.recovery import renew_allowance
 from ...sim.scenario import Scenario, ScenarioError
 from ...sim.schedule import BUDGETS, QUORUM_SAFE, Action, Boundary, Inject, Load, Noise
 from ..cluster import Cluster
@@ -165,6 +166,7 @@ class StandardSteps(MachineCore):
     def _kp_start_following(self, seed: int, number: int, *, interleaves: bool) -> None:
         without = list_unfollowed(type(self))
         drawn = draw_followed(self._kp_followed_scenario, self.mutant, self.budget, seed, number, without)  # type: ignore[arg-type]  # hashable
+        renew_allowance()  # drawing makes a run only if the schedule is not cached
         self._kp_nemeses = drawn.nemeses
         self._kp_open(Cluster.from_schedule(self.scenario, drawn.schedule.replace(actions=())))
         contract = find_contract(self.scenario, self.mutant)
