@@ -2,13 +2,25 @@
 
 from __future__ import annotations
 
+import hashlib
+import io
+import logging
 import os
 import queue
 import random
+import re
 import signal
 import sys
 import threading
 import warnings
+from array import array
+from concurrent.futures import Future
+from configparser import ConfigParser
+from contextlib import suppress
+from datetime import date
+from decimal import Decimal
+from logging.handlers import BufferingHandler
+from struct import Struct
 from typing import ClassVar
 
 import pytest
@@ -21,7 +33,7 @@ from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.testing.errors import NotDeterministicError
 from killpoint.testing.jobs.lookahead import Failure, Lookahead, LostWorkerError
 from killpoint.testing.jobs.obstacles import find_process_obstacle
-from killpoint.testing.machines import progress
+from killpoint.testing.machines import batches, progress
 
 pytestmark = [pytest.mark.medium, pytest.mark.skipif(bool(find_process_obstacle()), reason="this process cannot fork workers")]
 
@@ -205,6 +217,61 @@ def test_a_change_outside_containers_is_left_to_the_test():
     assert "Random" in take_one(generator.random)
     assert "os.environ" in take_one(lambda: os.environ.update(PLANTED="1"))
     assert not take_one(event.is_set)
+
+
+def test_a_change_in_any_standard_object_is_left_to_the_test():
+    semaphore, parser, future = threading.Semaphore(), ConfigParser(), Future()
+    assert "Semaphore" in take_one(semaphore.release)
+    assert "ConfigParser" in take_one(lambda: parser.add_section("planted"))
+    assert "Future" in take_one(lambda: future.set_result(1))
+    assert not take_one(lambda: (parser.sections(), future.done()))
+
+
+@pytest.mark.parametrize("held", [array("b"), hashlib.sha256(), iter([1]), (each for each in [1])], ids=lambda held: type(held).__name__)
+def test_a_standard_object_with_hidden_state_needs_one_job(held):
+    assert type(held).__name__ in take_one(lambda: held)
+
+
+def test_values_and_locks_allow_workers(tmp_path):
+    held = tmp_path / "file", date.min, Decimal(1), Struct("b"), re.compile("a"), threading.Lock(), logging.getLogger("planted")
+    assert not take_one(lambda: [str(each) for each in held])
+
+
+@pytest.mark.parametrize("create", [lambda: BufferingHandler(100), lambda: logging.StreamHandler(io.StringIO())])
+def test_a_record_for_a_logging_handler_is_left_to_the_test(monkeypatch, create):
+    handler = create()
+    monkeypatch.setattr(logging.getLogger("planted"), "handlers", [handler])
+    assert type(handler).__name__ in take_one(lambda: logging.getLogger("planted.part").error("planted"))
+    assert not take_one(lambda: logging.getLogger("other").error("planted"))
+
+
+def test_a_logging_handler_sees_every_run(monkeypatch):
+    counts = []
+    for jobs in (1, 2):
+        handler = BufferingHandler(10**6)
+        monkeypatch.setattr(logging.getLogger("planted"), "handlers", [handler])
+        explore(with_check(lambda _state: logging.getLogger("planted").error("planted")), jobs)
+        counts.append(len(handler.buffer))
+    assert counts[0] == counts[1] > 0
+
+
+def test_a_skip_in_a_worker_is_not_a_failure():
+    lines = []
+    options = ExploreOptions(jobs=2, tell=lines.append)
+
+    def skip(_task):
+        pytest.skip("planted")
+
+    with suppress(pytest.skip.Exception), Lookahead(options, (), skip) as jobs:
+        skip(jobs.take(1, iter([2])))
+    assert not lines
+
+
+def test_an_exception_of_only_a_workers_survey_fails_the_test(monkeypatch):
+    test, survey = os.getpid(), batches.survey_single_faults
+    monkeypatch.setattr(batches, "survey_single_faults", lambda *args, **more: survey(*args, **more) if os.getpid() == test else 1 / 0)
+    with pytest.raises(NotDeterministicError, match=r"survey of single faults.*ZeroDivisionError"):
+        explore(machine(Echo), examples=12)
 
 
 def test_the_exception_of_a_finalizer_is_left_to_the_test():

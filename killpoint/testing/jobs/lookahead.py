@@ -20,6 +20,7 @@ from functools import partial
 from multiprocessing.connection import Connection
 from pathlib import Path
 from typing import Any, NamedTuple, Self
+from unittest import SkipTest
 
 from ...explore.campaign.abandon import SPARE, RunAbandoned, abandon_at_sigterm
 from ...explore.storage.schedule_files import SAVE_ERRORS, UNSHRUNK, encode_run, file_name
@@ -278,8 +279,8 @@ def _serve(work: Callable[[Any], object], state: LastingState, parent: Connectio
         os._exit(0)  # the user's code could catch an exception
 
     gc.freeze()  # collecting the parent's garbage would run its finalizers twice
-    state.accept_fork()
     intercept_effects(give_up)
+    state.accept_fork()  # afterwards, because intercepting changes the logging handlers
     with abandon_at_sigterm():
         while True:
             answer = _answer(partial(work, parent.recv()), state)
@@ -287,6 +288,14 @@ def _serve(work: Callable[[Any], object], state: LastingState, parent: Connectio
                 parent.send(answer)
             except (pickle.PicklingError, AttributeError, TypeError) as error:
                 give_up(f"a worker cannot send its result ({error})")
+
+
+def _is_skip(error: BaseException) -> bool:
+    """Return True for an exception that ends a test without failing it."""
+    pytest = sys.modules.get("pytest")
+    if pytest is not None and isinstance(error, pytest.skip.Exception | pytest.xfail.Exception):
+        return True
+    return isinstance(error, SkipTest)
 
 
 def _answer(work: Callable[[], object], state: LastingState) -> object:
@@ -299,6 +308,8 @@ def _answer(work: Callable[[], object], state: LastingState) -> object:
         except RunAbandoned as interrupt:
             return find_unfinished(interrupt)
         except BaseException as error:  # noqa: BLE001  # the test raises it when it repeats the task
+            if _is_skip(error):
+                return Declined()
             result = Failure(mask(describe_user_error(error)) if isinstance(error, Exception) else type(error).__name__)
     if isinstance(result, Failure | Declined):
         return result

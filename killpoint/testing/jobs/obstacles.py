@@ -12,7 +12,8 @@ import sqlite3
 import sys
 import threading
 from collections.abc import Callable, Sequence
-from functools import cache
+from functools import cache, partial
+from itertools import chain
 from types import FrameType, FunctionType
 from typing import Any
 
@@ -32,6 +33,7 @@ from ...sim.state import (
 )
 from ...sim.state.reach import Reach
 from ...sim.state.watch import find_module
+from .standard_state import is_standard, is_unreadable, list_keeping_handlers, list_loggers, list_standard_instances
 
 __all__ = ["LastingState", "find_fixture_obstacle", "find_process_obstacle", "intercept_effects"]
 
@@ -41,7 +43,7 @@ _READERS: dict[type, Callable[[Any], object]] = {
     queue.SimpleQueue: queue.SimpleQueue.qsize,
     random.Random: random.Random.getstate,
 }
-"""The standard classes that `StateWatch` does not enter, each with a function that reads its state."""
+"""The standard classes that are read wherever they are held, even in a strategy, each with a function that reads its state."""
 _PROMPTS = frozenset({"builtins.breakpoint", "builtins.input", "pdb.Pdb"})
 _EVENTS = _PROMPTS | {"open", "os.mkdir", "os.remove", "os.rename", "os.rmdir", "os.truncate", "os.link", "os.symlink", "sqlite3.connect"}
 _EVENTS |= {"socket.bind", "socket.connect", "socket.sendto", "subprocess.Popen", "os.system"}
@@ -76,7 +78,8 @@ class LastingState:
 
     def __init__(self, roots: Sequence[object]) -> None:
         outputs = [sys.stdout, sys.stderr, logging.root, *logging.root.manager.loggerDict.values()]
-        self._objects = Reach(roots, barriers=outputs).objects
+        filters = [each for logger in list_loggers() for each in logger.filters]  # they see every record, and may keep it
+        self._objects = Reach([*roots, *filters], barriers=outputs).objects
         for output in outputs:
             self._objects.pop(id(output), None)
         self._watch = StateWatch(is_library, list_standard_objects())
@@ -89,6 +92,11 @@ class LastingState:
             self._watch.add_object(named.__name__, each)
             if type(each) is FunctionType:
                 self._watch.add_object(f"the attributes of {each.__name__}", vars(each))
+        standard = list_standard_instances([*roots, *own, *filters], [*outputs, *list_standard_objects().values()])
+        self._unreadable = [type(each) for each in standard if is_unreadable(type(each)) and type(each) not in _READERS]
+        self._standard_watch = StateWatch(is_standard, {id(each): each for each in outputs} | list_standard_objects())
+        for each in standard:
+            self._standard_watch.add_object(f"an instance of {type(each).__name__}", each)
         self._opaque = [each for each in self._objects.values() if type(each) in _READERS]
         self._saved = self._read_opaque()
         self._scenarios = dict.fromkeys(root for root in roots if isinstance(root, type) and issubclass(root, Scenario))
@@ -105,6 +113,7 @@ class LastingState:
     def accept_fork(self) -> None:
         """Accept the changes of fork handlers, such as anyio's.  They would count as the work of a run, and raise `shared-state`."""
         self._watch.accept()
+        self._standard_watch.accept()
         self._saved = self._read_opaque()
         for change in self._list_shared_changes():
             if change.path not in self._before_fork:
@@ -116,11 +125,13 @@ class LastingState:
             kind = type(each)
             if issubclass(kind, _HANDLES) or (kind.__module__ == "unittest.mock" and hasattr(kind, "assert_called")):
                 return f"its code holds a {kind.__name__}, which processes cannot share"
+        if self._unreadable:
+            return f"its code holds an instance of {self._unreadable[0].__name__}, whose changes in a worker could not be seen"
         return ""
 
     def find_change(self) -> str:
         """Return a reason if an object has changed, or an empty string."""
-        for change in self._watch.find_changes():
+        for change in chain(self._watch.find_changes(), self._standard_watch.find_changes()):
             if not _is_cache(change):
                 return f"its runs change {change.path}"
         for (name, old), (_, new) in zip(self._saved, self._read_opaque(), strict=True):
@@ -136,7 +147,10 @@ def _is_cache(change: Change) -> bool:
 
 
 def intercept_effects(give_up: Callable[[str], None]) -> None:
-    """Call `give_up` before the user's code opens a prompt, or changes something outside this process.  This cannot be undone."""
+    """Call `give_up` before the user's code opens a prompt, logs to a handler, or changes something outside this process.
+
+    This cannot be undone.
+    """
 
     def audit(event: str, arguments: tuple[Any, ...]) -> None:
         if event not in _EVENTS:
@@ -146,6 +160,12 @@ def intercept_effects(give_up: Callable[[str], None]) -> None:
         elif _has_effect(event, arguments) and _is_called_by_user(sys._getframe().f_back):
             call_as_debugger(give_up, f"its code uses real files, sockets or processes ({event})")
 
+    def refuse_record(handler: logging.Handler, _record: logging.LogRecord) -> bool:
+        call_as_debugger(give_up, f"its runs log to a {type(handler).__name__}")
+        return False
+
+    for handler in list_keeping_handlers():
+        handler.addFilter(partial(refuse_record, handler))
     sys.addaudithook(audit)
 
 

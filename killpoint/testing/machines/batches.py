@@ -110,6 +110,7 @@ class BatchSearch:
         if counts:
             survey = _Survey(counts.reached)  # a worker has made most of its runs already
             counts.names, counts.omissions = self._jobs.take(survey, iter(())) or self._survey(survey)
+            self._jobs.confirm_pass(survey)
 
     def _survey(self, survey: _Survey) -> tuple[list[str], dict[str, int]]:
         kind = self._config.source.kind
