@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from base64 import b64encode
 from collections.abc import Iterable
 
 from .masking import LONGEST_SECRET, list_configured, list_secrets, mask_for_storage, note_settings
@@ -13,10 +14,15 @@ __all__ = ["describe_secret", "find_content_secret", "has_configured_secret"]
 _WINDOW = 1 << 20
 """The bytes that are searched at once.  It bounds the memory."""
 _LONGEST_NAME = 60
+_FEWEST_GROUPS = 2
+"""Fewer groups of base64 would occur in a large file by chance."""
 
 
 def find_content_secret(parts: Iterable[bytes]) -> str:
-    """Describe the first secret that a report would mask in a stream, or return "".  Cost: about 0.1 s for each megabyte."""
+    """Describe the first secret that a report would mask in a stream, or return "".
+
+    Cost: 0.1 s for each megabyte, or up to 0.7 s if it is encoded.
+    """
     note_settings(os.environ)
     window = bytearray()
     for part in parts:
@@ -37,6 +43,7 @@ def has_configured_secret(contents: Iterable[bytes]) -> bool:
     """
     note_settings(os.environ)
     spellings = list_configured()
+    spellings += [part for spelling in spellings for part in _list_base64_parts(spelling)]
     return any(spelling in content for content in contents for spelling in spellings)
 
 
@@ -50,6 +57,16 @@ def describe_secret(secret: str, field: str = "") -> str:
     if field:
         return f"a secret in `{_quote(mask_for_storage(field))}`"
     return "a secret"
+
+
+def _list_base64_parts(secret: bytes) -> list[bytes]:
+    """Return the characters that encode only bytes of the secret, for each of its three alignments in a longer text."""
+    parts = []
+    for start in range(3):
+        groups = (len(secret) - start) // 3
+        if groups >= _FEWEST_GROUPS:
+            parts.append(b64encode(secret[start : start + 3 * groups]))
+    return parts
 
 
 def _search_window(window: bytearray) -> str:

@@ -120,8 +120,11 @@ def list_labels() -> tuple[tuple[str, str], ...]:
 
 
 def list_configured() -> list[bytes]:
-    """Return each spelling of the secrets that came from settings, arguments and files, rather than from a run."""
-    return list(map(_encode, _secrets.configured))
+    """Return each spelling of the secrets that came from settings, arguments and files, rather than from a run.
+
+    Plain words are left out.  A weak password is often also the name of a module or a table.
+    """
+    return [_encode(spelling) for spelling in _secrets.configured if is_distinctive(spelling)]
 
 
 def note_labels(labels: Sequence[tuple[str, str]]) -> None:
@@ -311,7 +314,7 @@ def _remember(secret: str, labels: dict[str, str]) -> None:
 
 
 def _list_spellings(secret: str) -> list[str]:
-    """Return a secret as it appears in text, in Python, JSON and SQL literals, in URLs, in base64 and in hexadecimal."""
+    """Return a secret as it appears in text, in Python, JSON and SQL literals, in XML, in URLs, in base64 and in hexadecimal."""
     data = _encode(secret)
     in_json = encode_basestring_ascii(secret)[1:-1]
     return [
@@ -326,6 +329,7 @@ def _list_spellings(secret: str) -> list[str]:
         encode_basestring_ascii(in_json)[1:-1],
         encode_basestring(secret)[1:-1],
         secret.replace("'", "''"),
+        secret.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;"),
         secret.replace(" ", "+"),
         _decode(_RESERVED.sub(lambda found: b"%%%02X" % found[0][0], data)),
         _decode(unquote(data)),

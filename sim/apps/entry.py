@@ -8,8 +8,10 @@ import inspect
 import os
 import re
 import runpy
+import shlex
 import sys
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial, reduce
 from pathlib import Path, PurePosixPath
@@ -189,6 +191,8 @@ def _resolve_prepare(given: object, folder: Path) -> tuple[str | Path, tuple[str
     if given is None:
         return None
     if isinstance(given, str) and given.strip():
+        with suppress(ValueError):  # the shell may know a syntax that `shlex` does not
+            note_arguments(shlex.split(given))
         note_arguments(given.split())
         return Path("/bin/sh"), ("-ec", given)
     if not isinstance(given, list | tuple) or not given or not all(isinstance(each, str | os.PathLike) for each in given):

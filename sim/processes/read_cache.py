@@ -114,7 +114,7 @@ class ReadCache:
         _note_use(entry)
         if any(each.has_changed_since(began) for each in entry.inputs):
             return
-        if has_configured_secret([json.dumps(entry.data).encode(), *entry.files.values()]):
+        if self._has_secret(entry):
             return
         folder = self._file.parent
         with suppress(OSError), tempfile.TemporaryDirectory(dir=folder) as staging:  # a full disk must not end the search
@@ -127,6 +127,11 @@ class ReadCache:
             path.replace(self._file)
             for old in sorted(folder.glob("*.zip"), key=lambda file: file.stat().st_mtime)[:-_MOST_ENTRIES]:
                 old.unlink()
+
+    def _has_secret(self, entry: Entry) -> bool:
+        paths = [each.path for each in entry.inputs]  # a program may test whether its key is the name of a file
+        described = _replace_roots([entry.data, paths], dict.fromkeys(self._roots, ""))
+        return has_configured_secret([json.dumps(described).encode(), *entry.files.values()])
 
 
 def list_used_inputs() -> list[tuple[str, bool]]:

@@ -27,6 +27,7 @@ from killpoint.properties.readers import write_history
 from killpoint.properties.values import to_json
 from killpoint.properties.writers import write_as
 from killpoint.sim import codec
+from killpoint.sim.processes.file_states import read_inputs
 from killpoint.sim.processes.read_cache import Entry, ReadCache
 from killpoint.sim.schedule import Call, Drawn, MachineSteps, Schedule, Step
 from killpoint.sim.session import run
@@ -208,6 +209,19 @@ def test_a_requested_file_stays_exact_and_warns_of_its_secret(write, item, capsy
     assert masking.MASK not in Path("saved").read_text()
 
 
+def test_a_graph_warns_of_a_secret_that_xml_escapes(monkeypatch, capsys):
+    monkeypatch.setenv("DB_PASSWORD", "Zq7&mK2<vB9xT4w")
+    record = run(Schedule("", 1, (Call(0.1, "c1", "send", {"item": "Zq7&mK2<vB9xT4w"}),)), Service)
+    write_graphml(graph_of(record.history), "saved")
+    assert "holds a secret" in capsys.readouterr().err
+
+
+def test_the_history_of_a_run_warns_of_a_hidden_field(capsys):
+    record = run(Schedule("", 1, (Call(0.1, "c1", "send", {"item": Card("ash", "pin-58Xw-0031")}),)), Service)
+    write_history(Run(record, Service).history, "saved")
+    assert "holds a secret" in capsys.readouterr().err
+
+
 def test_a_folder_is_checked_without_following_links(capsys):
     Path("run/db").mkdir(parents=True)
     Path("outside").write_text(WORD)
@@ -220,12 +234,18 @@ def test_a_folder_is_checked_without_following_links(capsys):
 
 
 @pytest.mark.parametrize("value", ["plain", WORD])
-@pytest.mark.parametrize("place", ["data", "files"])
+@pytest.mark.parametrize("place", ["data", "file", "input", "base64-0", "base64-1", "base64-2"])
 def test_a_result_is_cached_only_without_a_secret(place, value, tmp_path, monkeypatch):
+    monkeypatch.setenv("DB_PASSWORD", "output")  # a weak password that is also a name in the data
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     cache = ReadCache("key", str(tmp_path), has_processes=False)
-    entry = Entry({"output": value}, {}, ()) if place == "data" else Entry(None, {"rows": b"\xff" + value.encode()}, ())
-    cache.store(entry, began=0)
+    entries = {
+        "data": Entry({"output": value}, {}, ()),
+        "file": Entry(None, {"rows": b"\xff" + value.encode()}, ()),
+        "input": Entry(None, {}, read_inputs([(str(tmp_path / value), False)])),
+        **{f"base64-{shift}": Entry(None, {"rows": b64encode(b"u" * shift + value.encode() + b"\n")}, ()) for shift in range(3)},
+    }
+    cache.store(entries[place], began=0)
     assert (cache.load() is None) == (value == WORD)
     assert list_leaks() == []
 

@@ -113,11 +113,12 @@ def test_a_bad_command_is_refused(prepare, process):
 
 @pytest.mark.smoke
 @pytest.mark.slow
-@pytest.mark.parametrize("source", ["env", "file"])
+@pytest.mark.parametrize("source", ["env", "file", "argument"])
 def test_a_prepared_secret_reaches_the_host_but_not_the_cache(script, tmp_path, monkeypatch, source):
     secret = f"inVented41Kq77zP{source}"
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    prepare = "echo $API_KEY > rows" if source == "env" else "cat db_password > rows"
+    commands = {"env": "echo $API_KEY", "file": "cat db_password", "argument": f"set -- --password '{secret}' && echo $2"}
+    prepare = f"{commands[source]} > rows"
     program = script("wc -c < rows", "main.sh", prepare=prepare, env={"API_KEY": secret} if source == "env" else {}, preload=False)
     (tmp_path / "project/db_password").write_text(f"{secret}\n")
     assert printed(play({"a": program})) == [str(len(secret) + 1)]
