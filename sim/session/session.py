@@ -294,6 +294,10 @@ class Session:
         """Set the schedule's `catch_up`."""
         self._header = self._header.replace(catch_up=True)
 
+    def _skip_catch_up(self) -> None:
+        if not self._has_calmed:
+            self._header = self._header.replace(catch_up=False)
+
     def keep_faults(self) -> None:
         """Set the schedule's `keeps_fault`."""
         self._header = self._header.replace(keeps_fault=True)

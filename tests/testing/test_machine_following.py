@@ -1,6 +1,7 @@
 """A `ClusterMachine` follows the schedules of `explore`, and names the usual mistakes in rules."""
 
 from contextlib import suppress
+from functools import partial
 
 import pytest
 from hypothesis import Phase, settings
@@ -10,9 +11,11 @@ from small_systems import Correct, replica
 from killpoint import Cluster, ClusterMachine, Inject, Scenario, ScenarioError, Unknown, faults, operation
 from killpoint.explore.campaign import search
 from killpoint.explore.generate import list_single_faults
+from killpoint.explore.nemeses.long_runs import nemesis as long_runs
 from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.properties import Available
 from killpoint.sim.session import run
+from killpoint.testing.machines import following
 from killpoint.testing.machines.progress import Progress
 
 pytestmark = pytest.mark.medium
@@ -181,3 +184,29 @@ def test_single_faults_have_long_outages_only_with_the_standard_run_long(body):
     names = list_single_faults(drawn, 1)
     assert "kill n1" in names
     assert any("120 s" in name for name in names) == (not body)
+
+
+class Acting(Watched):
+    @rule()
+    def wait(self):
+        self.cluster.advance(0.1)
+
+
+class Ending(Watched):
+    def teardown(self):
+        super().teardown()
+
+
+@pytest.mark.long_runs
+@pytest.mark.parametrize(("kind", "waits"), [(Watched, False), (Acting, True), (Ending, True)])
+def test_a_long_run_waits_to_catch_up_unless_the_machine_only_watches(kind, waits, records, monkeypatch):
+    monkeypatch.setattr(following, "generate_named", partial(following.generate_named, nemesis="long-runs"))
+    monkeypatch.setattr(long_runs, "_choose_budget", lambda _ctx: 2_000)
+    following.draw_followed.cache_clear()
+    try:
+        explore(kind, 2)
+    finally:
+        following.draw_followed.cache_clear()
+    followed = records[1]
+    assert (followed.nemeses, followed.schedule.catch_up) == (("long-runs",), waits)
+    assert run(followed.schedule, Correct).digest == followed.digest

@@ -18,6 +18,7 @@ from ...explore.generate import Generated, generate_named
 from ...explore.nemeses.context import fault_mix
 from ...explore.nemeses.kinds import Kind
 from ...explore.nemeses.selection import is_built_in
+from ...properties.verdict import Status
 from ...sim.faults.contract import Contract, select_entries
 from ...sim.scenario import Scenario
 from ...sim.scenario.unique_values import renumber_action
@@ -40,6 +41,7 @@ class Follower:
         actions = generated.schedule.actions
         self._cluster = cluster
         self.single_fault = generated.single_fault
+        self._drawn = generated.schedule
         self._contract = contract
         self._applied = 0
         self._delay = 0.0
@@ -52,6 +54,14 @@ class Follower:
             cluster._kp_reserve_unique(*actions)
         self._unique = cluster._kp_unique
         """The highest `unique` number, for as long as no rule has taken one."""
+
+    def is_known_to_need_no_wait(self) -> bool:
+        """Return True if the cluster has repeated exactly a drawn run that has passed without time to catch up."""
+        actions, session = self._drawn.actions, self._cluster._kp_session
+        if self._drawn.catch_up or not actions or self._delay:
+            return False
+        has_same_actions = session.applied == self._applied == len(actions)
+        return has_same_actions and session.now <= actions[-1].at
 
     def take_part(self, keeps: Callable[[], bool]) -> list[Action]:
         """Remove the next part from `remaining`, and return those of its actions for which `keeps` returns True."""
@@ -96,10 +106,11 @@ def draw_followed(
     scenario: Any, mutant: str | None, budget: str | None, seed: int, number: int, without: tuple[str, ...] = ()
 ) -> Generated:
     """Return schedule `number` of a seed, without its run."""
-    schedule, nemeses, _, is_long, single_fault = generate_named(scenario, seed, number, mutant=mutant, budget=budget, without=without)
-    if is_long:  # only the drawn run is known to need no time to catch up
+    schedule, nemeses, record, is_long, single_fault = generate_named(scenario, seed, number, mutant=mutant, budget=budget, without=without)
+    has_passed = record is not None and record.status is Status.VALID
+    if is_long and not has_passed:  # nothing shows that the run needs no time to catch up
         schedule = schedule.replace(catch_up=True)
-    return Generated(schedule, nemeses, single_fault=single_fault)
+    return Generated(schedule, nemeses, is_long=is_long, single_fault=single_fault)
 
 
 def restrict_scenario(

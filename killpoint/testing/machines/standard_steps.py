@@ -34,7 +34,7 @@ from .cluster_strategies import NUMBERS, Injection, draw_noisy_header, measure, 
 from .core import MachineCore
 from .following import Follower, draw_followed
 from .link import Link, RunPlan
-from .members import is_generated
+from .members import is_generated, is_users
 from .overrides import create_drawer, has_user_rules, list_standard_operations
 from .run_plans import find_player, find_shares, hands_over, is_long, list_unfollowed, make_lasting_context, plan_run
 
@@ -168,7 +168,8 @@ class StandardSteps(MachineCore):
         drawn = draw_followed(self._kp_followed_scenario, self.mutant, self.budget, seed, number, without)  # type: ignore[arg-type]  # hashable
         renew_allowance()  # drawing makes a run only if the schedule is not cached
         self._kp_nemeses = drawn.nemeses
-        self._kp_open(Cluster.from_schedule(self.scenario, drawn.schedule.replace(actions=())))
+        catch_up = drawn.schedule.catch_up or drawn.is_long  # the machine may yet change the run
+        self._kp_open(Cluster.from_schedule(self.scenario, drawn.schedule.replace(actions=(), catch_up=catch_up)))
         contract = find_contract(self.scenario, self.mutant)
         self._kp_follower = Follower(self.cluster, drawn, interleaves=interleaves and has_user_rules(type(self)), contract=contract)
 
@@ -395,6 +396,7 @@ class StandardSteps(MachineCore):
         """End some runs with a lasting fault, if the scenario declares `Available`."""
         cluster = self.cluster
         if self._kp_follower is not None:
+            self._kp_skip_needless_wait(self._kp_follower)
             return
         if cluster._kp_closed or cluster.schedule.budget != QUORUM_SAFE:
             return
@@ -405,6 +407,14 @@ class StandardSteps(MachineCore):
         actions = lasting_fault(ctx)
         if actions is not None:
             self._kp_end_with(drop_placeholders(actions))
+
+    def _kp_skip_needless_wait(self, follower: Follower) -> None:
+        """End a long run without time to catch up, if the machine has only watched it.  That time can cost more than the run."""
+        kind = type(self)
+        if has_user_rules(kind) or is_users(kind.teardown):  # they may change the hosts, or assert on their final state
+            return
+        if not self.cluster._kp_closed and follower.is_known_to_need_no_wait():
+            self.cluster._kp_session._skip_catch_up()
 
     def _kp_end_with(self, actions: Sequence[Action]) -> None:
         cluster = self.cluster
