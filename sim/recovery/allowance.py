@@ -23,8 +23,8 @@ from ..world import World
 
 __all__ = ["SPENT", "AllowanceError", "charge_or_give_up", "charge_work", "grant_allowance", "is_spent", "renew_allowance", "watch_work"]
 
-ALLOWANCE = 1_200_000
-"""The events and wake-ups of one schedule.  That covers the longest single wait, so a hang that needs the whole deadline is still proved."""
+ALLOWANCE = 1_500_000
+"""The events and wake-ups of one schedule.  That covers the probes of any deadline whose longest wait stays within `MOST_WORK`."""
 
 _PROCESS_WEIGHT = 5
 """The work that one event counts for with process hosts or servers, as in the limit on catching up."""
