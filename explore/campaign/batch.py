@@ -39,8 +39,8 @@ __all__ = ["Batch", "Campaign", "CampaignFailure", "run_batch", "run_for_parent"
 class Campaign(NamedTuple):
     """The parameters that a worker process needs to run a campaign's schedules.
 
-    `judging` is the time limit of one check in seconds.  The worker's `KILLPOINT_JUDGING` overrides it.  `limits_work` is passed to
-    `search`.
+    `judging` is the time limit of one check in seconds.  The worker's `KILLPOINT_JUDGING` overrides it.  With `defers`, costly
+    schedules are left to the parent (`deferral.py`).
     """
 
     scenario: str
@@ -51,7 +51,7 @@ class Campaign(NamedTuple):
     judging: float = LONGEST
     nemesis: str | None = None
     persistence: str | None = None
-    limits_work: bool = False
+    defers: bool = False
 
 
 class CampaignFailure(msgspec.Struct, frozen=True):
@@ -79,6 +79,7 @@ class Batch(msgspec.Struct):
         worker: The address of the dask worker, if one ran the batch.
         is_abandoned: True if SIGTERM has ended the batch in the middle of a run.
         unfinished: The schedule of that run.
+        deferred: The numbers of the deferred schedules.  Their tallies are empty.
     """
 
     first: int
@@ -91,6 +92,7 @@ class Batch(msgspec.Struct):
     worker: str = ""
     is_abandoned: bool = False
     unfinished: UnfinishedRun | None = None
+    deferred: list[int] = []
 
 
 def run_batch(campaign: Campaign, first: int, examples: int) -> Batch:
@@ -114,6 +116,10 @@ def run_batch(campaign: Campaign, first: int, examples: int) -> Batch:
         if record.failure is not None:
             batch.failures.append(_make_failure(scenario, number, record))
 
+    def defer(number: int) -> None:
+        batch.deferred.append(number)
+        batch.tallies.append(deepcopy(empty))
+
     while (begin := first + len(batch.tallies)) < examples and not check_watcher.stop():  # `search` returns at each failure
         try:
             search(
@@ -127,7 +133,7 @@ def run_batch(campaign: Campaign, first: int, examples: int) -> Batch:
                 reference=campaign.scenario,
                 each=count,
                 stop=check_watcher.stop,
-                limits_work=campaign.limits_work,
+                defer=defer if campaign.defers else None,
             )
         except RunAbandoned as interrupt:
             batch.is_abandoned, batch.unfinished = True, find_unfinished(interrupt)

@@ -26,7 +26,7 @@ from ...properties._support.gc_control import gc_frozen
 from ...properties._support.interruption import check_watcher
 from ...sim.activation.patching import rebind_imported_names
 from ...sim.record import Record
-from ...sim.recovery import SPENT, grant_allowance, is_spent
+from ...sim.recovery import AllowanceSpent, grant_allowance
 from ...sim.scenario import Scenario
 from ...sim.schedule import Schedule
 from ...sim.session import run
@@ -56,14 +56,14 @@ def search(
     execute: Callable[[Schedule], Record] | None = None,
     each: Callable[[int, Record], None] = lambda _number, _record: None,
     stop: Callable[[], bool] = lambda: False,
-    limits_work: bool = False,
+    defer: Callable[[int], None] | None = None,
 ) -> Record | None:
     """Run schedules `first` to `examples - 1`, and return the first failing record or None.
 
     `each` is called with the number and record of every run, including the failing one.  `stop` is called before every run, and ends the
     search by returning True.  `execute` replaces `run`, for a caller that watches the runs.  `reference` is the name by which a saved
-    schedule finds the scenario.  `mutant`, `budget` and `nemesis` are passed to `generate`.  With `limits_work`, the checks of each
-    schedule's recovery share an allowance (`sim/recovery/allowance.py`).
+    schedule finds the scenario.  `mutant`, `budget` and `nemesis` are passed to `generate`.  With `defer`, the checks of each
+    schedule's recovery share an allowance.  If a schedule spends it, `defer` is called in place of `each` (see `deferral.py`).
 
     Raises:
         ScenarioError: The first run shows that an app cannot serve clients.
@@ -78,7 +78,7 @@ def search(
                 return None
             schedule = None
             try:
-                with grant_allowance(enabled=limits_work):
+                with grant_allowance(enabled=defer is not None):
                     generated = generate_named(scenario, seed, number, mutant=mutant, budget=budget, nemesis=nemesis)
                     schedule = generated.schedule
                     nemeses = generated.nemeses
@@ -101,8 +101,11 @@ def search(
                     record = repeat_with_catch_up(record, execute or partial(run, scenario=scenario))
                     if record.failure is None and not check_watcher.stopped:  # a request to stop should not wait for another run
                         record = find_fault_free_failure(scenario, number, record) or record
-                    record = _note_spent_allowance(record)
                 record = pin_failure(record, scenario)
+            except AllowanceSpent:
+                assert defer is not None
+                defer(number)
+                continue
             except (KeyboardInterrupt, RunAbandoned) as interrupt:
                 attach_unfinished(interrupt, scenario, schedule, number=number, reference=reference)
                 raise
@@ -114,13 +117,6 @@ def search(
             if record.failure is not None:
                 return record
     return None
-
-
-def _note_spent_allowance(record: Record) -> Record:
-    """Return the record with the doubt of any run of its schedule whose check was ended, such as the run without faults."""
-    if not is_spent() or record.failure is not None or SPENT in record.doubts:
-        return record
-    return msgspec.structs.replace(record, doubts=(*record.doubts, SPENT))
 
 
 def pin_failure(record: Record, scenario: type[Scenario]) -> Record:

@@ -15,7 +15,6 @@ from ...properties.history import Incident
 from ...properties.verdict import Status
 from ...sim.faults import ConnectionDrop, ConnectionReset
 from ...sim.record import Doubt, Record, Severity
-from ...sim.recovery import SPENT
 from ...sim.schedule import Schedule
 
 __all__ = ["repeat_with_catch_up"]
@@ -30,8 +29,6 @@ def repeat_with_catch_up(record: Record, run: Callable[[Schedule], Record], *, i
     again = run(record.schedule.replace(catch_up=True))
     failure = record.failure
     if failure is None or again.failure is not None:
-        return again
-    if SPENT in again.doubts:  # the property has not been seen to hold
         return again
     message = f"{failure.name} failed at the end of `calm`, and held only after time to catch up ({failure.reason})."
     doubt = Doubt(

@@ -73,11 +73,13 @@ def tallies_of(
     found: Counter[str] | None = None,
     *,
     has_results: bool = False,
+    defer: Callable[[int], None] = lambda _number: None,
 ) -> Generator[tuple[int, Tally], None, bool]:
     """Run schedules `first` to `examples - 1` in the pool, and yield (schedule number, tally) in order.
 
     End early at a failure or when `stop` returns True.  Add the workers' profile samples to `found`.  A run whose check was interrupted
-    is yielded only if it is the campaign's first, which it is not if the campaign `has_results`.
+    is yielded only if it is the campaign's first, which it is not if the campaign `has_results`.  A deferred schedule is passed
+    to `defer` instead.
 
     Returns:
         True if a schedule failed or a batch raised.  The caller must then rerun from the first schedule that was not yielded.
@@ -101,7 +103,10 @@ def tallies_of(
         for number, tally in enumerate(batch.tallies, start):
             if number == failed:
                 return True
-            yield number, tally
+            if number in batch.deferred:
+                defer(number)
+            else:
+                yield number, tally
         if start + len(batch.tallies) < min(start + BATCH_SIZE, examples):  # it was stopped
             return False
     return False

@@ -7,7 +7,7 @@ for pytest.  `run` goes through four stages:
 2. Rerun the saved failures.  After an edit, the user first wants to know whether the last bug is gone, and the same seed may no longer
    lead to it.  `--examples` and `--start` ask for particular schedules, so they skip this stage.  If all schedules from 0
    pass, the nearby timings of fixed failures are still tried afterwards.
-3. Search, for `--examples` schedules or else for a minute.
+3. Search, for `--examples` schedules or else for a minute.  The schedules that this minute has deferred get a second one.
 4. Shrink the first failure, save it, and confirm it in a fresh process.  (`--results` continues after failures instead, and
    `explore_results.py` then replaces stages 2 to 4.)
 
@@ -41,6 +41,7 @@ from rich.progress import Progress
 from ..explore.calibration import RUNS
 from ..explore.campaign.abandon import RunAbandoned, abandon_runs
 from ..explore.campaign.coverage import Novelty, make_empty_tally
+from ..explore.campaign.deferral import describe_deferred, run_deferred
 from ..explore.campaign.doubtful_runs import find_first_runs
 from ..explore.campaign.loop import search
 from ..explore.campaign.preflight import preflight_warnings
@@ -113,6 +114,8 @@ class _Campaign:
         self.tally.is_strict = options.strict
         self.next: int = options.start
         """The first schedule that has not been counted.  Results are counted in order, so resuming here leaves no gap."""
+        self.deferred: list[int] = []
+        """The costly schedules that were set aside, and have not been counted since."""
         self.novelty = Novelty()
         self.fixed = 0
         """The number of saved failures that now pass."""
@@ -144,6 +147,47 @@ class _Campaign:
         Raises:
             AuthorError: A property or a fault raised.  The message names the schedule and the command that reruns it.
         """
+        outer_stop = check_watcher.stop
+        try:
+            record = self._search_in_order(interrupt)
+            if record is None and self.deferred:
+                record = self._search_deferred(interrupt)
+        except RunAbandoned as abandoned:  # the run was not counted, so a resumed search begins with it
+            self._save_unfinished(find_unfinished(abandoned))
+            record = None
+        except AuthorError as error:
+            raise AuthorError(f"{error}.  This was {self._describe_schedule(self.next)}") from error
+        finally:
+            check_watcher.stop = outer_stop
+            self.tally.wall_seconds = time.monotonic() - self._started
+            self._progress.stop_task(self._task)
+        if record is None and self.deferred:  # a resumed search must not skip them
+            self.next = self.deferred[0]
+        if interrupt.requested and self.tally.schedules == 1 and self.tally.status is Status.UNKNOWN:
+            self.next = self.options.start  # it was counted so that the summary can name the undecided property, but it is not done
+        return record
+
+    def _search_deferred(self, interrupt: Interruptible) -> Record | None:
+        """Give the deferred schedules a second minute in this process.  Return the first failing record, or None."""
+        reached, due = self.next, time.monotonic() + MINUTE
+        check_watcher.stop = lambda: interrupt() or time.monotonic() >= due
+
+        def run_one(number: int) -> Record | None:
+            self.next = number
+            check_watcher.stopped = False  # the first minute may have ended within a check
+            return self._search_here(interrupt, end=number + 1)
+
+        record = run_deferred(self.deferred, MINUTE, run_one)
+        if record is None:
+            self.next = reached
+        return record
+
+    def _defer(self, number: int) -> None:
+        self.deferred.append(number)
+        self._report_progress(number, 0)
+
+    def _search_in_order(self, interrupt: Interruptible) -> Record | None:
+        """Run or defer the schedules from `next` on, here or in workers.  Return the first failing record, or None."""
         options = self.options
         mandatory = self.next  # always run this schedule, however long calibration took
 
@@ -163,45 +207,34 @@ class _Campaign:
             """Return True if `stop` does, or if a timed campaign is overdue even though no schedule has finished yet."""
             return stop() or (self._is_timed and time.monotonic() - self._started >= MINUTE + SPAWNING)
 
-        outer_stop, check_watcher.stop = check_watcher.stop, is_out_of_time  # a check that is still running then ends as unknown
-        try:
-            jobs = options.jobs or 1
-            if options.jobs is None and not options.dask and not is_traced():  # a debugger would not see the workers
-                jobs = count_usable_cores()
-                record = self._search_here(lambda: stop() or (jobs > 1 and self._is_worth_workers()))
-                if record is not None or stop() or self.next >= self.examples:
-                    return record
-                # Workers import the files again.  After an edit, one verdict would cover two versions of the code.
-                if (edited := edited_since(self._loaded_at)) is not None:
-                    tell(f"The search stays in one process, because {clean(edited, 300)} has changed since it was loaded.")
-                    jobs = 1
-            if jobs > 1 or options.dask:
-                if not self._search_in_workers(stop, is_overdue):
-                    return None
-                mandatory = self.next  # a worker saw this schedule fail, so rerun it here even if time is up
-            # A worker sends only counts.  The record of its failure, or its exception, comes from running that number here.
-            return self._search_here(stop)
-        except RunAbandoned as abandoned:  # the run was not counted, so a resumed search begins with it
-            self._save_unfinished(find_unfinished(abandoned))
-            return None
-        except AuthorError as error:
-            raise AuthorError(f"{error}.  This was {self._describe_schedule(self.next)}") from error
-        finally:
-            check_watcher.stop = outer_stop
-            if interrupt.requested and self.tally.schedules == 1 and self.tally.status is Status.UNKNOWN:
-                self.next = options.start  # it was counted so that the summary can name the undecided property, but it is not done
-            self.tally.wall_seconds = time.monotonic() - self._started
-            self._progress.stop_task(self._task)
+        check_watcher.stop = is_out_of_time  # a check that is still running then ends as unknown
+        jobs = options.jobs or 1
+        if options.jobs is None and not options.dask and not is_traced():  # a debugger would not see the workers
+            jobs = count_usable_cores()
+            record = self._search_here(lambda: stop() or (jobs > 1 and self._is_worth_workers()))
+            if record is not None or stop() or self.next >= self.examples:
+                return record
+            # Workers import the files again.  After an edit, one verdict would cover two versions of the code.
+            if (edited := edited_since(self._loaded_at)) is not None:
+                tell(f"The search stays in one process, because {clean(edited, 300)} has changed since it was loaded.")
+                jobs = 1
+        if jobs > 1 or options.dask:
+            if not self._search_in_workers(stop, is_overdue):
+                return None
+            mandatory = self.next  # a worker saw this schedule fail, so rerun it here even if time is up
+        # A worker sends only counts.  The record of its failure, or its exception, comes from running that number here.
+        return self._search_here(stop)
 
-    def _search_here(self, stop: Callable[[], bool]) -> Record | None:
-        """Run the next schedules in this process, and return the first failing record or None."""
+    def _search_here(self, stop: Callable[[], bool], *, end: int | None = None) -> Record | None:
+        """Run the next schedules in this process, and return the first failing record or None.  With an `end`, defer none."""
+        may_defer = self._is_timed and end is None
         options = self.options
         if self.next < self.examples:
             options.heartbeat.begin(f"schedule {self.next}")
         return search(
             self.scenario,
             seed=options.seed,
-            examples=self.examples,
+            examples=end or self.examples,
             first=self.next,
             mutant=options.mutant,
             budget=options.budget,
@@ -209,7 +242,7 @@ class _Campaign:
             reference=options.scenario,
             each=self._count,
             stop=stop,
-            limits_work=self._is_timed,
+            defer=self._defer if may_defer else None,
         )
 
     def _save_unfinished(self, unfinished: UnfinishedRun | None) -> None:
@@ -235,14 +268,16 @@ class _Campaign:
     def _search_in_workers(self, stop: Callable[[], bool], is_overdue: Callable[[], bool]) -> bool:
         """Run the next schedules in a pool.  Return True if the search must continue in this process."""
         options = self.options
-        campaign = campaign_of(options)
+        campaign = campaign_of(options)._replace(defers=self._is_timed)
         began = time.monotonic()
         options.heartbeat.begin("")  # the pool reports its own progress
         has_results = self.tally.schedules > 0
         self._profile = Counter(self._profile if has_results else ())  # from now on profile the workers, since this process only waits
         with pool_for(options, campaign) as pool:
             should_end = stop if pool.end is None else is_overdue
-            tallies = tallies_of(pool, campaign, self.next, self.examples, should_end, self._profile, has_results=has_results)
+            tallies = tallies_of(
+                pool, campaign, self.next, self.examples, should_end, self._profile, has_results=has_results, defer=self._defer
+            )
             self._in_workers = True
             try:
                 return self._merge_all(tallies)
@@ -255,6 +290,8 @@ class _Campaign:
         # A run whose check we cut short would make the whole search `unknown`.  Leave it for a resumed search, unless it is the only run.
         if check_watcher.stopped and self.tally.schedules and record.failure is None:
             return
+        if number in self.deferred:
+            self.deferred.remove(number)
         single_run = Tally(absent=dict.fromkeys(self.tally.absent, 0))
         single_run.add(record)
         self.novelty.add(single_run)
@@ -469,6 +506,8 @@ def _print_text(campaign: _Campaign, finding: Finding | SavedFailure | None, *, 
             console,
         )
         return
+    if campaign.deferred and finding is None:
+        show([f"{describe_deferred(len(campaign.deferred))}."], console)
     is_pass = finding is None and not stopped and campaign.tally.status is Status.VALID
     if is_pass and not options.verbose:
         resume = f"--seed {options.seed} --start {campaign.next}" if options.examples is None else ""
@@ -512,6 +551,7 @@ def _print_json(campaign: _Campaign, finding: Finding | SavedFailure | None, *, 
             "start": options.start,
             "next": campaign.next,
             "interrupted": stopped,
+            **({"deferred": campaign.deferred} if campaign.deferred else {}),
             **({} if campaign.unfinished is None else {"unfinished": campaign.unfinished._asdict()}),
             "stale": campaign.stale,
             "verdict": (Status.INVALID if finding is not None else campaign.tally.status).value,

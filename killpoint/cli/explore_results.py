@@ -38,7 +38,7 @@ __all__ = ["campaign_of", "complete_single_faults", "describe_failed_call", "poo
 def campaign_of(options: Namespace) -> Campaign:
     """Return the options that worker processes need."""
     chosen = options.mutant, options.budget, options.faults, judging_limit(options), options.nemesis, options.persistence
-    return Campaign(options.scenario, options.seed, *chosen, limits_work=options.examples is None)
+    return Campaign(options.scenario, options.seed, *chosen)
 
 
 def complete_single_faults(options: Namespace, scenario: type[Scenario], tally: Tally) -> None:

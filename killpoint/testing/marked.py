@@ -304,7 +304,6 @@ class MarkedSearch:
             execute=self._gaps.run,
             each=self._count,
             stop=is_out_of_time,
-            limits_work=self._examples is None,
         )
         if record is not None:
             assert record.failure is not None

@@ -14,7 +14,7 @@
 - `glances` shortens both checks while a failure is shrunk or explained, and `horizon` ends the replay behind a question.
 """
 
-from .allowance import SPENT, grant_allowance, is_spent, renew_allowance
+from .allowance import AllowanceSpent, grant_allowance
 from .availability import find_patience, list_promises
 from .glances import glance, is_glance, is_stall, skip_probes
 from .horizon import UNJUDGED, Horizon
@@ -22,8 +22,8 @@ from .lasting_faults import can_last
 from .promise import find_deadline, measure_longest_outage
 
 __all__ = [
-    "SPENT",
     "UNJUDGED",
+    "AllowanceSpent",
     "Horizon",
     "can_last",
     "find_deadline",
@@ -31,10 +31,8 @@ __all__ = [
     "glance",
     "grant_allowance",
     "is_glance",
-    "is_spent",
     "is_stall",
     "list_promises",
     "measure_longest_outage",
-    "renew_allowance",
     "skip_probes",
 ]

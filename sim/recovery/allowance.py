@@ -4,8 +4,8 @@ The nemeses limit the actions of a schedule.  Everything that Killpoint adds to 
 to catch up, the calls under a lasting fault, the probes, and all their reruns.  Each wait has a limit too, but a check may make any number
 of them.
 
-The allowance only ends a check, and never shortens one.  So a run that stays within it equals its replay, and any other run is `unknown`.
-A replay has no allowance, and gives the verdict.
+The allowance never changes a run or a verdict.  A run that stays within it equals its replay.  Any other run is abandoned without a
+record, so that no measurement keeps a part of it, and the search defers its schedule (`explore/campaign/deferral.py`).
 """
 
 from __future__ import annotations
@@ -16,12 +16,10 @@ from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import partial
 
-from ...properties.verdict import Status, Verdict
-from ..record import Doubt, Severity
 from ..recording.digest import BLOCK
 from ..world import World
 
-__all__ = ["SPENT", "AllowanceError", "charge_or_give_up", "charge_work", "grant_allowance", "is_spent", "renew_allowance", "watch_work"]
+__all__ = ["AllowanceSpent", "charge_work", "grant_allowance", "watch_work"]
 
 ALLOWANCE = 1_500_000
 """The events and wake-ups of one schedule.  That covers the probes of any deadline whose longest wait stays within `MOST_WORK`."""
@@ -29,18 +27,9 @@ ALLOWANCE = 1_500_000
 _PROCESS_WEIGHT = 5
 """The work that one event counts for with process hosts or servers, as in the limit on catching up."""
 
-_PROBLEM = "took more work than a default search allows for one schedule"
 
-SPENT = Doubt(
-    "recovery-unconfirmed",
-    Severity.UNKNOWN,
-    f"Checking the recovery {_PROBLEM}, so a hang or a wrong final state may have been missed.",
-    "Replay the run or set the number of schedules, which lifts this limit.  Or lower `recovery_time`.",
-)
-
-
-class AllowanceError(Exception):
-    """A check has spent the allowance of its schedule."""
+class AllowanceSpent(BaseException):
+    """A check has spent the allowance of its schedule.  This is not an `Exception`, which a nemesis or a hook might catch."""
 
 
 @dataclass
@@ -62,22 +51,9 @@ def grant_allowance(*, enabled: bool = True) -> Iterator[None]:
         _account.reset(token)
 
 
-def renew_allowance() -> None:
-    """Give the next schedule of a `grant_allowance` block a whole allowance."""
-    account = _account.get()
-    if account is not None and not account.is_charging:
-        account.spent = 0
-
-
-def is_spent() -> bool:
-    """Return True if the allowance has ended a check of this schedule."""
-    account = _account.get()
-    return account is not None and account.spent > ALLOWANCE
-
-
 @contextmanager
 def charge_work() -> Iterator[None]:
-    """Count the work of all runs inside the block, and raise `AllowanceError` between two events once it is too much."""
+    """Count the work of all runs inside the block, and raise `AllowanceSpent` between two events once it is too much."""
     account = _account.get()
     if account is None or account.is_charging:
         yield
@@ -87,20 +63,6 @@ def charge_work() -> Iterator[None]:
         yield
     finally:
         account.is_charging = False
-
-
-@contextmanager
-def charge_or_give_up(world: World) -> Iterator[None]:
-    """Like `charge_work`, for a part of the run itself.  End that run as `unknown`, because its final state would prove nothing."""
-    try:
-        with charge_work():
-            yield
-    except AllowanceError:
-        account = _account.get()
-        if account is not None and account.is_charging:  # this is a rerun, whose whole check must end
-            raise
-        world.event_log.add_doubt(SPENT)
-        world.event_log.give_up(Verdict("Recovery", Status.UNKNOWN, f"the recovery phase {_PROBLEM}"))
 
 
 def watch_work(world: World) -> None:
@@ -116,4 +78,4 @@ def _charge_block(check_others: Callable[[World], None], world: World) -> None:
     has_processes = any(machine.processes is not None for machine in world.machines.values())
     account.spent += BLOCK * (_PROCESS_WEIGHT if has_processes else 1)
     if account.spent > ALLOWANCE:
-        raise AllowanceError
+        raise AllowanceSpent

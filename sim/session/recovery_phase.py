@@ -22,7 +22,7 @@ from ...properties.verdict import Verdict
 from ..budget import impaired
 from ..kernel.tcp import SILENCE
 from ..recording.monitoring import excuse_progress
-from ..recovery.allowance import charge_or_give_up
+from ..recovery.allowance import charge_work
 from ..recovery.caller import Caller
 from ..recovery.finals import call_final, list_final_calls
 from ..recovery.glances import limit_wait
@@ -178,7 +178,7 @@ class RecoveryPhase:
         if self._header.catch_up:
             before = world.now
             has_processes = any(machine.processes is not None for machine in world.machines.values())
-            with charge_or_give_up(world):
+            with charge_work():
                 self.is_hurried = not self._caller.wait(limit_wait(self._find_deadline()), _PROCESS_WORK if has_processes else None)
             self._caught_up = world.now - before
             self._waits_for_tcp = len(world.network.list_dropped_ends())
@@ -207,9 +207,9 @@ class RecoveryPhase:
         if not any(end.has_undelivered for end in self._world.network.list_dropped_ends()):
             return False
         self._waits_for_tcp -= 1
-        with charge_or_give_up(self._world):
+        with charge_work():
             self.is_hurried = not self._caller.wait(limit_wait(SILENCE) + self._scenario.calm)
-        return not self.is_hurried and not self._status.stopped
+        return not self.is_hurried
 
     def state_terms(self) -> Terms:
         """Return the facts that the check `NoHang` needs."""

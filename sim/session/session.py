@@ -47,7 +47,7 @@ from ..record import Doubt, Record, Strike
 from ..recording.certificates import CertificateDates, RealValidity
 from ..recording.monitoring import start_monitor
 from ..recording.trace import TraceEvent
-from ..recovery.allowance import SPENT, AllowanceError, charge_or_give_up, charge_work, watch_work
+from ..recovery.allowance import charge_work, watch_work
 from ..recovery.availability import check_availability, is_service_owed
 from ..recovery.caller import MOST_WORK, Caller
 from ..recovery.dead_threads import check_threads
@@ -484,7 +484,7 @@ class Session:
             self._hooks.prolong_phase(self.world)
             # This is the last moment with active faults, because the recovery phase ends them.
             if self._header.keeps_fault:
-                with charge_or_give_up(self.world):
+                with charge_work():
                     check_availability(self._caller, self.scenario, self._injector.strikes)
 
     def _calm_down(self) -> None:
@@ -540,21 +540,14 @@ class Session:
     def _check_recovery(self, record: Record) -> Record:
         """Return the record with the results of the checks that follow the verdicts."""
         try:
-            with charge_work():
-                return self._check_hang_and_threads(record)
-        except AllowanceError:
-            return _add_finding(record, SPENT)
-
-    def _check_hang_and_threads(self, record: Record) -> Record:
-        """Return the record with the results of `NoHang` and of the search for dead threads."""
-        try:
-            with limit_storms(lambda: MOST_WORK / limit_wait(self._recovery.state_terms().deadline)):
+            with charge_work(), limit_storms(lambda: MOST_WORK / limit_wait(self._recovery.state_terms().deadline)):
                 record = self._check_hang(record)
         except StormError as storm:
             if self._recovery.promise is Recovery.IMPOSSIBLE:  # a damaged host may stay down, which explains the storm
                 return _add_finding(record, excuse_storm(record))
             return _add_finding(record, storm.doubt)
-        doubt = check_threads(self._caller, record, self._recovery.state_terms, self._replay) if self._owes_threads(record) else None
+        with charge_work():
+            doubt = check_threads(self._caller, record, self._recovery.state_terms, self._replay) if self._owes_threads(record) else None
         return record if doubt is None else replace(record, doubts=(*record.doubts, doubt))
 
     def _owes_threads(self, record: Record) -> bool:

@@ -1,7 +1,11 @@
-"""In a default search, the checks of one schedule's recovery share an allowance of work."""
+"""A default search defers each schedule that spends its allowance of work, and judges it last."""
 
 from __future__ import annotations
 
+import json
+import signal
+from concurrent.futures import Future
+from types import SimpleNamespace
 from typing import ClassVar
 
 import pytest
@@ -10,18 +14,23 @@ from hypothesis import Phase, settings
 from hypothesis.stateful import invariant
 
 from killpoint import ClusterMachine, Scenario, faults, machine, operation
+from killpoint.cli import explore as command
+from killpoint.cli import main
+from killpoint.cli.arguments import INTERRUPTED
+from killpoint.cli.batches import tallies_of
+from killpoint.explore.campaign import loop
+from killpoint.explore.campaign.batch import Campaign, run_batch
+from killpoint.explore.campaign.deferral import run_deferred
 from killpoint.explore.campaign.loop import search
-from killpoint.explore.support.catch_up import repeat_with_catch_up
+from killpoint.explore.generate import Generated
 from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.properties import Converges
-from killpoint.sim.base.marks import RECOVERY
 from killpoint.sim.recording.digest import BLOCK
-from killpoint.sim.recovery import SPENT, allowance, grant_allowance
+from killpoint.sim.recovery import AllowanceSpent, allowance, grant_allowance
 from killpoint.sim.schedule import Call, Inject, Schedule
 from killpoint.sim.session import run
-from killpoint.testing.machines import config
-
-pytestmark = pytest.mark.medium
+from killpoint.testing.machines import config, numbered
+from killpoint.testing.machines.progress import Progress
 
 SMALL = 5_000
 BEATS = [0]
@@ -82,55 +91,21 @@ class Healthy(Hangs):
 KILL = Schedule("Hangs", 0, (Call(0.1, "c1", "ping", {}), Inject(0.2, faults.Kill(target="a", duration=0.1))))
 
 
-def count_beats(function):
-    before = BEATS[0]
-    return function(), BEATS[0] - before
+class SlowToCatchUp(Healthy):
+    """Correct, but each schedule waits to catch up."""
+
+    hosts: ClassVar = {"a": serve, "heart": make_heart(0.05)}
 
 
-def test_costly_probes_end_as_unknown_and_the_replay_gives_the_verdict():
-    with grant_allowance():
-        record, beats = count_beats(lambda: run(KILL, CostlyHang))
-    assert (record.failure, record.doubts, record.marks[RECOVERY].status) == (None, (SPENT,), "unknown")
-    assert beats < SMALL + 2 * BLOCK + record.ended / 0.03
-    replay = run(record.schedule, CostlyHang)
-    assert (replay.failure.name, replay.digest) == ("NoHang", record.digest)
+async def break_on_request(host):
+    if host.settings["breaks"]:
+        raise RuntimeError("planted")
+    await serve(host)
 
 
-def test_an_endless_catch_up_ends_as_unknown():
-    with grant_allowance():
-        hurried = run(KILL, NeverCatchesUp)
-        record, beats = count_beats(lambda: repeat_with_catch_up(hurried, lambda each: run(each, NeverCatchesUp), is_long=True))
-    assert (record.status, record.doubts) == ("unknown", (SPENT,))
-    assert all(mark.status == "unknown" for mark in record.marks.values())
-    assert beats < SMALL + 2 * BLOCK + hurried.ended / 0.03
-    assert run(record.schedule, NeverCatchesUp).failure.name == hurried.failure.name
-
-
-def test_the_runs_of_a_schedule_share_one_allowance():
-    with grant_allowance():
-        records = [run(KILL, Hangs) for _ in range(8)]
-    assert records[0].failure.name == "NoHang"
-    assert records[-1].doubts == (SPENT,)
-
-
-def test_a_search_continues_after_a_costly_schedule_and_renews_the_allowance():
-    records = []
-    assert search(CostlyHang, seed=0, examples=5, each=lambda _number, record: records.append(record), limits_work=True) is None
-    killed = [record for record in records if any(strike.struck for strike in record.strikes)]
-    assert len(records) == 5
-    assert killed
-    assert all(SPENT in record.doubts for record in killed)
-
-
-@pytest.mark.parametrize(("scenario", "limits_work"), [(Hangs, True), (CostlyHang, False)])
-def test_a_planted_hang_is_found(scenario, limits_work):
-    assert search(scenario, seed=0, examples=5, limits_work=limits_work).failure.name == "NoHang"
-
-
-def test_a_healthy_system_gets_no_doubt():
-    records = []
-    search(Healthy, seed=0, examples=5, each=lambda _number, record: records.append(record), limits_work=True)
-    assert all(SPENT not in record.doubts for record in records)
+class Breakable(SlowToCatchUp):
+    hosts: ClassVar = {**SlowToCatchUp.hosts, "a": break_on_request}
+    settings: ClassVar = {"breaks": (False,)}
 
 
 class WithInvariant(ClusterMachine):
@@ -141,11 +116,174 @@ class WithInvariant(ClusterMachine):
         pass
 
 
-@pytest.mark.parametrize("kind", [machine(CostlyHang), WithInvariant])
-def test_a_default_test_names_the_limit(monkeypatch, kind):
+@pytest.fixture
+def five_schedules(monkeypatch):
     monkeypatch.setitem(config.PROFILES, "default", 5)
     monkeypatch.setattr(config, "DEFAULT_MOST", 5)
     monkeypatch.setattr(config, "_count", lambda *_arguments, **_keywords: None)
-    monkeypatch.setattr(kind.TestCase, "settings", settings(database=None, deadline=None, phases=[Phase.generate]))
-    with use(ExploreOptions(seed=0)), pytest.raises(Exception, match="more work than a default search allows"):
+    monkeypatch.setattr(command, "ENDLESS", 5)
+
+
+@pytest.fixture
+def deferred(monkeypatch):
+    """Return the list of the numbers that machines defer."""
+    numbers = []
+
+    def note(given, *arguments):
+        numbers.extend(given)
+        return run_deferred(given, *arguments)
+
+    monkeypatch.setattr(numbered, "run_deferred", note)
+    return numbers
+
+
+def run_test(kind, jobs=1):
+    kind.TestCase.settings = settings(database=None, deadline=None, phases=[Phase.generate])
+    options = ExploreOptions(seed=0, jobs=jobs)
+    with use(options):
         kind.TestCase().runTest()
+    return options.notes["summary"]
+
+
+def run_command(capsys, name):
+    code = main(["explore", f"{__file__}:{name}", "--seed", "0", "--jobs", "1", "--json"])
+    return code, json.loads(capsys.readouterr().out)
+
+
+@pytest.mark.parametrize(("scenario", "schedule"), [(CostlyHang, KILL), (NeverCatchesUp, KILL.replace(catch_up=True))])
+@pytest.mark.medium
+def test_a_costly_check_ends_its_run_early(scenario, schedule):
+    before = BEATS[0]
+    with grant_allowance(), pytest.raises(AllowanceSpent):
+        run(schedule, scenario)
+    assert BEATS[0] - before < 2 * SMALL + 2 * BLOCK
+
+
+@pytest.mark.medium
+def test_the_runs_of_a_schedule_share_one_allowance():
+    with grant_allowance():
+        assert run(KILL, Hangs).failure.name == "NoHang"
+        with pytest.raises(AllowanceSpent):
+            list(map(run, [KILL] * 8, [Hangs] * 8))
+
+
+@pytest.mark.medium
+def test_a_search_continues_without_counting_a_costly_schedule():
+    counted, costly = [], []
+    assert search(CostlyHang, seed=0, examples=5, each=lambda number, _record: counted.append(number), defer=costly.append) is None
+    assert costly
+    assert sorted(counted + costly) == list(range(5))
+
+
+@pytest.mark.parametrize(("seconds", "expected"), [(0.0, [3]), (60.0, [3, 7])])
+def test_the_first_deferred_schedule_always_runs(seconds, expected):
+    numbers = []
+    assert run_deferred([3, 7], seconds, numbers.append) is None
+    assert numbers == expected
+
+
+@pytest.mark.usefixtures("five_schedules", "catching_up")
+@pytest.mark.parametrize("jobs", [1, 2])
+@pytest.mark.medium
+def test_a_correct_costly_scenario_passes(deferred, jobs):
+    summary = run_test(machine(SlowToCatchUp), jobs)
+    assert deferred == [1, 3]
+    assert summary.startswith("5 schedules")
+    assert "deferred" not in summary
+
+
+@pytest.fixture
+def catching_up(monkeypatch):
+    """Let schedules 1 and 3 wait to catch up, which takes more than the allowance."""
+    generate = loop.generate_named
+
+    def draw(scenario, seed, number, **options):
+        generated = generate(scenario, seed, number, **options)
+        if number not in (1, 3):
+            return generated
+        return Generated(generated.schedule.replace(catch_up=True), generated.nemeses)
+
+    monkeypatch.setattr(loop, "generate_named", draw)
+
+
+@pytest.mark.usefixtures("five_schedules", "catching_up")
+@pytest.mark.medium
+def test_the_summary_counts_the_schedules_without_a_turn(monkeypatch, capsys):
+    for module in (numbered, command):
+        monkeypatch.setattr(module, "run_deferred", lambda numbers, _seconds, run_one: run_deferred(numbers, 0.0, run_one))
+    summary = run_test(machine(SlowToCatchUp))
+    assert summary.startswith("4 schedules")
+    assert "1 costly schedule deferred and not run" in summary
+    code, result = run_command(capsys, "SlowToCatchUp")
+    assert (code, result["summary"]["schedules"], result["deferred"], result["next"]) == (0, 4, [3], 3)
+
+
+@pytest.mark.usefixtures("five_schedules", "catching_up")
+@pytest.mark.medium
+def test_ctrl_c_leaves_the_deferred_schedules_to_the_next_search(monkeypatch, capsys):
+    def interrupt(*arguments):
+        signal.raise_signal(signal.SIGINT)
+        return run_deferred(*arguments)
+
+    monkeypatch.setattr(command, "run_deferred", interrupt)
+    code, result = run_command(capsys, "SlowToCatchUp")
+    assert (code, result["summary"]["schedules"], result["deferred"], result["next"]) == (INTERRUPTED, 3, [1, 3], 1)
+
+
+@pytest.mark.usefixtures("catching_up")
+@pytest.mark.medium
+def test_a_batch_leaves_its_costly_schedules_to_the_parent():
+    def submit(function, *arguments):
+        future = Future()
+        future.set_result(function(*arguments))
+        return future
+
+    pool, costly = SimpleNamespace(executor=SimpleNamespace(submit=submit), run=run_batch, size=1, check=None), []
+    tallies = tallies_of(pool, Campaign(f"{__file__}:SlowToCatchUp", 0, defers=True), 0, 5, defer=costly.append)
+    assert ([number for number, _tally in tallies], costly) == ([0, 2, 4], [1, 3])
+
+
+@pytest.mark.usefixtures("five_schedules")
+@pytest.mark.parametrize(
+    "kind", [pytest.param(machine(CostlyHang), marks=pytest.mark.medium), pytest.param(WithInvariant, marks=pytest.mark.slow)]
+)
+def test_a_hang_whose_proof_exceeds_the_allowance_is_caught(kind, deferred):
+    with pytest.raises(AssertionError, match="NoHang"):
+        run_test(kind)
+    assert bool(deferred) == (kind is not WithInvariant)
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("five_schedules")
+def test_the_command_shrinks_and_saves_a_deferred_failure(capsys):
+    costly = []
+    search(CostlyHang, seed=0, examples=5, defer=costly.append)
+    code, result = run_command(capsys, "CostlyHang")
+    assert (code, result["failure"]["found_at"]) == (1, costly[0])
+    assert result["failure"]["file"]
+
+
+@pytest.mark.usefixtures("five_schedules", "catching_up")
+@pytest.mark.medium
+def test_a_cheap_bug_is_found_before_a_costly_schedule_is_finished(monkeypatch, deferred):
+    draw = loop.generate_named
+
+    def plant(scenario, seed, number, **options):
+        generated = draw(scenario, seed, number, **options)
+        if number != 2:
+            return generated
+        return Generated(generated.schedule.replace(actions=(Call(0.1, "c1", "ping", {}),), settings={"breaks": True}), generated.nemeses)
+
+    monkeypatch.setattr(loop, "generate_named", plant)
+    counted = []
+    add = Progress.add
+
+    def count(progress, *arguments):
+        counted.append(progress.position)
+        add(progress, *arguments)
+
+    monkeypatch.setattr(Progress, "add", count)
+    with pytest.raises(AssertionError, match="planted"):
+        run_test(machine(Breakable))
+    assert counted == [0, 2]
+    assert not deferred  # the second period has not begun

@@ -64,9 +64,9 @@ class BatchSearch:
         self._run = run
         self._jobs = Lookahead(self._config.options, self._config.source.roots, self._work, progress.show)
 
-    def find_failure(self) -> FailedRun | Record | None:
-        """Run batches until the configuration is satisfied.  Return the first failure, or None."""
-        progress, config, tally = self._progress, self._config, self._progress.tally
+    def find_failure(self, finish: Callable[[], Record | None] = lambda: None) -> FailedRun | Record | None:
+        """Run batches until the configuration is satisfied, and then call `finish`.  Return the first failure, or None."""
+        progress, config = self._progress, self._config
         rebind_imported_names()  # before freezing hides the modules' objects from `gc`
         gc.collect()  # frozen garbage would stay for the whole search
         with gc_frozen(), self._jobs as jobs:  # freezing spares the collections within runs a scan of everything that was imported
@@ -79,11 +79,14 @@ class BatchSearch:
                 found = self._complete(batch)
                 if found is not None:
                     return found
-                if tally.schedules != batch.done + batch.size:
+                if progress.position != batch.done + batch.size:
                     jobs.discard_predictions()
-                if tally.schedules == batch.done:  # Hypothesis has tried everything, or may not generate
+                if progress.position == batch.done:  # Hypothesis has tried everything, or may not generate
                     break
-                batch = self._plan(tally.schedules, batch.next_number)
+                batch = self._plan(progress.position, batch.next_number)
+            found = finish()
+            if found is not None:
+                return found
             self._name_single_faults()
         return None
 

@@ -55,8 +55,8 @@ class Config:
         return self.settings.stateful_step_count if self.settings.stateful_step_count != _STEP_COUNT else None
 
     @property
-    def limits_work(self) -> bool:
-        """True in a default search, which no single schedule may use up."""
+    def may_defer(self) -> bool:
+        """True in a default search, which runs its costly schedules last."""
         return self.limit < inf
 
     def has_phase(self, phase: Phase) -> bool:

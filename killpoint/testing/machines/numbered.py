@@ -12,6 +12,7 @@ from pathlib import Path
 
 from hypothesis import Verbosity
 
+from ...explore.campaign.deferral import run_deferred
 from ...explore.campaign.loop import search
 from ...report.formatting import format_count
 from ...sim.record import Record
@@ -37,16 +38,33 @@ def explore_numbered(kind: type[MachineCore], progress: Progress) -> FailedRun |
 
     def is_over() -> bool:
         # A worker's failure must be repeated even if the time is up.
-        return jobs == 1 and config.is_enough(progress.tally.schedules, progress.seconds)
+        return jobs == 1 and config.is_enough(progress.position, progress.seconds)
 
     def run(batch: Batch, counts: Progress) -> Record | None:
-        return run_numbered(kind, counts, range(batch.done, batch.done + batch.size), config.max_actions, is_over)
+        numbers = range(batch.done, batch.done + batch.size)
+        defer = counts.deferred.append if config.may_defer else None
+        return run_numbered(kind, counts, numbers, config.max_actions, is_over, defer=defer)
 
-    return BatchSearch(progress, plan, run).find_failure()
+    def run_one(number: int) -> Record | None:
+        return run_numbered(kind, progress, range(number, number + 1), config.max_actions)
+
+    def finish() -> Record | None:
+        if not progress.deferred:
+            return None
+        config.options.extend_timeout()  # the first period has used up the room in pytest-timeout's limit
+        return run_deferred(progress.deferred, config.limit, run_one)
+
+    return BatchSearch(progress, plan, run).find_failure(finish)
 
 
 def run_numbered(
-    kind: type[MachineCore], progress: Progress, numbers: range, max_actions: int | None = None, stop: Callable[[], bool] = lambda: False
+    kind: type[MachineCore],
+    progress: Progress,
+    numbers: range,
+    max_actions: int | None = None,
+    stop: Callable[[], bool] = lambda: False,
+    *,
+    defer: Callable[[int], None] | None = None,
 ) -> Record | None:
     """Run and count the schedules with these numbers.  Return the first failing run, or None."""
     config = progress.config
@@ -54,7 +72,10 @@ def run_numbered(
 
     def count(number: int, record: Record) -> None:
         nonlocal previous
-        progress.add(record)
+        if number in progress.deferred:
+            progress.add_deferred(record, number)
+        else:
+            progress.add(record)
         if config.options.statistics:
             runtime, previous = time.perf_counter() - previous, time.perf_counter()
             progress.statistics.add_example(runtime, [*events_of(record)], failed=record.failure is not None)
@@ -74,5 +95,5 @@ def run_numbered(
         reference=find_reference(kind.scenario, Path.cwd()),
         each=count,
         stop=stop,
-        limits_work=config.limits_work,
+        defer=defer,
     )

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from ...explore.campaign.check_timeout import CheckTimer
 from ...explore.campaign.coverage import Novelty
+from ...explore.campaign.deferral import describe_deferred
 from ...explore.campaign.doubtful_runs import find_first_runs
 from ...explore.support.throttle import LOG_INTERVAL
 from ...properties._support.interruption import check_watcher
@@ -52,6 +53,7 @@ class BatchCounts(NamedTuple):
     sought: set[str]
     statistics: Statistics
     costs: dict[str, list[float]]
+    deferred: list[int]
 
 
 class Progress:
@@ -68,6 +70,8 @@ class Progress:
         """How often each of the user's rules and invariants has run."""
         self.sought: set[str] = set()
         """The names that rules and invariants have passed to `find`."""
+        self.deferred: list[int] = []
+        """The costly schedules that were set aside, and have not been counted since."""
         self._novelty = Novelty()
         self._digests: set[str] = set()
         self._started = time.monotonic()
@@ -83,15 +87,28 @@ class Progress:
         return time.monotonic() - self._started
 
     @property
+    def position(self) -> int:
+        """The number of schedules that have been counted or deferred."""
+        return self.tally.schedules + len(self.deferred)
+
+    @property
     def again(self) -> str:
         """The pytest options that repeat the test up to its latest schedule."""
-        return self.config.again(max(self.tally.schedules, self.batch_end), self.seconds)
+        return self.config.again(max(self.position, self.batch_end), self.seconds)
 
     def add(self, record: Record) -> None:
         """Count a finished run."""
+        self._add_numbered(record, self.position)
+
+    def add_deferred(self, record: Record, number: int) -> None:
+        """Count the finished run of a deferred schedule."""
+        self.deferred.remove(number)
+        self._add_numbered(record, number)
+
+    def _add_numbered(self, record: Record, number: int) -> None:
         alone = Tally(aims=dict.fromkeys(self.tally.aims, 0), absent=dict.fromkeys(self.tally.absent, 0))
         alone.add(record)
-        alone.first_runs = find_first_runs(record, alone, self._scenario, (self.config.seed, self.tally.schedules), self.tally.first_runs)
+        alone.first_runs = find_first_runs(record, alone, self._scenario, (self.config.seed, number), self.tally.first_runs)
         self._add_run(alone, record.digest)
 
     def _add_run(self, alone: Tally, digest: str) -> None:
@@ -114,6 +131,7 @@ class Progress:
         self.add_recovery_doubts(counts.doubts)
         self.rule_calls.update(counts.rule_calls)
         self.sought |= counts.sought
+        self.deferred += counts.deferred
         self.statistics.merge(counts.statistics)
         self._jobs = self.config.options.jobs
         if self._timer is not None:
@@ -141,6 +159,8 @@ class Progress:
         ]
         if tally.background_kinds and not failed:
             parts.append(f"extra faults: {' '.join(tally.background_kinds)}")
+        if self.deferred and not failed:
+            parts.append(describe_deferred(len(self.deferred)))
         if undecided and not failed:
             parts.append(f"{format_count(undecided, 'verdict')} unknown")
         self._add_own_doubts()
@@ -228,4 +248,4 @@ class WorkerProgress(Progress):
     def collect(self) -> BatchCounts:
         """Return the argument for the test's `merge`."""
         costs = {} if self._timer is None else self._timer.costs
-        return BatchCounts(self._runs, self._doubts, self.rule_calls, self.sought, self.statistics, costs)
+        return BatchCounts(self._runs, self._doubts, self.rule_calls, self.sought, self.statistics, costs, self.deferred)

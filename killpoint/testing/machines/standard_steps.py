@@ -25,7 +25,6 @@ from ...report.campaigns.stats import Tally
 from ...sim import faults
 from ...sim.fault import Fault
 from ...sim.faults.message_noise import restrict_noise
-from ...sim.recovery import renew_allowance
 from ...sim.scenario import Scenario, ScenarioError
 from ...sim.schedule import BUDGETS, QUORUM_SAFE, Action, Boundary, Inject, Load, Noise
 from ..cluster import Cluster
@@ -166,7 +165,6 @@ class StandardSteps(MachineCore):
     def _kp_start_following(self, seed: int, number: int, *, interleaves: bool) -> None:
         without = list_unfollowed(type(self))
         drawn = draw_followed(self._kp_followed_scenario, self.mutant, self.budget, seed, number, without)  # type: ignore[arg-type]  # hashable
-        renew_allowance()  # drawing makes a run only if the schedule is not cached
         self._kp_nemeses = drawn.nemeses
         catch_up = drawn.schedule.catch_up or drawn.is_long  # the machine may yet change the run
         self._kp_open(Cluster.from_schedule(self.scenario, drawn.schedule.replace(actions=(), catch_up=catch_up)))

@@ -24,7 +24,6 @@ from ...explore.storage.unfinished_runs import attach_unfinished
 from ...sim.base.doubts import Doubt
 from ...sim.noise import keyed_integer
 from ...sim.record import Record
-from ...sim.recovery import grant_allowance, renew_allowance
 from ...sim.schedule import Inject, Schedule
 from ..hypothesis_adapter.examples import collect_notes, encode_choices
 from ..hypothesis_adapter.internals import StaleStepsError
@@ -70,7 +69,6 @@ class MachineRun:
 
     def make_machine(self) -> MachineCore:
         """Return the machine of the next example.  An example that is rejected at once gets none."""
-        renew_allowance()
         self.source.kind._kp_begin_example(self)
         machine = self.source.make_machine()
         self.running = machine._kp_log
@@ -150,7 +148,7 @@ def _run_batch(kind: type[MachineCore], batch: Batch, progress: Progress) -> Fai
     if plan is not None and config.max_actions is None:
         chosen = settings(chosen, stateful_step_count=plan.steps or chosen.stateful_step_count)
     state = MachineRun(config.source, progress, config.seed, batch.number, plan)
-    with progress.statistics.collect(), grant_allowance(enabled=config.limits_work):
+    with progress.statistics.collect():
         return _run(state, state.build_test(chosen, keyed_integer(config.seed, "batch", batch.number)))
 
 

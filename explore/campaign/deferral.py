@@ -1,0 +1,33 @@
+"""Run the costly schedules of a default search last, so that they neither hide a cheap failure nor go unjudged.
+
+A schedule that spends its allowance (`sim/recovery/allowance.py`) is **deferred**: it is not counted, and the search continues.  If the
+search ends without a failure, its deferred schedules get a second period of the same length, and no allowance.  Each period does only a
+part of the work of a search that defers nothing, so the two together reach every schedule that one process would reach in that search.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterable
+
+from ...report.formatting import format_count
+from ...sim.record import Record
+
+__all__ = ["describe_deferred", "run_deferred"]
+
+
+def run_deferred(numbers: Iterable[int], seconds: float, run: Callable[[int], Record | None]) -> Record | None:
+    """Call `run` for the first number, and for further ones until `seconds` of real time have passed.  Return the first failing record."""
+    due = time.monotonic() + seconds
+    for number in tuple(numbers):  # `run` may remove its number
+        record = run(number)
+        if record is not None or time.monotonic() >= due:
+            return record
+    return None
+
+
+def describe_deferred(count: int) -> str:
+    """Return the words for the deferred schedules that got no turn, or "" if there are none."""
+    if not count:
+        return ""
+    return f"{format_count(count, 'costly schedule')} deferred and not run"
