@@ -124,6 +124,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     add("--killpoint-corpus", type=Path, metavar="DIR", help=f"folder of schedules to replay first (default: {_CORPUS})")
     add("--killpoint-escapes", choices=("error", "warn"), help="what to do if a simulated host reaches the real world (default: error)")
     add("--killpoint-all", action="store_true", help="treat every test as marked with `killpoint`")
+    add("--killpoint-plain", action="store_true", help="run marked tests as ordinary tests on the real machine, even with --killpoint-all")
     add("--killpoint-show-secrets", action="store_true", help="do not mask passwords, keys and tokens")
 
 
@@ -132,6 +133,10 @@ def pytest_configure(config: pytest.Config) -> None:
     """Check the options and choose the seed."""
     config.addinivalue_line("markers", "invariants: explores a scenario with Killpoint")
     config.addinivalue_line("markers", _HELP)
+    if config.getoption("killpoint_plain"):
+        if config.getoption("killpoint_replay") is not None:
+            raise pytest.UsageError("--killpoint-plain simulates nothing, so it cannot replay a schedule: leave out one of the options")
+        config.option.killpoint_all = False  # it may be among the project's `addopts`
     _load_requested_parts(config)
     worker = getattr(config, "workerinput", {})
     config.stash[_SEED] = worker["killpoint_seed"] if "killpoint_seed" in worker else _choose_seed(config)
@@ -480,6 +485,8 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
 def is_marked(item: pytest.Item) -> bool:
     """Return True for a test function that runs in a host.  The tests of machines are simulations already."""
     if not isinstance(item, pytest.Function) or hasattr(item.cls, "killpoint_machine") or PLAIN in item.stash:
+        return False
+    if item.config.getoption("killpoint_plain"):
         return False
     return item.config.getoption("killpoint_all") or item.get_closest_marker("killpoint") is not None
 

@@ -29,6 +29,11 @@ _SHOWN = 5
 _SHOWN_FILES = 20
 _SYSTEM = ("/etc/", "/usr/", "/lib/", "/bin/", "/sbin/", "/proc/", "/sys/", "/dev/", "/run/", "/var/run/")
 
+_FILE_REMEDIES = {
+    Handling.HIDDEN: "To provide one, give it in `files` of killpoint.app",
+    Handling.OUTSIDE: "To provide one, move it into the project, or create it in a function-scoped fixture",
+}
+
 _MESSAGES = 3
 """The most messages that are shown for one operation."""
 
@@ -89,9 +94,10 @@ def find_error_doubts(errors: Mapping[str, Mapping[str, int]]) -> Iterator[Doubt
         yield Doubt("unlike-linux", Severity.WARNING, f"{clean(label, 300)}.", "Check that the program does not depend on it.", label)
     yield from _warn_about_tails(sorted(errors.get(Handling.TAIL, {})))
     # The system's files are left out, because libraries try many in vain.
-    if hidden := [clean(label, 200) for label in sorted(errors.get(Handling.HIDDEN, {})) if not label.startswith(_SYSTEM)]:
-        message = f"Hosts asked for real files that their disks lack: {join_first(hidden, _SHOWN)}."
-        yield Doubt("hidden-files", Severity.NOTE, message, "To provide one, give it in `files` of killpoint.app.")
+    for handling, remedy in _FILE_REMEDIES.items():
+        if hidden := [clean(label, 200) for label in sorted(errors.get(handling, {})) if not label.startswith(_SYSTEM)]:
+            message = f"Hosts asked for real files that their disks lack: {join_first(hidden, _SHOWN)}."
+            yield Doubt("hidden-files", Severity.NOTE, message, f"{remedy}.")
 
 
 def difference_lines(record: Record) -> list[str]:
@@ -122,24 +128,19 @@ def _warn_about_tails(paths: Sequence[str]) -> list[Doubt]:
 
 def file_lines(record: Record) -> list[str]:
     """Return the lines of a failure report about the real files that hosts did not get, or got and changed."""
-    labels: dict[Handling, dict[str, str]] = {Handling.HIDDEN: {}, Handling.CHANGED: {}}
+    labels: dict[Handling, dict[str, str]] = {handling: {} for handling in (*_FILE_REMEDIES, Handling.CHANGED)}
     for error in record.errors:
         if error.handling in labels:
             labels[error.handling].setdefault(error.error, label_error(error))
-    lines = _list_hidden(sorted(labels[Handling.HIDDEN].values(), key=lambda label: label.startswith(_SYSTEM)))
+    lines = []
+    for handling, remedy in _FILE_REMEDIES.items():
+        if labels[handling]:
+            lines.append(f"Hidden files: hosts asked for these real files, which their disks lack.  {remedy}:")
+            lines += _list_labels(sorted(labels[handling].values(), key=lambda label: label.startswith(_SYSTEM)))
     if labels[Handling.CHANGED]:
         lines.append("An app began with these real files and changed its copy.  If they are left from a real run, name them in its `hide`:")
         lines += _list_labels(list(labels[Handling.CHANGED].values()))
     return lines
-
-
-def _list_hidden(labels: Sequence[str]) -> list[str]:
-    if not labels:
-        return []
-    heading = (
-        "Hidden files: hosts asked for these real files, which their disks lack.  To provide one, give it in `files` of killpoint.app:"
-    )
-    return [heading, *_list_labels(labels)]
 
 
 def _list_labels(labels: Sequence[str]) -> list[str]:

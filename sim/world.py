@@ -748,6 +748,8 @@ class World:
 
     def crash(self, machine: Machine, error: str, message: str, where: str, lines: Sequence[str], *, advice: str = "") -> None:
         """Record an unexpected failure of a host's code.  `NoCrash` reports it as a violation."""
+        if self.errors.is_closed:
+            return
         detail: dict[str, Value] = {"error": error, "message": message, "where": where, "traceback": tuple(lines)}
         history, logs = self.event_log.history, self.event_log.logs
         if error in ("SystemExit", "Exit", "CalledProcessError"):

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+from builtins import id  # noqa: A004  # the replacement for hosts would use up numbers that the test sees
 from collections.abc import AsyncGenerator, Callable, Generator, Mapping
 from dataclasses import dataclass
 from functools import partial
@@ -76,6 +77,8 @@ class BodyRun:
         self._values: dict[PerRunFixture, object] = {}
         self.finalizers: list[Callable[[], object]] = []
         self._cancel: Callable[[], object] = _abandon
+        self._adopt: Callable[[object], object] = lambda value: value
+        self._adopted: dict[int, object] = {}
         body.reset()
 
     def abandon(self) -> None:
@@ -102,11 +105,17 @@ class BodyRun:
             run_to_end(self._tear_down(0))
         _close_loop(loop)
 
+    async def run_on_trio(self, adopt: Callable[[object], object]) -> None:
+        """Run an `async def` test in the calling task.  `adopt` gets each argument of the test, and returns the value to use."""
+        self._adopt = adopt
+        await self.run(trio.CancelScope())
+
     async def run(self, scope: trio.CancelScope | None = None) -> None:
         """Set up the remaining fixtures, call the test, and tear those fixtures down."""
         earlier = len(self.finalizers)
         cancelled = None
         try:
+            self._adopted = {id(value): self._adopt(value) for value in self._body.arguments.values()}
             for fixture in self._body.fixtures:
                 await self._set_up(fixture)
             result = self._call(self._body.function, self._body.arguments)
@@ -133,9 +142,9 @@ class BodyRun:
             await result
 
     def resolve(self, value: object) -> object:
-        """Return this run's value of a fixture, after setting it up if necessary.  Return any other value as it is."""
+        """Return this run's value of a fixture, after setting it up if necessary.  Any other value needs no setup."""
         if not isinstance(value, PerRunFixture):
-            return value
+            return self._adopted.get(id(value), value)
         if value not in self._values:
             if is_async(value.function):
                 raise TypeError(f"getfixturevalue cannot set up the async fixture {value.name!r}: make it an argument of the test")
@@ -161,7 +170,7 @@ class BodyRun:
             self.finalizers.append(partial(_finish_generator, generator, fixture.name))
         elif inspect.iscoroutinefunction(function):
             value = await value
-        self._values[fixture] = value
+        self._values[fixture] = self._adopt(value) if id(fixture) in self._adopted else value
 
     async def _tear_down(self, remaining: int) -> None:
         """Call the finalizers, the latest first, until `remaining` are left.  All are called, also after a failure or in a dead host."""

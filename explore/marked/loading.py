@@ -48,7 +48,7 @@ class _Loader:
     @pytest.hookimpl(wrapper=True, tryfirst=True)
     def pytest_cmdline_main(self, config: pytest.Config) -> Generator[None, object, object]:
         """Undo the project's options that would deselect the test, move it to another process, or limit its real time."""
-        vars(config.option).update(numprocesses=0, dist="no", markexpr="", keyword="", timeout=0, usepdb=False)
+        vars(config.option).update(numprocesses=0, dist="no", markexpr="", keyword="", timeout=0, usepdb=False, killpoint_plain=False)
         return (yield)
 
     def pytest_collection_finish(self, session: pytest.Session) -> None:

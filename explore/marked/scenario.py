@@ -16,18 +16,21 @@ from typing import TYPE_CHECKING, ClassVar
 import trio
 
 from ...sim.engines.watchdog import NeverYieldsError
-from ...sim.interpose.filesystem.host_files import files_of
 from ...sim.scenario import Scenario, ScenarioHooks
 from ...sim.schedule import Schedule
 from ...sim.threaded import calling_thread
 from ..support.errors import NemesisRefusedError
 from .body import Body, BodyRun, is_async
+from .forced_timeouts import reports_forced_timeout
 from .mocks import suspending_mocks
 from .overlap import OverlapWatch, TrioTurns
+from .own_process import OwnProcess, read_own_process
 from .schedules import MarkedSchedules
 from .server_plans import HEAD_START
+from .trio_arguments import adopt_argument
 from .unfinished import describe_unfinished, noting_abandoned_tasks
 from .waiting import wait_for_return
+from .winding_down import let_threads_finish
 
 if TYPE_CHECKING:
     from ...sim.machine import SimHost
@@ -132,7 +135,7 @@ def _run_briefly(world: World) -> None:
 
 def make_scenario(body: Body, reference: str, file: Path, settings: Mapping[str, object]) -> type[MarkedTest]:
     """Return the scenario of a test.  `settings` are attributes of `Scenario`, and must include `loop`."""
-    folder = str(Path.cwd())
+    process = read_own_process()
     has_servers = bool(settings.get("outsiders"))
 
     async def run_on_trio(host: SimHost) -> None:
@@ -143,13 +146,13 @@ def make_scenario(body: Body, reference: str, file: Path, settings: Mapping[str,
         if isinstance(observer, OverlapWatch):
             trio.lowlevel.add_instrument(TrioTurns(observer))
         with _own_environment(), _mocks_of(host):
-            await _begin(body, host, folder).run(trio.CancelScope())
+            await _begin(body, host, process).run_on_trio(partial(adopt_argument, host._machine))
         _end(host)
 
     def run_on_threads(host: SimHost) -> None:
         if has_servers:
             time.sleep(HEAD_START)
-        run = _begin(body, host, folder)
+        run = _begin(body, host, process)
         with _own_environment(), _mocks_of(host), noting_abandoned_tasks(host.sometimes):
             if is_async(body.function):
                 run.run_on_asyncio()
@@ -162,7 +165,9 @@ def make_scenario(body: Body, reference: str, file: Path, settings: Mapping[str,
         _end(host)
         host.world.unretrieved.begin_recovery()  # the test has had its chance to retrieve the errors of its tasks
         host.world.unretrieved.check(host.world.machines)
-        engine.finish()  # pytest does not wait for the threads that a test leaves behind
+        with _own_environment():
+            let_threads_finish(calling_thread(), host.world)
+        engine.finish()
 
     on_trio = is_async(body.function) and settings["loop"] == "trio"
     members = {**settings, "hosts": {HOST: run_on_trio if on_trio else run_on_threads}, "reference": reference, "file": file}
@@ -170,13 +175,11 @@ def make_scenario(body: Body, reference: str, file: Path, settings: Mapping[str,
     return type("MarkedTest", (MarkedTest,), {**members, "name": reference.partition("::")[2], "__module__": __name__})
 
 
-def _begin(body: Body, host: SimHost, folder: str) -> BodyRun:
+def _begin(body: Body, host: SimHost, process: OwnProcess) -> BodyRun:
     scenario = host.world.scenario
     assert isinstance(scenario, MarkedTest)
     logging.root.setLevel(host.world.drive.root_level)  # a test may assert what was logged
-    project = files_of(host._machine).show_project()
-    project.add_working(folder)
-    project.add(str(scenario.file.parent))
+    process.adopt(host._machine, scenario.file)
     scenario.body_run = BodyRun(body, partial(_report, host))
     if host._machine.delays is not None:
         host._machine.delays.log_expiries()
@@ -213,7 +216,7 @@ def _report(host: SimHost, error: BaseException) -> None:
     if host.fenced or isinstance(error, KeyboardInterrupt | NeverYieldsError):
         raise error
     world, delays = host.world, host._machine.delays
-    if delays is not None and delays.expiries is not None and delays.expiries.explains(error, world.now):
+    if delays is not None and delays.expiries is not None and reports_forced_timeout(error, delays.expiries, world.now):
         host.sometimes(TIMED_OUT)
     elif world.event_log.verdict is None:
         world.errors.report(world.machines[HOST], error)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 import time
 import unittest
 from collections.abc import Mapping
@@ -181,6 +182,7 @@ class MarkedSearch:
             raise NotExploredError.for_unsupported(self._tally.reasons[NO_REFUSAL])
         if record.failure is not None:
             self._refuse_unmarked(record)
+            self._reporter.notes += self._suspect_simulation()
             return self._reporter.report_unshrunk(record, f"It {_classify(record)}", evidence=self.error is None)
         self._leaks = leaks
         self._require_independent_runs()
@@ -190,6 +192,14 @@ class MarkedSearch:
         if self._leaks and self._explicit and "shared-state" not in self._tally.waive:
             warn_without_failing(f"{self._scenario.label()} {self._describe_leaks()}")
         return None
+
+    def _suspect_simulation(self) -> list[str]:
+        """Return the lines for a failure that needs no reordering.  Only the user may decide to run the test on the real machine."""
+        suspicion = "The test fails in the usual order, so the simulation may be the cause."
+        if self._scenario.outsiders:
+            suspicion += "  A plain run starts none of its `servers`."
+        command = f"pytest {shlex.quote(self._options.node or self._scenario.reference)} --killpoint-plain"
+        return [suspicion, f"To compare, run it plainly on the real machine: {command}"]
 
     def _refuse_unmarked(self, record: Record) -> None:
         """Raise `NotExploredError` for a failure that needs no reordering, unless the test has the marker."""
@@ -205,7 +215,7 @@ class MarkedSearch:
             raise NotExploredError.for_unsupported(reason + _list_handled(record, "not simulated", Handling.REFUSED, Handling.ESCAPED))
         if self.error is not None and locate(self.error):  # an exception from C code may have no traceback
             reason += f" at {locate(self.error)}"
-        reason += _list_handled(record, "real files that the host did not get", Handling.HIDDEN)
+        reason += _list_handled(record, "real files that the host did not get", Handling.OUTSIDE)
         if self._tally.schedules > 1:
             raise NotExploredError(_classify(record), f"with some random numbers or clock readings: {reason}")
         if self.error is None:
@@ -227,7 +237,9 @@ class MarkedSearch:
         if self._leaks:
             cause = f"It {self._describe_leaks()}"
         lines = ["it passed at first, and fails when it is repeated in the same order.", cause, *failing_lines(record)]
-        reason = "\n".join(lines) if self._explicit else "  ".join([*lines[:2], clean(record.failure.reason, 300)])
+        reason = "  ".join([*lines[:2], clean(record.failure.reason, 300)])
+        if self._explicit:
+            reason = "\n".join([*lines, *self._suspect_simulation()])
         raise NotExploredError("depends on earlier runs", reason)
 
     def _describe_leaks(self) -> str:
@@ -275,6 +287,8 @@ class MarkedSearch:
         if saved.record.failure is None:
             self._tally.given_doubts += saved.doubts
             return None
+        if saved.record.schedule.noise == Noise() and not saved.record.schedule.overrides:
+            self._reporter.notes += self._suspect_simulation()
         if saved.shrunk:
             return self._reporter.report_saved(saved, evidence=self.error is None)
         failed = self._shrink(saved.record)
@@ -330,6 +344,7 @@ class MarkedSearch:
             quiet = self._run_and_catch(record.schedule.replace(noise=Noise(), overrides=()))
             if quiet.failure is not None:  # it depends on random numbers or on the clock
                 self._refuse_unmarked(quiet)
+                self._reporter.notes += self._suspect_simulation()
             is_slow = time.monotonic() - self._started > _SLOW_RUN * self._tally.schedules  # otherwise the report follows at once
             finding = self._reporter.shrink(record, announce=is_slow)
             self._run_and_catch(finding.record.schedule)

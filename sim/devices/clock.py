@@ -134,6 +134,13 @@ class MachineClock:
         self.true = False
         self.ahead = self._stray + self._start
 
+    def restart_trio_clock(self) -> None:
+        """Let trio's clock read 0 now, and leave the other clocks as they are.  trio must have no pending deadline."""
+        reading = self._machine.world.now + self.ahead
+        self._start -= reading
+        self.ahead = -self._machine.world.now
+        self.true = False
+
     def _origin_offset(self, number: int, size: int) -> int:
         """Return an integer below `size` that depends on the seed, the host and `number`."""
         world = self._machine.world

@@ -14,9 +14,13 @@ from ..base.platform import require_platform
 require_platform()
 
 # ruff: noqa: E402  # these modules import only on a supported platform
-from .deadlines import locate_caller
+from .deadlines import identify_origin, locate_caller
+from .expiries import ExpiryLog
 from .host_errors import NO_REFUSAL, is_among, locate
 from .host_threads import HostThread
+from .process_state import Identity, state_of
+from .refused_calls import note_refusal
 from .waits import Wait
 
 __all__ = ["NO_REFUSAL", "HostThread", "Wait", "is_among", "locate", "locate_caller"]
+__all__ += ["ExpiryLog", "Identity", "identify_origin", "note_refusal", "state_of"]

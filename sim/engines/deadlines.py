@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from asyncio import wait_for
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from types import FrameType
 from typing import Literal, NamedTuple
 
@@ -43,6 +43,7 @@ class Deadline(NamedTuple):
         raises: Whether its expiry raises an exception in the program.
         iteration: How many iterations the host's loops had made when it was set.
         origin: For a timeout, the frame through which its error will pass, if that is known.
+        cancelled: For a timeout with the program's own callback, the address of the outermost frame of the asyncio task that it ends.
     """
 
     kind: Kind
@@ -53,6 +54,16 @@ class Deadline(NamedTuple):
     raises: bool
     iteration: int
     origin: Origin | None = None
+    cancelled: int | None = None
+
+    @property
+    def line(self) -> int:
+        """The line of its origin, or 0."""
+        return 0 if self.origin is None else self.origin[1]
+
+    def set_in(self, frames: Container[int]) -> bool:
+        """Return True if its origin is one of the frames with these addresses."""
+        return self.origin is not None and self.origin[0] in frames
 
     @property
     def length(self) -> float:

@@ -46,6 +46,7 @@ class ErrorLog:
         tolerated_refusals: The refused calls that are neither counted nor cast doubt on a failure.
         has_died_of_refusal: Whether a refusal has ended a program, so that the crash explains itself.
         reporting: The exception whose crash is being recorded, for a debugger.
+        is_closed: Whether the run has been judged, and continues only so that its threads can finish.
     """
 
     def __init__(self, tolerated: Collection[type[BaseException] | str], tolerated_refusals: Collection[str]) -> None:
@@ -57,7 +58,7 @@ class ErrorLog:
         self._refused: tuple[str, str] | None = None
         self._refusal_message = ""
         self._fatal: Verdict | None = None
-        self.has_died_of_refusal = False
+        self.has_died_of_refusal = self.is_closed = False
         self.reporting: BaseException | None = None
         self._on_report: Callable[[BaseException], None] = lambda _error: None
 
@@ -65,8 +66,14 @@ class ErrorLog:
         """Call `callback` with each exception that becomes a crash."""
         self._on_report = callback
 
+    def close(self) -> None:
+        """Ignore all further exceptions, refusals and crashes."""
+        self.is_closed = True
+
     def count(self, handling: Handling, error: BaseException, where: str = "") -> None:
         """Count an exception at `where`, or else at the line that raised it."""
+        if self.is_closed:
+            return
         error = unwrap_group(error)
         key = handling, type(error).__name__, where or locate(error)
         self.counts[key] += 1
@@ -80,7 +87,7 @@ class ErrorLog:
     def count_refusal(self, handling: Handling, call: str, where: str, error: Exception) -> None:
         """Count a call that the simulator is about to answer with `error`, unless the scenario tolerates its refusal."""
         vars(error)[REFUSAL_MARK] = handling, call, where
-        if call in self.tolerated_refusals:
+        if self.is_closed or call in self.tolerated_refusals:
             return
         self.counts[handling, call, where] += 1
         is_possible = isinstance(error, OSError) and error.errno in _OPTIONAL
@@ -130,6 +137,8 @@ class ErrorLog:
         error = unwrap_group(error)
         if FOREIGN in vars(error):
             machine.world.drive.abort(error)
+            return
+        if self.is_closed:
             return
         crash = describe_crash(error, remark)
         if place := _find_simulator_bug(error):

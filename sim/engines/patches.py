@@ -18,7 +18,7 @@ from abc import ABCMeta
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from functools import cached_property, wraps
-from types import BuiltinFunctionType, ModuleType
+from types import BuiltinFunctionType, FunctionType, ModuleType
 from typing import Any, NamedTuple, TypeAlias
 
 from ..cpython.objects import TypeMethods, is_immutable
@@ -48,7 +48,7 @@ def for_hosts(real: Callable[..., Any], simulated: Callable[..., Any]) -> Callab
         machine = driving.machine()
         return real(*args, **kwargs) if machine is None else simulated(machine, *args, **kwargs)
 
-    return _bind_like(real, either)
+    return either
 
 
 def for_hosts_with_real(real: Callable[..., Any], simulated: Callable[..., Any]) -> Callable[..., Any]:
@@ -59,12 +59,14 @@ def for_hosts_with_real(real: Callable[..., Any], simulated: Callable[..., Any])
         machine = driving.machine()
         return real(*args, **kwargs) if machine is None else simulated(machine, real, *args, **kwargs)
 
-    return _bind_like(real, either)
+    return either
 
 
-def _bind_like(real: Callable[..., Any], replacement: Callable[..., Any]) -> Callable[..., Any]:
-    """Keep the replacement of a built-in function from becoming a method, as in `class Map: lock_class = threading.Lock`."""
-    return staticmethod(replacement) if isinstance(real, BuiltinFunctionType | type) else replacement
+def _bind_like(real: object, replacement: Any) -> Any:
+    """Keep a replacement from becoming a method if the real function does not, as in `class Map: lock_class = threading.Lock`."""
+    if isinstance(replacement, FunctionType) and isinstance(real, BuiltinFunctionType | type | staticmethod):
+        return staticmethod(replacement)
+    return replacement
 
 
 def for_hosts_class(made: type) -> Kind:
@@ -100,8 +102,13 @@ class Patch:
     @cached_property
     def replacement(self) -> Any:
         """The new attribute.  It wraps the value that the attribute has when this is first read."""
-        real = None if self.kind is for_everyone else getattr(self.owner, self.name)
-        return self.kind(real, self.function)
+        if self.kind is not for_everyone:
+            real = getattr(self.owner, self.name)
+        elif isinstance(self.owner, ModuleType):
+            real = vars(self.owner).get(self.name)
+        else:
+            return self.function
+        return _bind_like(real, self.kind(real, self.function))
 
 
 def patch_each(owner: Any, kind: Kind, functions: Mapping[str, Any]) -> tuple[Patch, ...]:

@@ -13,7 +13,7 @@ from weakref import WeakKeyDictionary
 
 from .busy_loops import BusyLoop
 
-__all__ = ["Ids", "Incarnation", "ProcessState", "forget_state", "state_of"]
+__all__ = ["Identity", "Ids", "Incarnation", "ProcessState", "forget_state", "state_of"]
 
 _THRESHOLDS = gc.get_threshold()
 
@@ -32,11 +32,20 @@ class Ids(NamedTuple):
     saved: int = 0
 
 
+class Identity(NamedTuple):
+    """The ids of a real process and of its parent, and its start in clock ticks since the boot, if that is known."""
+
+    pid: int
+    parent: int
+    started: int | None
+
+
 @dataclass
 class ProcessState:
     """The settings that a program has changed.  Each start begins with the defaults.
 
     Attributes:
+        identity: The real process that the host of a marked test stands for.  Other hosts have None.
         processors: The affinity, or None for all processors.
         process_group: The id of the process group.  A process starts in the group and the session of its parent, which is 1.
         recursion_limit: The limit that the program has set, or None.
@@ -55,6 +64,7 @@ class ProcessState:
     """
 
     incarnation: int
+    identity: Identity | None = None
     user: Ids = field(default_factory=Ids)
     group: Ids = field(default_factory=Ids)
     groups: tuple[int, ...] = ()

@@ -9,8 +9,9 @@ from typing import NoReturn, TypeVar
 from ..base.frames import locate_own_code
 from ..recording.outcomes import Handling
 from . import driving as running
+from .process_state import state_of
 
-__all__ = ["make_descriptor_error", "note_refusal", "refuse_blocking"]
+__all__ = ["advise_host", "make_descriptor_error", "note_refusal", "refuse_blocking"]
 
 _Error = TypeVar("_Error", bound=Exception)
 
@@ -23,9 +24,17 @@ def note_refusal(error: _Error, call: str) -> _Error:
     return error
 
 
+def advise_host(advice: str, *, for_test: str = "run this test without the marker") -> str:
+    """Return advice that needs an app or a host's program, or `for_test` in a marked test, which has neither."""
+    machine = running.machine()
+    if machine is not None and state_of(machine).identity is not None:
+        return for_test
+    return advice
+
+
 def refuse_blocking(call: str) -> NoReturn:
     """Refuse a call that waits in trio's event loop.  On a real machine it would stall only its own process."""
-    advice = "run it in trio.to_thread.run_sync, or run the program with killpoint.app(..., process=True)"
+    advice = "run it in trio.to_thread.run_sync, or " + advise_host("run the program with killpoint.app(..., process=True)")
     raise note_refusal(RuntimeError(f"{call} in trio's event loop would block the whole simulation: {advice}"), call)
 
 

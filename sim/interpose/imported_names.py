@@ -71,22 +71,33 @@ class Replacements:
         """Give every reference to one of the originals its replacement."""
         search_modules()
         for owner, namespace, name in _references.values():
-            value = namespace.get(name)
+            value = _unwrap(namespace.get(name))
             replacement = self._by_original.get(id(_originals.get(id(value), value)))
             if replacement is not None:
-                _assign(owner, name, replacement)
+                _assign(owner, namespace, name, replacement)
 
 
 def restore_originals() -> None:
     """Give every reference its original, unless the program has assigned something else to it."""
     search_modules()
     for owner, namespace, name in _references.values():
-        original = _originals.get(id(namespace.get(name)))
+        original = _originals.get(id(_unwrap(namespace.get(name))))
         if original is not None:
-            _assign(owner, name, original)
+            _assign(owner, namespace, name, original)
 
 
-def _assign(owner: Any, name: str, value: object) -> None:
+def _is_wrapper(value: object) -> bool:
+    """Return True for a `staticmethod` of the program.  Some replacements are such objects too."""
+    return type(value) is staticmethod and id(value) not in _wanted
+
+
+def _unwrap(value: Any) -> Any:
+    return value.__func__ if _is_wrapper(value) else value
+
+
+def _assign(owner: Any, namespace: Mapping[str, Any], name: str, value: Any) -> None:
+    if _is_wrapper(namespace[name]):
+        value = staticmethod(value)
     if type(owner) is dict:
         owner[name] = value
     else:
@@ -159,8 +170,8 @@ def _list_classes(module: str, namespace: Mapping[str, Any]) -> list[type]:
 
 
 def _search(owner: Any, namespace: Mapping[str, Any], wanted: Any) -> None:
-    if wanted.isdisjoint(map(id, namespace.values())):
+    if type(owner) is dict and wanted.isdisjoint(map(id, namespace.values())):
         return
     for name, value in list(namespace.items()):
-        if id(value) in wanted and (id(owner), name) not in _patched:
+        if id(_unwrap(value)) in wanted and (id(owner), name) not in _patched:
             _references[id(owner), name] = owner, namespace, name

@@ -14,6 +14,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any, Protocol
+from zlib import crc32
 
 import msgspec
 
@@ -21,6 +22,7 @@ from ...properties._support.interruption import Interrupted
 from ...properties.history import EVENTS, Event, Incident, Observe, Value
 from ...properties.verdict import Monitor, Property, Verdict, kinds_of, observations_of
 from ..base.doubts import Doubt, Severity
+from .aliases import Aliases
 from .certificates import CertificateDates
 from .digest import Digest, Tag, encode_detail
 from .key_watch import KeyWatch
@@ -80,6 +82,7 @@ class EventLog:
         self.unhashed: list[int] = []
         """The indices of the log lines.  The digest names a send by its index without them, because some are logged once per process."""
         self._unhashed_folders: tuple[str, ...] = ()
+        self.aliases: Aliases | None = None
         self.conditions: dict[str, bool] = {}
         """For each name given to `host.sometimes`, whether its condition has held."""
         self.properties: list[Property] = []
@@ -269,6 +272,10 @@ class EventLog:
         """Record a disk operation.  `failed` is its errno name, or "" if it succeeded."""
         self.index = index = self.index + 1
         self.disk_bytes += size
+        if self.aliases is not None:
+            path = self.aliases.convert_path(path)
+            if (data := self.aliases.convert_data(self.written)) != self.written:
+                size, checksum = len(data), crc32(data)
         if path.startswith(self._unhashed_folders):
             checksum = 0
         self.note((Tag.DISK, self.world.now, machine.index, f"{operation} {failed}" if failed else operation, path, size, offset, checksum))

@@ -130,6 +130,8 @@ class Handling(StrEnum):
     """The simulator raised it for a call that would have reached the real system."""
     HIDDEN = "hidden"
     """A lookup failed although the real machine has the file.  The file's path takes the place of the exception's type."""
+    OUTSIDE = "outside"
+    """The same in a marked test, which lacks only the files outside its project."""
     CHANGED = "changed"
     """Not an exception: the program changed a file that came from its real project.  The path takes the place of the type."""
     TAIL = "tail"

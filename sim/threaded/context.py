@@ -6,7 +6,6 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import wraps
-from types import BuiltinFunctionType
 from typing import TYPE_CHECKING, Any
 
 from ..engines.driving import in_debugger
@@ -35,7 +34,7 @@ def for_threads(real: Callable[..., Any], simulated: Callable[..., Any]) -> Call
             return real(*args, **kwargs)
         return simulated(thread, *args, **kwargs)
 
-    return staticmethod(either) if isinstance(real, BuiltinFunctionType) else either  # a built-in function never becomes a method
+    return either
 
 
 @contextmanager

@@ -60,6 +60,7 @@ class ThreadEngine:
         held: The locks that are held.  They belong to the incarnation, so a kill frees even those that modules created.
         own_locks: The locks that the incarnation has created.  Other hosts do not use them.
         waiters: The threads that wait for a queue, by that queue.
+        at_teardown: The functions that repair shared objects once the threads are gone.
     """
 
     def __init__(self, machine: EngineHost, program: Callable[[], object]) -> None:
@@ -78,6 +79,7 @@ class ThreadEngine:
         self.held: dict[object, Hold] = {}
         self.own_locks: WeakSet[object] = WeakSet()
         self.waiters: dict[object, list[Any]] = {}
+        self.at_teardown: list[Callable[[], None]] = []
         self.asyncio_tasks: WeakValueDictionary[int, asyncio.Task[Any]] = WeakValueDictionary()
         self.task_collector = TaskCollector(self.now())
         self.current: SimThread | None = None
@@ -393,7 +395,9 @@ class ThreadEngine:
             task._log_destroy_pending = task._log_traceback = False  # type: ignore[attr-defined]
             if (coroutine := task.get_coro()) is not None:
                 close_coroutine(coroutine)
-        for table in (self.runnable, self.timers, self.held, self.waiters):
+        for repair in self.at_teardown:
+            repair()
+        for table in (self.runnable, self.timers, self.held, self.waiters, self.at_teardown):
             table.clear()
         self._error = self.trio_main = self.app_state = self.current = None
 

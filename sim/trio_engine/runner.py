@@ -18,7 +18,7 @@ from trio._core._instrumentation import Instruments
 from trio._core._ki import KIManager
 from trio._core._run import Runner, Task
 
-from ..engines.refused_calls import note_refusal
+from ..engines.refused_calls import advise_host, note_refusal
 
 __all__ = ["FewInstruments", "HostGenerators", "HostRunner", "IdleTasks", "NoIO", "NoKI", "ParkedWakeup"]
 
@@ -47,7 +47,7 @@ class NoIO:
         return wait if wait is not None else self._none(f"waiting for {what!r}")
 
     def _none(self, name: str) -> Callable[[str], Awaitable[None]]:
-        advice = "use sockets of trio, or run the program with killpoint.app(..., process=True)"
+        advice = "use sockets of trio, or " + advise_host("run the program with killpoint.app(..., process=True)")
         raise note_refusal(RuntimeError(f"{name}: a simulated host has no real descriptors; {advice}"), "waiting for a descriptor")
 
     def __getattr__(self, name: str) -> object:

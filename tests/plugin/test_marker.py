@@ -458,3 +458,17 @@ def test_a_quiet_session_says_what_a_pass_has_not_checked(run_tests):
         ["note: *test_job had exceptions that failed nothing*", "warning ?unfinished-work?: *test_thread: *Still unfinished*"]
     )
     run_tests(source, "-v").stdout.fnmatch_lines(["errors: *test_job: Never retrieved: KeyError*"])
+
+
+@pytest.mark.medium
+def test_a_failure_in_the_usual_order_names_the_command_of_a_plain_run(run_tests, pytester):
+    result = run_tests("""
+        @pytest.mark.killpoint
+        def test_name():
+            open("ran", "w").close()
+            assert os.uname().nodename != "test"
+    """)
+    result.stdout.fnmatch_lines(["*the simulation may be the cause*", "*: pytest test_it.py::test_name --killpoint-plain"])
+    assert not (pytester.path / "ran").exists()
+    pytester.runpytest_subprocess("test_it.py::test_name", "--killpoint-plain").assert_outcomes(passed=1)
+    assert (pytester.path / "ran").exists()

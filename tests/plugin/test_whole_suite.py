@@ -26,12 +26,12 @@ def test_each_skip_names_its_own_cause(run_all, tmp_path_factory, monkeypatch):
     outside.write_text("data")
     monkeypatch.setenv("KILLPOINT_WATCHDOG", "0.5")
     result = run_all(f"""
-        PID = os.getpid()
+        NAME = os.uname().nodename
 
         def test_fine(): pass
 
-        def test_real_process_id():
-            assert os.getpid() == PID
+        def test_real_host_name():
+            assert os.uname().nodename == NAME
 
         def test_file_outside_the_project():
             open({str(outside)!r}).close()
@@ -57,7 +57,7 @@ def test_each_skip_names_its_own_cause(run_all, tmp_path_factory, monkeypatch):
     result.assert_outcomes(passed=1, skipped=7)
     assert result.ret == pytest.ExitCode.OK
     lines = [
-        "*cannot be simulated: it passes outside, but in a host it raises AssertionError* in test_real_process_id",
+        "*cannot be simulated: it passes outside, but in a host it raises AssertionError* in test_real_host_name",
         f"*cannot be simulated: it passes outside*FileNotFoundError*real files that the host did not get: {outside}",
         "*fails without any reordering: KeyError: 'broken' at *",
         "*hangs in the simulation: *",

@@ -26,6 +26,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from ...base.doubts import Doubt, Severity
 from ...cpython.objects import keep_forever
 from ...engines.patches import Patch, Toggle
+from ...engines.refused_calls import advise_host
 from .. import current as running
 from .. import escapes
 from ..filesystem.host_files import files_of
@@ -123,12 +124,12 @@ def _check_call(library: str, name: str, arguments: tuple[int, ...], caller: Fra
 
 def _advise(library: str) -> str:
     if "sqlite" in library:
-        return _SQLITE_ADVICE
+        return advise_host(_SQLITE_ADVICE, for_test="call `sqlite3.connect` without `vfs=`, in the test or a function-scoped fixture")
     if library == "gevent":
-        return _GEVENT_ADVICE
+        return advise_host(_GEVENT_ADVICE)
     if library.startswith(("psycopg", "libpq")):
-        return libpq.find_build_error() or _ADVICE
-    return _ADVICE
+        return libpq.find_build_error() or advise_host(_ADVICE)
+    return advise_host(_ADVICE)
 
 
 def _call(library: str, name: str, real: Callable[..., int], *arguments: int) -> int:

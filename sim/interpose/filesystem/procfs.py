@@ -46,6 +46,9 @@ def create_proc(machine: Machine) -> GeneratedDirectory:
     """Return the directory `/proc` of the running incarnation."""
     running_for = machine.clock.wall() - machine.began
     started = max(round((machine.clock.monotonic() - running_for) * _TICKS), 0)  # psutil identifies a process by this, so it is fixed
+    identity = state_of(machine).identity
+    if identity is not None and identity.started is not None:
+        started = identity.started
     return GeneratedDirectory(machine.disk.root, "proc", partial(_list_machine, machine, started))
 
 

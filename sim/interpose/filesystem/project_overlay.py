@@ -13,6 +13,7 @@ from stat import S_IMODE, S_ISDIR, S_ISREG
 from typing import TYPE_CHECKING
 
 from ...base.frames import locate_own_code
+from ...engines.process_state import state_of
 from ...fs.nodes import Directory, Node
 from ...recording.outcomes import Handling
 from ...threaded.context import as_real_thread
@@ -119,4 +120,5 @@ def note_missing(machine: Machine, project: ProjectFiles | None, start: Director
             real = os.path.abspath(path)  # noqa: PTH100
     has_kind = S_ISDIR if is_folder else S_ISREG
     if real is not None and has_kind(read_mode(real)):
-        machine.world.errors.counts[Handling.HIDDEN, real, locate_own_code(sys._getframe(1))] += 1
+        handling = Handling.HIDDEN if state_of(machine).identity is None else Handling.OUTSIDE
+        machine.world.errors.counts[handling, real, locate_own_code(sys._getframe(1))] += 1

@@ -101,6 +101,11 @@ def _find_process(machine: Incarnation, pid: int) -> ProcessState:
     return state_of(machine)
 
 
+def _getppid(machine: Incarnation, _real: Real) -> int:
+    identity = state_of(machine).identity
+    return 1 if identity is None else identity.parent
+
+
 def _setsid(machine: Incarnation, _real: Real) -> None:
     state = state_of(machine)
     if state.process_group == os.getpid():
@@ -170,7 +175,7 @@ _FUNCTIONS = {
     "getgroups": lambda machine, real: list(state_of(machine).groups),
     "setgroups": _setgroups,
     "initgroups": _initgroups,
-    "getppid": lambda machine, real: 1,
+    "getppid": _getppid,
     "getsid": lambda machine, real, pid: _find_process(machine, pid).session,
     "setsid": _setsid,
     "getpgid": lambda machine, real, pid: _find_process(machine, pid).process_group,

@@ -30,6 +30,8 @@ def run_thread(machine: Machine, public: threading.Thread, run: Callable[[], obj
     except BaseException as error:
         if machine.handle is not handle or watchdog.has_interrupted(world):
             raise
+        if world.errors.is_closed and not isinstance(error, KeyboardInterrupt):
+            return
         if world.config.threads_must_return:
             raise
         if REFUSAL_MARK in vars(error) or not is_among(error, world.errors.tolerated):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import sys
+from builtins import id  # noqa: A004  # the replacement for hosts returns other numbers
 from collections.abc import Callable
 from functools import partial
 from itertools import islice
@@ -24,7 +25,24 @@ _CANCELLING = ("_release_waiter", "cancel")
 def describe_timer(thread: SimThread, delays: DelaySource, when: float, callback: object) -> Deadline:
     """Return the description of a timer that the calling thread sets."""
     now = thread.engine.clock.monotonic()
-    return describe_deadline(_classify(callback), now, when, sys._getframe(2), in_main=_in_main_task(thread), iteration=delays.iterations)
+    kind = _classify(callback)
+    timer = describe_deadline(kind, now, when, sys._getframe(2), in_main=_in_main_task(thread), iteration=delays.iterations)
+    if kind != "timeout" or delays.expiries is None:
+        return timer
+    return timer._replace(cancelled=_find_cancelled(callback))
+
+
+def _find_cancelled(callback: object) -> int | None:
+    """Return `Deadline.cancelled`.  asyncio's own timeouts have none, because they turn their cancellation into `TimeoutError`."""
+    task = getattr(callback, "__self__", None)
+    if not asyncio.isfuture(task):
+        if str(getattr(callback, "__module__", "")).startswith("asyncio."):
+            return None
+        loop = asyncio._get_running_loop()
+        task = None if loop is None else asyncio.current_task(loop)
+    coroutine = getattr(task, "get_coro", lambda: None)()
+    frame = getattr(coroutine, "cr_frame", None)
+    return None if frame is None else id(frame)
 
 
 def _classify(callback: object) -> Kind:

@@ -13,6 +13,7 @@ from typing import Any
 
 from ...base.frames import is_installed, is_program
 from ...engines.patches import Patch
+from ...engines.refused_calls import advise_host
 from ...threaded.context import for_threads, stop_if_halted
 from ...threaded.thread import SimThread
 from .. import current as running
@@ -30,6 +31,7 @@ def _stop(thread: SimThread) -> None:
     own = [entry for entry in summary if not is_installed(entry.filename)] or summary
     where = f"{own[-1].filename}:{own[-1].lineno} in {own[-1].name}" if own else ""
     advice = f'run the program with killpoint.app(..., reload=["{packages[0]}"])' if packages else "create it in the host's program"
+    advice = advise_host(advice, for_test="create it in the test or in a function-scoped fixture")
     message = f"this event loop or selector was created outside the simulation, such as at import, so it would wait for real; {advice}"
     machine = machine_of(thread.engine)
     if machine.alive:

@@ -145,11 +145,21 @@ def _create_pool(
 def _submit(thread: SimThread, pool: Any, /, *args: Any, **kwargs: Any) -> Any:
     # An executor in a module global outlives its process.  Its workers and queued calls must not.
     if getattr(pool, "_killpoint_engine", lambda: None)() is not thread.engine:
+        vars(pool).setdefault("_killpoint_real", (pool._threads, pool._work_queue, pool._idle_semaphore))
+        thread.engine.at_teardown.append(partial(_restore_pool, weakref.ref(pool)))
         pool._killpoint_engine = weakref.ref(thread.engine)
         pool._threads, pool._work_queue, pool._idle_semaphore = set(), SimpleQueue(), threading.Semaphore(0)
     if thread.engine.machine.delays is not None and args:
         args = (slow_job(thread, args[0]), *args[1:])
     return _real_submit(pool, *args, **kwargs)
+
+
+def _restore_pool(reference: Callable[[], Any]) -> None:
+    """Give an executor its real workers back.  Code outside hosts would otherwise wait for simulated ones."""
+    pool = reference()
+    if pool is not None and "_killpoint_real" in vars(pool):
+        pool._threads, pool._work_queue, pool._idle_semaphore = vars(pool).pop("_killpoint_real")
+        del pool._killpoint_engine
 
 
 _FUNCTIONS: dict[str, Callable[..., Any]] = {

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from ....engines.process_state import state_of
-from ....engines.refused_calls import note_refusal
+from ....engines.refused_calls import advise_host, note_refusal
 from ....kernel.errors import raise_errno
 from ....threaded.context import as_real_thread
 from ... import current as running
@@ -90,7 +90,8 @@ def _versioned_stat(call: Call, version: int, path: int, output: int) -> int:
 
 def _fopen(call: Call, path: int, mode: int) -> int:
     if set(ctypes.string_at(mode)) & set(b"wa+"):
-        message = "libpq can only read the files of a simulated host; run the program with killpoint.app(..., process=True)"
+        advice = advise_host("run the program with killpoint.app(..., process=True)")
+        message = f"libpq can only read the files of a simulated host; {advice}"
         raise note_refusal(OSError(errno.EROFS, message), "writing a file in libpq")
     return _call_on_copy(path, lambda copy: call.call_real(copy, mode))
 

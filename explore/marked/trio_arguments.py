@@ -1,0 +1,75 @@
+"""Honour the arguments of a test that pytest-trio would pass to `trio.run`: a clock, and instruments.
+
+Virtual time is an autojump clock, once its timers are exact.  Any other clock is refused.
+"""
+
+from __future__ import annotations
+
+from math import inf
+from typing import TYPE_CHECKING, NoReturn
+
+import trio
+import trio.testing
+
+from ...sim.engines import note_refusal
+
+if TYPE_CHECKING:
+    from ...sim.machine import Machine
+
+__all__ = ["adopt_argument"]
+
+__tracebackhide__ = True  # pytest shows the user's frames only
+
+
+def _refuse(what: str) -> NoReturn:
+    advice = "use `autojump_clock` as it is, and `await trio.sleep` to let time pass"
+    raise note_refusal(RuntimeError(f"a marked test runs in virtual time, and cannot {what}; {advice}"), "trio.testing.MockClock")
+
+
+class _VirtualClock(trio.abc.Clock):
+    """The replacement for an autojump clock."""
+
+    rate = 0.0
+    autojump_threshold = 0.0
+
+    def __setattr__(self, name: str, value: object) -> None:
+        if value != getattr(self, name, None):
+            _refuse(f"set the `{name}` of its clock")
+
+    def start_clock(self) -> None:
+        """Do nothing, because the world advances virtual time."""
+
+    def current_time(self) -> float:
+        return trio.current_time()
+
+    def deadline_to_sleep_time(self, deadline: float) -> float:
+        return deadline - trio.current_time()
+
+    def jump(self, _seconds: float) -> None:
+        _refuse("make its clock jump")
+
+
+def adopt_argument(machine: Machine, value: object) -> object:
+    """Return the value that a test on trio gets in place of an argument.
+
+    Raises:
+        RuntimeError: It is a clock that virtual time cannot replace.
+    """
+    if isinstance(value, trio.abc.Instrument):
+        trio.lowlevel.add_instrument(value)
+    if not isinstance(value, trio.abc.Clock):
+        return value
+    if not _is_autojump_clock(value):
+        _refuse("use a clock that does not jump by itself from 0")
+    if trio.lowlevel.current_statistics().seconds_to_next_deadline < inf:
+        _refuse("get its clock after a fixture has set a timer")
+    machine.clock.restart_trio_clock()
+    if machine.delays is not None:
+        machine.delays.is_punctual = True
+    return _VirtualClock()
+
+
+def _is_autojump_clock(clock: trio.abc.Clock) -> bool:
+    if not isinstance(clock, trio.testing.MockClock):
+        return False
+    return (clock.rate, clock.autojump_threshold, clock.current_time()) == (0, 0, 0)

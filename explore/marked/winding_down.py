@@ -1,0 +1,46 @@
+"""Let the threads that outlive a marked test finish, as they would while pytest goes on to the next test.
+
+A thread that was told to stop may still have to sign off, for example from a registry that later tests wait for.  The run has been judged
+by then, so nothing that these threads do can fail it.  `unfinished.py` warns about that.
+"""
+
+from __future__ import annotations
+
+from math import inf
+from threading import Timer
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from ...sim.threaded import SimThread
+    from ...sim.world import World
+
+__all__ = ["let_threads_finish"]
+
+_SECONDS = 60.0
+"""The virtual time in which a thread must notice that it should stop."""
+_SECONDS_WITH_SERVERS = 2.0
+"""The same for a test with servers, whose timers make virtual time expensive."""
+_MOST_ROUNDS = 300
+"""The most times that the threads are woken.  It bounds the cost of a thread that polls for ever."""
+_SETTLING = 0.001
+"""The seconds in which the data and the closing of a local socket arrive."""
+
+
+def let_threads_finish(main: SimThread, world: World) -> None:
+    """Suspend the calling main thread until the other threads have ended, wait for ever, or have used up their time."""
+    engine = main.engine
+    if all(thread is main or thread.is_idle_worker for thread in engine.threads):
+        return
+    world.errors.close()
+    world.noise.detach_observer()
+    world.noise.calm()
+    for thread in list(engine.threads):
+        if isinstance(thread.public, Timer):  # it would fire only because virtual time is fast
+            thread.public.cancel()
+    end = engine.now() + (_SECONDS if len(world.machines) == 1 else _SECONDS_WITH_SERVERS)
+    due = -inf
+    for _ in range(_MOST_ROUNDS):
+        if len(engine.threads) == 1 or due > end:
+            return
+        main.park(max(due, engine.now()) + _SETTLING)
+        due = engine.next_deadline()

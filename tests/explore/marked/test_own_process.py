@@ -1,0 +1,201 @@
+"""A marked test runs in the process that has imported it, and leaves that process usable."""
+
+import os
+import select
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+import trio
+import trio.testing
+from marked_search import find_failure, mark, run_together, search
+
+from killpoint.explore.generate import generate
+from killpoint.explore.marked import scenario as scenarios
+from killpoint.explore.marked.own_process import read_own_process
+from killpoint.report.failures.notes import note_lines
+from killpoint.sim.engines import NO_REFUSAL
+from killpoint.sim.session import run
+
+
+def run_once(test, **arguments):
+    scenario = mark(test, **arguments)
+    return run(generate(scenario, 0, 0), scenario)
+
+
+def test_it_starts_in_the_working_folder_and_changes_only_copies(tmp_path, monkeypatch):
+    def test():
+        assert Path.cwd() == tmp_path
+        Path("new").write_text(Path("old").read_text())
+        assert (tmp_path / "new").read_text() == "text"
+        Path("old").unlink()
+        assert not (tmp_path / "old").exists()
+
+    (tmp_path / "old").write_text("text")
+    monkeypatch.chdir(tmp_path)
+    assert run_once(test).failure is None
+    assert [path.name for path in tmp_path.iterdir()] == ["old"]
+
+
+def test_its_digest_depends_neither_on_the_folder_nor_on_the_process_id(tmp_path, monkeypatch):
+    def test():
+        Path(f"lock.{os.getpid()}").write_text(f"{os.getpid()} {Path('lock').absolute()}")
+        Path(f"lock.{os.getpid()}").rename(Path.cwd() / "lock")
+        assert "lock" in os.listdir()  # noqa: PTH208
+
+    records = []
+    for folder, pid in (("a", 4321), ("deep/er", 654321)):
+        (tmp_path / folder).mkdir(parents=True)
+        monkeypatch.chdir(tmp_path / folder)
+        process = read_own_process()
+        process = process._replace(identity=process.identity._replace(pid=pid))
+        monkeypatch.setattr(scenarios, "read_own_process", lambda process=process: process)
+        records.append(run_once(test))
+    assert [record.failure for record in records] == [None, None]
+    assert records[0].digest == records[1].digest
+
+
+def test_it_has_the_ids_of_the_process():
+    psutil = pytest.importorskip("psutil")
+    process, ids = psutil.Process(), (os.getpid(), os.getppid())
+
+    def test():
+        assert (os.getpid(), os.getppid()) == ids
+        assert process == psutil.Process()
+        assert process.is_running()
+        assert process.num_threads() == 1
+
+    assert run_once(test).failure is None
+    assert process.is_running()
+
+
+class Stored:
+    poller = getattr(select, "epoll", select.poll)
+    wait = staticmethod(select.select)
+    open = staticmethod(open)
+
+
+def test_functions_in_classes_are_simulated_and_stay_functions(tmp_path, monkeypatch):
+    def test():
+        began = time.monotonic()
+        Stored().poller()
+        Stored().wait([], [], [], 1000)
+        assert time.monotonic() - began >= 1000
+        Stored().open("file", "w").close()
+
+    monkeypatch.chdir(tmp_path)
+    assert run_once(test).failure is None
+    assert not list(tmp_path.iterdir())
+    assert vars(Stored)["wait"].__func__ is select.select
+
+
+def test_advice_names_nothing_that_the_marker_lacks(tmp_path):
+    (tmp_path / "far").touch()
+    record = run_once((tmp_path / "far").read_text)
+    assert "move it into the project" in "".join(note_lines(record))
+    [reason] = [verdict.reason for verdict in run_once(lambda: os.fork()).verdicts if verdict.name == NO_REFUSAL]  # noqa: PLW0108
+    assert "without the marker" in reason
+    assert "killpoint.app" not in reason
+
+
+@pytest.mark.parametrize("fails", [False, True])
+@pytest.mark.parametrize("pause", [None, 5])
+def test_a_thread_that_was_told_to_stop_finishes(pause, fails):
+    def work(stop):
+        while not stop.is_set():
+            stop.wait() if pause is None else time.sleep(pause)
+        time.sleep(0.5)
+        ended.append(True)
+
+    def test():
+        stop = threading.Event()
+        threading.Thread(target=work, args=(stop,), daemon=True).start()
+        stop.set()
+        assert not fails
+
+    ended = []
+    assert (run_once(test).failure is not None) == fails
+    assert ended == [True]
+
+
+def test_a_thread_that_outlives_the_test_is_named_but_not_judged():
+    def fail_later():
+        time.sleep(1)
+        raise KeyError
+
+    def poll():
+        while True:
+            time.sleep(0.01)
+
+    def test():
+        threading.Timer(1, fired.append, [True]).start()
+        for target in (fail_later, poll):
+            threading.Thread(target=target, daemon=True).start()
+
+    fired = []
+    failed, gaps = search(mark(test), 2)
+    assert (failed, fired) == (None, [])
+    assert "fail_later" in gaps.list_unfinished()[0].text
+
+
+def test_a_shared_pool_works_afterwards():
+    with ThreadPoolExecutor(1) as pool:
+        assert run_once(lambda: pool.submit(int).result()).failure is None
+        assert pool.submit(int).result(timeout=10) == 0
+
+
+def test_a_race_on_a_file_in_the_working_folder_is_found(tmp_path, monkeypatch):
+    def add():
+        text = Path("count").read_text()
+        Path("count").write_text(f"{text}x")
+
+    def test():
+        Path("count").touch()
+        run_together(add, add)
+        assert (tmp_path / "count").read_text() == "xx"
+
+    monkeypatch.chdir(tmp_path)
+    assert find_failure(mark(test), 50) == "crash:AssertionError"
+
+
+async def back_off(clock):
+    for delay in (0.5, 2, 4):
+        with trio.fail_after(1 + delay):
+            await trio.sleep(delay)
+    assert trio.current_time() == clock.current_time() == 6.5
+
+
+def test_an_autojump_clock_is_exact():
+    assert find_failure(mark(back_off, loop="trio", clock=trio.testing.MockClock(autojump_threshold=0)), 15) is None
+
+
+def test_tasks_are_reordered_under_an_autojump_clock():
+    async def add(order, name):
+        await trio.sleep(1)
+        order.append(name)
+
+    async def test(clock):
+        order = []
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(add, order, "a")
+            nursery.start_soon(add, order, "b")
+        assert order == ["a", "b"]
+
+    assert find_failure(mark(test, loop="trio", clock=trio.testing.MockClock(autojump_threshold=0)), 50) == "crash:AssertionError"
+
+
+async def jump(clock):
+    clock.jump(1)
+
+
+async def speed_up(clock):
+    clock.rate = 2
+
+
+@pytest.mark.parametrize(("test", "threshold"), [(back_off, float("inf")), (jump, 0), (speed_up, 0)])
+def test_any_other_use_of_a_clock_is_refused(test, threshold):
+    record = run_once(test, loop="trio", clock=trio.testing.MockClock(autojump_threshold=threshold))
+    assert record.failure is None
+    assert record.verdicts[0].name == NO_REFUSAL

@@ -1,0 +1,189 @@
+"""An error that only reports a forced timeout is excused whatever its class.  An error that a timeout exposes is a finding."""
+
+import asyncio
+from contextlib import contextmanager, suppress
+
+import pytest
+import trio
+from marked_search import find_failure, mark, search
+
+
+class SlowError(Exception):
+    pass
+
+
+@contextmanager
+def limit(seconds=0.5):
+    timer = asyncio.get_running_loop().call_later(seconds, asyncio.current_task().cancel)
+    try:
+        yield
+    except asyncio.CancelledError:
+        raise SlowError from None
+    finally:
+        timer.cancel()
+
+
+class Limit:
+    async def __aenter__(self):
+        self.task, self.expired = asyncio.current_task(), False
+        self.timer = asyncio.get_running_loop().call_later(0.5, self.on_timeout)
+
+    def on_timeout(self):
+        self.expired = True
+        self.task.cancel()
+
+    async def __aexit__(self, *_):
+        self.timer.cancel()
+        if self.expired:
+            raise SlowError
+
+
+async def own_guard(seconds):
+    with limit():
+        await asyncio.sleep(seconds)
+
+
+async def own_guard_in_a_class(seconds):
+    async with Limit():
+        await asyncio.sleep(seconds)
+
+
+async def bare_cancellation(seconds):
+    timer = asyncio.get_running_loop().call_later(0.5, asyncio.current_task().cancel)
+    await asyncio.sleep(seconds)
+    timer.cancel()
+
+
+async def delivered_by_a_future(seconds):
+    def on_timeout():
+        if not reply.done():
+            reply.set_exception(SlowError())
+
+    loop = asyncio.get_running_loop()
+    reply = loop.create_future()
+    loop.call_later(0.5, on_timeout)
+    sleep = asyncio.ensure_future(asyncio.sleep(seconds))
+    sleep.add_done_callback(lambda _: reply.done() or reply.set_result(None))
+    await reply
+
+
+async def translated(seconds):
+    try:
+        await asyncio.wait_for(asyncio.sleep(seconds), 0.5)
+    except TimeoutError:
+        raise SlowError  # noqa: B904
+
+
+async def failed_in_the_handler(seconds):
+    try:
+        await asyncio.wait_for(asyncio.sleep(seconds), 0.5)
+    except TimeoutError:
+        pytest.fail("too slow")
+
+
+async def result_is_tested(seconds):
+    _, pending = await asyncio.wait([asyncio.create_task(asyncio.sleep(seconds))], timeout=0.5)
+    if pending:
+        raise SlowError
+
+
+async def scope_is_tested_on_trio(seconds):
+    with trio.move_on_after(0.5) as scope:
+        await trio.sleep(seconds)
+    if scope.cancelled_caught:
+        raise SlowError
+
+
+async def block_has_not_returned_on_trio(seconds):
+    with trio.move_on_after(0.5):
+        return await trio.sleep(seconds)
+    raise SlowError
+
+
+GUARDS = [own_guard, own_guard_in_a_class, bare_cancellation, delivered_by_a_future, translated, failed_in_the_handler]
+GUARDS += [result_is_tested, scope_is_tested_on_trio, block_has_not_returned_on_trio]
+
+
+def mark_on_its_loop(test, **arguments):
+    return mark(test, loop="trio" if test.__name__.endswith("trio") else "asyncio", **arguments)
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("test", GUARDS)
+def test_a_forced_timeout_is_excused_whatever_its_error(test):
+    failed, gaps = search(mark_on_its_loop(test, seconds=0.01), 40)
+    assert failed is None, failed.failure
+    assert gaps.timed_out
+
+
+async def use(slots):
+    await slots.acquire()
+    await asyncio.sleep(0.01)
+    slots.release()
+
+
+async def hang_under_an_own_guard():
+    slots = asyncio.Semaphore(1)
+    with suppress(TimeoutError):
+        await asyncio.wait_for(use(slots), 0.5)
+    with limit(30):
+        await use(slots)
+
+
+async def assertion_in_the_handler():
+    slots = asyncio.Semaphore(1)
+    try:
+        await asyncio.wait_for(use(slots), 0.5)
+    except TimeoutError:
+        assert not slots.locked()
+
+
+async def check_in_the_handler():
+    slots = asyncio.Semaphore(1)
+    try:
+        await asyncio.wait_for(use(slots), 0.5)
+    except TimeoutError:
+        if slots.locked():
+            raise SlowError  # noqa: B904
+
+
+async def check_after_the_scope_on_trio():
+    slots = trio.Semaphore(1)
+    with trio.move_on_after(0.5):
+        await slots.acquire()
+        await trio.sleep(0.01)
+        slots.release()
+    if not slots.value:
+        raise SlowError
+
+
+async def bug_in_the_cleanup():
+    replies = {}
+    try:
+        async with asyncio.timeout(0.5):
+            replies["a"] = await asyncio.sleep(0.01)
+    finally:
+        del replies["a"]
+
+
+async def shared_task_is_cancelled():
+    async def wait():
+        try:
+            await shared
+        except asyncio.CancelledError:
+            raise SlowError from None
+
+    shared = asyncio.ensure_future(asyncio.sleep(0.01))
+    other = asyncio.create_task(wait())
+    with suppress(TimeoutError):
+        await asyncio.wait_for(shared, 0.5)
+    await other
+
+
+BUGS = [hang_under_an_own_guard, assertion_in_the_handler, check_in_the_handler, check_after_the_scope_on_trio, bug_in_the_cleanup]
+BUGS += [shared_task_is_cancelled]
+
+
+@pytest.mark.parametrize("test", BUGS)
+def test_a_bug_that_a_forced_timeout_exposes_is_found(test):
+    assert find_failure(mark_on_its_loop(test), 100) is not None
