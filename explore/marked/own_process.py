@@ -36,8 +36,8 @@ class OwnProcess(NamedTuple):
         project.add(str(test_file.parent))
         with suppress(FileNotFoundError):  # a folder in `site-packages` is not on the disk, and `/` shows its entries
             os.chdir(self.folder)
-        machine.world.event_log.aliases = Aliases(self.folder, self.identity.pid, fixed_pid=os.getpid())
-        state_of(machine).identity = self.identity
+        machine.world.event_log.use_aliases(Aliases(self.folder, self.identity.pid, fixed_pid=os.getpid()))
+        state_of(machine).stand_for(self.identity)
 
 
 def read_own_process() -> OwnProcess:

@@ -65,7 +65,7 @@ def adopt_argument(machine: Machine, value: object) -> object:
         _refuse("get its clock after a fixture has set a timer")
     machine.clock.restart_trio_clock()
     if machine.delays is not None:
-        machine.delays.is_punctual = True
+        machine.delays.be_punctual()
     return _VirtualClock()
 
 

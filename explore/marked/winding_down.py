@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from ...sim.threaded import SimThread
-    from ...sim.world import World
+    from ...sim.machine import MachineWorld
 
 __all__ = ["let_threads_finish"]
 
@@ -26,7 +26,7 @@ _SETTLING = 0.001
 """The seconds in which the data and the closing of a local socket arrive."""
 
 
-def let_threads_finish(main: SimThread, world: World) -> None:
+def let_threads_finish(main: SimThread, world: MachineWorld) -> None:
     """Suspend the calling main thread until the other threads have ended, wait for ever, or have used up their time."""
     engine = main.engine
     if all(thread is main or thread.is_idle_worker for thread in engine.threads):

@@ -124,7 +124,6 @@ class DelaySource:
     Attributes:
         iterations: The number of iterations that its loops have made.
         expiries: The log of expired timeouts, after `log_expiries`.
-        is_punctual: Whether the program relies on exact timers, so that nothing may take time.
     """
 
     def __init__(self, world: _World, host: str, incarnation: int, limits: _Limits) -> None:
@@ -137,11 +136,15 @@ class DelaySource:
         self._chances: dict[str, int] = {}  # at `_time`
         self.iterations = 0
         self.expiries: ExpiryLog | None = None
-        self.is_punctual = False
+        self._is_punctual = False
 
     def log_expiries(self) -> None:
         """Start a new log of expired timeouts.  Only a marked test needs one."""
         self.expiries = ExpiryLog()
+
+    def be_punctual(self) -> None:
+        """Make no further decision that takes time, because the program relies on exact timers."""
+        self._is_punctual = True
 
     def choose_stall(self, now: float, pending: Pending, first: Deadline | None, *, woken: bool) -> float:
         """Return the seconds for which a loop stalls before its next iteration.
@@ -204,7 +207,7 @@ class DelaySource:
 
         Without an override, `draw` is called with probability `level`.  It turns two random numbers into seconds and a line, or declines.
         """
-        if self.is_punctual and what not in ("order", "mock"):
+        if self._is_punctual and what not in ("order", "mock"):
             return None
         noise, time = self._noise, self._world.now
         if time != self._time:

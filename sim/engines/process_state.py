@@ -90,6 +90,10 @@ class ProcessState:
     busy_loop: BusyLoop = field(default_factory=BusyLoop)
     previous: ProcessState | None = None
 
+    def stand_for(self, identity: Identity) -> None:
+        """Take the ids of a real process."""
+        self.identity = identity
+
     def bind(self, function: FunctionType, initial: Mapping[str, Any]) -> FunctionType:
         """Return a copy of `function` that uses the process's own globals.  They start as the module's, updated with `initial`."""
         module = function.__globals__["__name__"]

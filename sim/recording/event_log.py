@@ -82,7 +82,7 @@ class EventLog:
         self.unhashed: list[int] = []
         """The indices of the log lines.  The digest names a send by its index without them, because some are logged once per process."""
         self._unhashed_folders: tuple[str, ...] = ()
-        self.aliases: Aliases | None = None
+        self._aliases: Aliases | None = None
         self.conditions: dict[str, bool] = {}
         """For each name given to `host.sometimes`, whether its condition has held."""
         self.properties: list[Property] = []
@@ -268,13 +268,17 @@ class EventLog:
         """Keep the data that is written below `folder` out of the digest.  The operations themselves stay in it."""
         self._unhashed_folders += (f"{folder.strip('/')}/",)
 
+    def use_aliases(self, aliases: Aliases) -> None:
+        """Record the further disk operations with fixed names."""
+        self._aliases = aliases
+
     def disk_operation(self, machine: _Host, operation: str, path: str, size: int, offset: int, checksum: int, failed: str) -> None:
         """Record a disk operation.  `failed` is its errno name, or "" if it succeeded."""
         self.index = index = self.index + 1
         self.disk_bytes += size
-        if self.aliases is not None:
-            path = self.aliases.convert_path(path)
-            if (data := self.aliases.convert_data(self.written)) != self.written:
+        if self._aliases is not None:
+            path = self._aliases.convert_path(path)
+            if (data := self._aliases.convert_data(self.written)) != self.written:
                 size, checksum = len(data), crc32(data)
         if path.startswith(self._unhashed_folders):
             checksum = 0
