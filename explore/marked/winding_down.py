@@ -11,8 +11,8 @@ from threading import Timer
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from ...sim.threaded import SimThread
     from ...sim.machine import MachineWorld
+    from ...sim.threaded import SimThread
 
 __all__ = ["let_threads_finish"]
 
