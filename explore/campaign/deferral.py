@@ -2,7 +2,7 @@
 
 A schedule that spends its allowance (`sim/recovery/allowance.py`) is **deferred**: it is not counted, and the search continues.  If the
 search ends without a failure, its deferred schedules get a second period of the same length, and no allowance.  Each period does only a
-part of the work of a search that defers nothing, so the two together reach every schedule that one process would reach in that search.
+part of the work of a search that defers nothing, so the two together reach every schedule that such a search would reach.
 """
 
 from __future__ import annotations

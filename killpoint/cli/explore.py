@@ -66,7 +66,7 @@ from ..sim.processes import PROCESS_YIELDS
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from .arguments import FAILED, INTERRUPTED, UsageError
-from .batches import tallies_of
+from .batches import batches, tallies_of
 from .console import ProgressLog, exit_code_for, print_json, progress_bar, result_console, show, tell, verdict_to_dict
 from .cores import count_usable_cores, is_worth_workers
 from .explore_results import campaign_of, complete_single_faults, describe_failed_call, pool_for, run_into_results, save_doubts
@@ -129,6 +129,7 @@ class _Campaign:
         self._profile: Counter[str] = options.heartbeat.sampler.found
         """The profiler's samples, which name the bottleneck of a slow campaign."""
         self._in_workers = False
+        self._has_used_workers = False
         self._started, self._loaded_at = time.monotonic(), time.time()
         self._calibration_seconds: float | None = None
         """The seconds until the first calibrated schedule had run."""
@@ -150,7 +151,7 @@ class _Campaign:
         outer_stop = check_watcher.stop
         try:
             record = self._search_in_order(interrupt)
-            if record is None and self.deferred:
+            if record is None and self.deferred and not interrupt():
                 record = self._search_deferred(interrupt)
         except RunAbandoned as abandoned:  # the run was not counted, so a resumed search begins with it
             self._save_unfinished(find_unfinished(abandoned))
@@ -168,8 +169,11 @@ class _Campaign:
         return record
 
     def _search_deferred(self, interrupt: Interruptible) -> Record | None:
-        """Give the deferred schedules a second minute in this process.  Return the first failing record, or None."""
-        reached, due = self.next, time.monotonic() + MINUTE
+        """Give the deferred schedules a second minute.  Return the first failing record, or None."""
+        reached, numbers = self.next, self.deferred
+        if self._has_used_workers and len(numbers) > 1:
+            numbers = self._run_deferred_in_workers(interrupt)
+        due = time.monotonic() + MINUTE
         check_watcher.stop = lambda: interrupt() or time.monotonic() >= due
 
         def run_one(number: int) -> Record | None:
@@ -177,10 +181,30 @@ class _Campaign:
             check_watcher.stopped = False  # the first minute may have ended within a check
             return self._search_here(interrupt, end=number + 1)
 
-        record = run_deferred(self.deferred, MINUTE, run_one)
+        record = run_deferred(numbers, MINUTE, run_one)
         if record is None:
             self.next = reached
         return record
+
+    def _run_deferred_in_workers(self, interrupt: Interruptible) -> list[int]:
+        """Count the deferred schedules that pass in a pool.  If one fails or raises, return the numbers from it on, to be run here."""
+        campaign, numbers = campaign_of(self.options), list(self.deferred)
+        due = time.monotonic() + MINUTE
+
+        def stop() -> bool:
+            has_run_one = self.deferred != numbers
+            return interrupt() or (has_run_one and time.monotonic() >= due)
+
+        with pool_for(self.options, campaign) as pool:
+            rows = [(number, number + 1) for number in numbers]
+            for number, batch in batches(pool, campaign, rows, stop, in_order=True):
+                if isinstance(batch, BaseException) or batch.failures:
+                    return numbers[numbers.index(number) :]
+                if batch.tallies and not batch.stopped:
+                    self.deferred.remove(number)
+                    self._merge(number, batch.tallies[0])
+            self._save_unfinished(next(iter(pool.unfinished), None))
+        return []
 
     def _defer(self, number: int) -> None:
         self.deferred.append(number)
@@ -278,7 +302,7 @@ class _Campaign:
             tallies = tallies_of(
                 pool, campaign, self.next, self.examples, should_end, self._profile, has_results=has_results, defer=self._defer
             )
-            self._in_workers = True
+            self._in_workers = self._has_used_workers = True
             try:
                 return self._merge_all(tallies)
             finally:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import signal
 from concurrent.futures import Future
+from contextlib import nullcontext
 from types import SimpleNamespace
 from typing import ClassVar
 
@@ -17,9 +18,8 @@ from killpoint import ClusterMachine, Scenario, faults, machine, operation
 from killpoint.cli import explore as command
 from killpoint.cli import main
 from killpoint.cli.arguments import INTERRUPTED
-from killpoint.cli.batches import tallies_of
 from killpoint.explore.campaign import loop
-from killpoint.explore.campaign.batch import Campaign, run_batch
+from killpoint.explore.campaign.batch import run_batch
 from killpoint.explore.campaign.deferral import run_deferred
 from killpoint.explore.campaign.loop import search
 from killpoint.explore.generate import Generated
@@ -145,8 +145,8 @@ def run_test(kind, jobs=1):
     return options.notes["summary"]
 
 
-def run_command(capsys, name):
-    code = main(["explore", f"{__file__}:{name}", "--seed", "0", "--jobs", "1", "--json"])
+def run_command(capsys, name, jobs=1):
+    code = main(["explore", f"{__file__}:{name}", "--seed", "0", "--jobs", str(jobs), "--json"])
     return code, json.loads(capsys.readouterr().out)
 
 
@@ -230,17 +230,28 @@ def test_ctrl_c_leaves_the_deferred_schedules_to_the_next_search(monkeypatch, ca
     assert (code, result["summary"]["schedules"], result["deferred"], result["next"]) == (INTERRUPTED, 3, [1, 3], 1)
 
 
-@pytest.mark.usefixtures("catching_up")
-@pytest.mark.medium
-def test_a_batch_leaves_its_costly_schedules_to_the_parent():
-    def submit(function, *arguments):
+@pytest.fixture
+def batches_run(monkeypatch):
+    """Let the command's pool run its batches in this process, which has the small allowance.  Return their ranges."""
+    ranges = []
+
+    def submit(function, campaign, first, end):
+        ranges.append((first, end))
         future = Future()
-        future.set_result(function(*arguments))
+        future.set_result(function(campaign, first, end))
         return future
 
-    pool, costly = SimpleNamespace(executor=SimpleNamespace(submit=submit), run=run_batch, size=1, check=None), []
-    tallies = tallies_of(pool, Campaign(f"{__file__}:SlowToCatchUp", 0, defers=True), 0, 5, defer=costly.append)
-    assert ([number for number, _tally in tallies], costly) == ([0, 2, 4], [1, 3])
+    pool = SimpleNamespace(executor=SimpleNamespace(submit=submit), run=run_batch, size=1, check=None, end=None, unfinished=[])
+    monkeypatch.setattr(command, "pool_for", lambda *_arguments: nullcontext(pool))
+    return ranges
+
+
+@pytest.mark.usefixtures("five_schedules", "catching_up")
+@pytest.mark.medium
+def test_workers_defer_costly_schedules_and_run_them_last(batches_run, capsys):
+    code, result = run_command(capsys, "SlowToCatchUp", jobs=2)
+    assert (code, result["summary"]["schedules"], result["next"]) == (0, 5, 5)
+    assert batches_run == [(0, 4), (4, 5), (1, 2), (3, 4)]
 
 
 @pytest.mark.usefixtures("five_schedules")
@@ -254,11 +265,12 @@ def test_a_hang_whose_proof_exceeds_the_allowance_is_caught(kind, deferred):
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("five_schedules")
-def test_the_command_shrinks_and_saves_a_deferred_failure(capsys):
+@pytest.mark.usefixtures("five_schedules", "batches_run")
+@pytest.mark.parametrize("jobs", [1, 2])
+def test_the_command_shrinks_and_saves_a_deferred_failure(capsys, jobs):
     costly = []
     search(CostlyHang, seed=0, examples=5, defer=costly.append)
-    code, result = run_command(capsys, "CostlyHang")
+    code, result = run_command(capsys, "CostlyHang", jobs)
     assert (code, result["failure"]["found_at"]) == (1, costly[0])
     assert result["failure"]["file"]
 
