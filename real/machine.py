@@ -22,6 +22,7 @@ import trio
 
 from ..explore.determinism.confirm import fresh_environment
 from ..properties.history import Value
+from ..sim.base.proxies import drop_real_proxies
 from ..sim.devices.memory import MemoryLimits
 from ..sim.disk.errors import ActiveDiskEffects
 from ..sim.injecting.targeting import ArmedFault
@@ -125,6 +126,8 @@ class RealMachine:
 
     def _spawn(self, up: socket.socket, orders: socket.socket, output: IO[bytes]) -> subprocess.Popen[bytes]:
         environment = {**fresh_environment(self._hash_seed), "PYTHONUNBUFFERED": "1"}
+        for name in os.environb.keys() - drop_real_proxies(os.environb).keys():
+            del environment[os.fsdecode(name)]
         return subprocess.Popen(  # noqa: S603  # our own command
             [sys.executable, "-m", "killpoint.real.process", str(up.fileno()), str(orders.fileno())],
             stdin=subprocess.DEVNULL,

@@ -24,6 +24,7 @@ import msgspec
 
 from ...report.cells import is_cell_reference
 from ...report.formatting import clean
+from ...sim.base.proxies import mark_real_proxies
 from ...sim.base.user_errors import describe_user_error
 from ...sim.engines.debugging import ignoring_breakpoints
 from ...sim.record import Record
@@ -82,7 +83,7 @@ def fresh_environment(hash_seed: int) -> dict[str, str]:
     Start the child with `-P`, or the working directory would come before that path.
     """
     paths = os.pathsep.join(path or str(Path.cwd()) for path in sys.path)
-    return {**os.environ, "PYTHONHASHSEED": str(hash_seed), "PYTHONPATH": paths}
+    return {**mark_real_proxies(os.environ), "PYTHONHASHSEED": str(hash_seed), "PYTHONPATH": paths}
 
 
 def foreign_environment(hash_seed: int) -> dict[str, str]:

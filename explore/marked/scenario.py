@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, ClassVar
 
 import trio
 
+from ...sim.base.proxies import drop_real_proxies
 from ...sim.engines.watchdog import NeverYieldsError
 from ...sim.scenario import Scenario, ScenarioHooks
 from ...sim.schedule import Schedule
@@ -198,7 +199,7 @@ def _mocks_of(host: SimHost) -> AbstractContextManager[None]:
 @contextmanager
 def _own_environment() -> Iterator[None]:
     """Let the block change a copy of `os.environ`, which child processes and C code do not see."""
-    variables = dict(vars(os.environ)["_data"])
+    variables = drop_real_proxies(vars(os.environ)["_data"])
     swaps: list[tuple[dict[str, object], str, object]] = [(vars(os.environ), "_data", variables), (vars(os.environb), "_data", variables)]
     swaps += [(vars(os), name, lambda *_arguments: None) for name in ("putenv", "unsetenv")]
     originals = [(namespace, name, namespace[name]) for namespace, name, _ in swaps]

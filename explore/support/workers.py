@@ -27,6 +27,7 @@ from queue import SimpleQueue
 from typing import Any, Self, TypeAlias, TypeVar
 
 from ...properties._support.interruption import check_watcher
+from ...sim.base.proxies import mark_real_proxies
 from ...sim.base.user_errors import AuthorError, describe_user_error
 
 __all__ = [
@@ -106,6 +107,7 @@ class Worker:
         """
         interpreter = [python] if python else [sys.executable, *subprocess._args_from_interpreter_flags()]  # type: ignore[attr-defined]
         import_path = map(str, sys.path) if env is None else ()
+        env = mark_real_proxies(os.environ if env is None else env)
         ours, theirs = Pipe()
         with theirs, _sigint_blocked():
             command = [*interpreter, "-c", _BOOT, str(theirs.fileno()), *import_path]

@@ -1,5 +1,7 @@
 """Give an incarnation its own copy of `os.environ` when it first changes a variable, as Flask's server does.
 
+A host never sees the real machine's proxy variables.
+
 Other hosts, later starts and C code do not see the copy.  `os.putenv` itself changes only the real environment, so it remains an escape.
 """
 
@@ -11,6 +13,7 @@ from collections.abc import MutableMapping
 from typing import Any
 
 from ...base.frames import walk_host_frames
+from ...base.proxies import INHERITED_PROXIES, drop_real_proxies
 from ...engines.patches import Patch, for_hosts, patch_each
 from ...engines.process_state import ProcessState, state_of
 from .. import current as running
@@ -32,9 +35,12 @@ def _find_process() -> ProcessState | None:
 
 def _get_variables(environ: object) -> Any:
     process = _find_process()
-    if process is None or process.environment is None:
-        return vars(environ)["_data"]
-    return process.environment
+    real = vars(environ)["_data"]
+    if process is None:
+        return real
+    if process.environment is not None:
+        return process.environment
+    return drop_real_proxies(real) if INHERITED_PROXIES else real
 
 
 def _set_variables(environ: object, variables: object) -> None:
@@ -49,7 +55,7 @@ def _is_real_change() -> bool:
 
 def _copy_once(process: ProcessState, environ: object) -> dict[bytes, bytes]:
     if process.environment is None:
-        process.environment = dict(vars(environ)["_data"])
+        process.environment = drop_real_proxies(vars(environ)["_data"])
     return process.environment
 
 
