@@ -32,7 +32,9 @@ Other packages import only the following modules, and from each only the names t
   `state.reach`, `state.watch`.
 - To follow its threads and tasks: `engines`, `engines.debugging`, `engines.stacks`, `trio_engine`, `threaded`, `base.thread_observer`,
   `base.trio_versions`, `interpose.current`, `interpose.inspection`, `interpose.process.signals`.
-- To find its source files: `apps.sources`, `base.hypothesis_constants`, `base.opened_files`, `state.packages`, `trials.inputs`.
+- To find its source files: `apps.sources`, `base.hypothesis_constants`, `base.opened_files`, `base.origins`,
+  `state.packages`, `trials.inputs`.
+- To start other processes: `base.proxies`.
 - To keep private data out of shared files: `base.c_library`, `interpose.filesystem.project_files`, `processes.guest.killpoint_hiding`.
 - To read its bytecode and frames: `cpython.bytecode`, `cpython.line_accesses`, `cpython.opcodes`, `cpython.operands`,
   `cpython.names`, `cpython.switch_points`.

@@ -13,7 +13,8 @@ from functools import cache
 from pathlib import Path
 from types import FrameType
 
-from ...sim.base.frames import is_installed, is_program
+from ...sim.base.frames import is_installed, is_module, is_program
+from ...sim.base.origins import find_origin
 from ...sim.processes import find_work
 from ...sim.recording import Chronicle, finish_monitor, property_name
 from .busiest_events import describe_busiest_events
@@ -33,8 +34,6 @@ SIMULATION = "Killpoint's simulator"
 _BUSY_WITH = f"{SIMULATION}, busy with "
 """The start of a location in the simulator that also names the most frequent events."""
 
-_HERE = Path(__file__)
-_ROOTS = tuple(top.as_posix() + "/" for top in (_HERE.parents[2], _HERE.resolve().parents[2]))
 _PARTS = {
     "properties": "the checkers",
     "sim": SIMULATION,
@@ -135,14 +134,13 @@ def _find_property(frame: FrameType | None) -> str:
 
 
 def _is_simulated_call(filename: str) -> bool:
-    return any(folder in filename for folder in ("/sim/interpose/", "/sim/kernel/", "/sim/sqlite/", "/sim/fs/", "/sim/disk/"))
+    return is_module(filename, *(f"killpoint.sim.{name}" for name in ("interpose", "kernel", "sqlite", "fs", "disk")))
 
 
 @cache
 def _part(filename: str) -> str | None:
     """Return the label of a Killpoint source file: an empty string for a bundled system, and None for a file outside Killpoint."""
-    name = filename.replace("\\", "/")
-    for root in _ROOTS:
-        if name.startswith(root):
-            return _PARTS.get(name.removeprefix(root).partition("/")[0])
+    package, _, rest = find_origin(filename).path.partition("/")
+    if package == "killpoint":
+        return _PARTS.get(rest.partition("/")[0])
     return None

@@ -10,7 +10,6 @@ import gc
 import sys
 from binascii import crc32
 from collections.abc import Iterator
-from functools import cache
 from multiprocessing.connection import Connection
 from pathlib import Path
 from random import Random
@@ -20,7 +19,7 @@ import msgspec
 
 from ...sim import codec
 from ...sim.activation.patching import rebind_imported_names
-from ...sim.base.frames import is_program
+from ...sim.base.frames import is_module, is_program
 from ...sim.processes import find_process_hosts
 from ...sim.record import Record
 from ...sim.recording.trace import TraceEvent
@@ -204,10 +203,9 @@ class _TraceWithStacks(list[TraceEvent]):
         return {place: texts[number] for place, number in self._stacks.items()}
 
 
-@cache
 def _is_harness_file(filename: str) -> bool:
     """Return True for a file of `explore`, which runs the schedule and is not part of a host."""
-    return Path(filename).resolve().is_relative_to(Path(__file__).resolve().parents[1])
+    return is_module(filename, "killpoint.explore")
 
 
 def _events(record: Record) -> Iterator[Event]:

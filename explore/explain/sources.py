@@ -5,7 +5,6 @@ from __future__ import annotations
 import inspect
 import sys
 from itertools import takewhile
-from pathlib import Path
 from types import FrameType
 from typing import TYPE_CHECKING
 
@@ -13,6 +12,7 @@ import trio
 
 from ...report.failures.crash_report import SourceLine
 from ...sim.base.frames import is_installed, strip_site_packages, walk_frames
+from ...sim.base.origins import find_origin
 from ...sim.engines.stacks import running_stack
 from ...sim.threaded import find_host_thread
 from ...sim.trio_engine import TrioEngine
@@ -24,7 +24,6 @@ if TYPE_CHECKING:
 __all__ = ["current_source"]
 
 _RUN_SYNC = inspect.unwrap(trio.to_thread.run_sync).__code__
-_ROOT = Path(__file__).parents[2]
 
 
 def current_source(machine: Machine, folder: str, driver: int) -> SourceLine | None:
@@ -57,7 +56,7 @@ def _waiting_frames(machine: Machine, driver: int) -> list[FrameType]:
 
 
 def _make_source_line(frame: FrameType, folder: str, caller: SourceLine | None = None) -> SourceLine:
-    name = strip_site_packages(frame.f_code.co_filename)
-    if name.startswith(bundled := f"{_ROOT.as_posix()}/model/"):
-        name = f"killpoint/model/{name.removeprefix(bundled)}"
+    name = frame.f_code.co_filename
+    origin = find_origin(name)
+    name = origin.path if origin.is_in("killpoint.model") else strip_site_packages(name)
     return SourceLine(name.removeprefix(f"{folder}/"), frame.f_lineno, frame.f_code.co_name, caller)

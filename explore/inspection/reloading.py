@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from itertools import count
 from random import Random
@@ -11,7 +10,8 @@ from weakref import WeakKeyDictionary
 from ...properties.history import Incident
 from ...sim.apps.app_hosts import find_apps
 from ...sim.apps.reloading import find_stateful_packages
-from ...sim.base.frames import is_installed, strip_site_packages
+from ...sim.base.frames import is_installed
+from ...sim.base.origins import find_origin
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.scenario.validation import first_scenario_problem
@@ -59,6 +59,6 @@ def suspect_packages(record: Record, scenario: type[Scenario]) -> tuple[str, ...
     crashes = [event for event in record.history if isinstance(event, Incident) and event.kind == "crash"]
     where = str(crashes[-1].detail.get("where")) if crashes else ""
     if is_installed(where) and crashes[-1].host in find_apps(scenario.mutant(mutant), Session):
-        packages.append(re.split("[/.]", strip_site_packages(where))[0])
+        packages.append(find_origin(where).package)
     reloadable = (package for package in dict.fromkeys(packages) if package.isidentifier() and is_library(package))
     return tuple(package for package in reloadable if package not in record.schedule.reload)

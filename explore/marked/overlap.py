@@ -22,7 +22,7 @@ from weakref import WeakKeyDictionary
 
 import trio
 
-from ...sim.base.frames import list_frames
+from ...sim.base.frames import is_module, list_frames
 from ...sim.base.thread_observer import ThreadObserver
 from ...sim.cpython.opcodes import find_attribute_lines
 from ...sim.threaded import SimThread, classify
@@ -35,7 +35,7 @@ __all__ = ["OverlapWatch", "TrioTurns", "runs_loop", "select_program_frames"]
 _STARTS_AND_JOINS = frozenset(("start", "join", "submit", "result", "map", "shutdown", "to_thread", "run_in_executor"))
 """The methods of threads, executors and futures."""
 _JOINS = frozenset(("wait", "wait_for", "_wait_for_one", "to_thread", "__aexit__", "_nested_child_finished", "start"))
-_JOINING_FILES = ("asyncio/tasks.py", "asyncio/taskgroups.py", "asyncio/threads.py", "trio/_core/_run.py")
+_JOINING_MODULES = ("asyncio.tasks", "asyncio.taskgroups", "asyncio.threads", "trio._core._run")
 """The functions in which a task waits for others, and their files."""
 _JOINABLE = (asyncio.Task, vars(asyncio.tasks)["_GatheringFuture"])
 _RUN_LOOP = asyncio.BaseEventLoop.run_forever.__code__
@@ -172,7 +172,7 @@ def _classify_coroutine(coroutine: Any) -> _State | None:
     if not own:
         return None
     for frame in frames[frames.index(own[-1]) + 1 :]:
-        if frame.f_code.co_name in _JOINS and frame.f_code.co_filename.endswith(_JOINING_FILES):
+        if frame.f_code.co_name in _JOINS and is_module(frame.f_code.co_filename, *_JOINING_MODULES):
             return _State.JOINING
     return _State.WORKING
 

@@ -28,8 +28,8 @@ from ...properties.verdict import Status
 from ...report.formatting import clean
 from ...sim import codec
 from ...sim.base.doubts import Doubt, Severity, list_waived
-from ...sim.base.frames import is_installed, strip_site_packages
 from ...sim.base.opened_files import OPENED
+from ...sim.base.origins import find_origin, is_in_site_packages
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.scenario.hash_seed import OWN_SEED
@@ -98,7 +98,7 @@ def note_inputs(record: Record, scenario: type[Scenario]) -> dict[str, str]:
         roots = list_roots()
     except OSError:  # a file has gone, and the failure must be saved all the same
         return {}
-    tops = {re.split("[/.]", strip_site_packages(path))[0] for path in paths if is_installed(path)}
+    tops = {find_origin(path).package for path in paths if is_in_site_packages(path)}
     installed = sorted(filter(str.isidentifier, tops))
     used = imported | (set(filter(is_library, installed)) - _TOOLS)
     packages = {name: _digest_package(name) for name in installed if name in used}

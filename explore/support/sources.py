@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import os
 import sys
-import sysconfig
 from collections.abc import Mapping, Sequence
 from functools import cache
 from hashlib import file_digest, sha256
@@ -17,8 +16,10 @@ from pathlib import Path
 
 import msgspec
 
-from ...sim.base.frames import is_installed, strip_site_packages
+from ...sim.base.frames import is_installed, is_standard, strip_site_packages
 from ...sim.base.opened_files import OPENED
+from ...sim.base.origins import is_in_site_packages
+from ...sim.state.packages import is_user_path
 from ...sim.trials.inputs import is_program_file, list_module_files, list_opened_files, list_roots
 from .local_records import load_record, store_record
 
@@ -36,7 +37,6 @@ _LOCAL = "the local record"
 _UNKNOWN_DATA = "the cache with the digests of its data files"
 """The entry that stands for the data files where the local record is missing.  It differs from every file."""
 _SYSTEMS = "model"
-_STANDARD = tuple(f"{sysconfig.get_path(name)}{os.sep}" for name in ("stdlib", "platstdlib"))
 
 
 class ModuleSource(msgspec.Struct, frozen=True, array_like=True):
@@ -68,7 +68,7 @@ def edited_since(timestamp: float) -> str | None:
 
 def is_user_module(name: str, path: str) -> bool:
     """Return True unless a module belongs to Killpoint, the standard library or an installed package."""
-    return name.partition(".")[0] not in (_PACKAGE, "_killpoint_pytest") and not is_installed(path) and not path.startswith(_STANDARD)
+    return name.partition(".")[0] not in (_PACKAGE, "_killpoint_pytest") and is_user_path(path)
 
 
 class LoadedSources:
@@ -135,7 +135,7 @@ def export_sources(sources: Mapping[str, ModuleSource]) -> dict[str, ModuleSourc
     for name, source in sources.items():
         if name.startswith(_FILE) and not is_project_module(name.removeprefix(_FILE)):
             shared[_UNKNOWN_DATA] = ModuleSource("", "unknown")
-        elif is_installed(source.path):
+        elif is_in_site_packages(source.path):
             shared[name] = ModuleSource(f"./site-packages/{strip_site_packages(source.path)}", source.digest)
         else:
             path = name_file(source.path, roots)
@@ -170,7 +170,7 @@ def _belongs_to_scenario(name: str, path: str) -> bool:
     top, _, rest = name.partition(".")
     if top == _PACKAGE:
         return rest.startswith(f"{_SYSTEMS}.")
-    return top not in ("__main__", "__mp_main__") and (is_installed(path) or not path.startswith(_STANDARD))
+    return top not in ("__main__", "__mp_main__") and not is_standard(path)
 
 
 def _locate(name: str) -> str | None:

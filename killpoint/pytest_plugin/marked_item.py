@@ -26,6 +26,7 @@ from ..explore.storage.schedule_files import sanitize_name
 from ..explore.support.options import ExploreOptions, current, use
 from ..sim.apps.entry import App
 from ..sim.base.frames import is_installed
+from ..sim.base.origins import enter_project
 from ..sim.processes import ProcessProgram
 from ..sim.scenario import Scenario
 from ..sim.scenario.intent import FORMS, is_declaration
@@ -58,6 +59,7 @@ class MarkedItem:
     """
 
     def __init__(self, item: pytest.Function) -> None:
+        enter_project(str(item.path))  # it decides which fixtures are the project's own
         self._item = item
         self._fixtures: list[PerRunFixture] = []
         self._until_done = ExitStack()

@@ -11,6 +11,7 @@ specifications are tested for purity and are not wrapped.
 from __future__ import annotations
 
 import os
+import sys
 import traceback
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from functools import partial
@@ -27,7 +28,6 @@ __all__ = ["Guarded", "check_outcome_types", "find_unusable_value", "guard_speci
 ALWAYS, SOMETIMES = 1000, 16
 """Evaluate each of the first `ALWAYS` steps twice, and after that one step in `SOMETIMES`."""
 
-_PACKAGE_PATHS = tuple(f"{path.parents[1].as_posix()}/" for path in (Path(__file__), Path(__file__).resolve()))
 _PYTHON = Path(os.__file__).parent.as_posix() + "/"
 
 DEEPEST = 200
@@ -267,9 +267,9 @@ def _format_result(following: State | Refusal) -> str:
 
 def _user_location(error: BaseException) -> str:
     """Return the location of the innermost traceback frame in user code, or an empty string."""
-    frames = traceback.extract_tb(error.__traceback__)
-    for frame in reversed(frames):
-        file = frame.filename.replace("\\", "/")
-        if not file.startswith((*_PACKAGE_PATHS, "<")) and not (file.startswith(_PYTHON) and "/site-packages/" not in file):
-            return f" ({frame.filename}:{frame.lineno} in {frame.name})"
+    for frame, line in reversed(list(traceback.walk_tb(error.__traceback__))):
+        module, code = str(frame.f_globals.get("__name__")), frame.f_code
+        is_standard = module.partition(".")[0] in sys.stdlib_module_names and code.co_filename.startswith(_PYTHON)
+        if not (is_standard or module.startswith("killpoint.properties.") or code.co_filename.startswith("<")):
+            return f" ({code.co_filename}:{line} in {code.co_name})"
     return ""

@@ -29,7 +29,7 @@ from ..cpython.lazy_imports import PendingSubmodules
 from ..interpose import current as running
 from ..interpose.filesystem.project_files import ProjectFiles
 from ..state.holders import globals_of
-from ..state.packages import RUNTIME_PACKAGES, is_library, is_user_path
+from ..state.packages import RUNTIME_PACKAGES, is_checkout_path, is_library, is_user_path
 from ..state.watch import find_module
 from ..threaded.context import as_real_thread, here
 
@@ -58,7 +58,7 @@ def user_folders() -> Iterable[str]:
     """Yield the folder of each of the user's modules in `sys.modules`."""
     for name, module in list(sys.modules.items()):
         file = globals_of(module).get("__file__")
-        if isinstance(file, str) and file.startswith("/") and is_user_path(file) and name.partition(".")[0] not in RUNTIME_PACKAGES:
+        if isinstance(file, str) and file.startswith("/") and is_checkout_path(file) and name.partition(".")[0] not in RUNTIME_PACKAGES:
             yield file.rpartition("/")[0]
 
 

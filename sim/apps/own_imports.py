@@ -11,7 +11,7 @@ from contextlib import suppress
 
 import msgspec
 
-from ..state.packages import is_user_path
+from ..state.packages import is_checkout_path
 from .command import Command
 
 __all__ = ["OwnImports", "read_own_imports"]
@@ -71,7 +71,7 @@ def read_own_imports(command: Command, notes: Mapping[tuple[str, str], None], so
         if name == "uvloop":
             excluded[name] = "each start must replace"
             continue
-        if origin.startswith("/") and is_user_path(origin):
+        if origin.startswith("/") and is_checkout_path(origin):
             modules[name] = None
         if kind == "late-import":
             excluded[name] = "is imported after gevent or eventlet"

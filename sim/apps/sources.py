@@ -16,8 +16,8 @@ from pathlib import Path
 
 from ..base.frames import is_installed
 from ..interpose import current as running
+from ..state.packages import is_checkout_path, is_user_path
 from ..threaded.context import as_real_thread
-from .imports import is_user_path
 
 __all__ = ["find_sources", "find_start_folder", "find_target_folder"]
 
@@ -44,7 +44,7 @@ def find_sources(target: str | Path) -> set[Path]:
 def find_start_folder(target: str | Path) -> str | None:
     """Return the folder from which a script or module is usually started, or None if it is installed, like `uvicorn`."""
     if isinstance(target, Path):
-        return str(target.parent) if is_user_path(str(target)) else None
+        return str(target.parent) if is_checkout_path(str(target)) else None
     place = _find_top_module(target)
     return None if place is None or _is_recorded(place) else str(place.parent)
 
@@ -61,7 +61,7 @@ def _find_top_module(target: str) -> Path | None:
     if spec is None:
         return None
     place = next(iter(spec.submodule_search_locations or [spec.origin or ""]))
-    return Path(place) if is_user_path(place) else None
+    return Path(place) if is_checkout_path(place) else None
 
 
 @cache

@@ -23,7 +23,7 @@ from ..processes.folders import Snapshot, acquire_folder
 from ..processes.fork_server import ForkServer
 from ..processes.protocol import HOME
 from ..processes.read_cache import Entry
-from ..state.packages import is_user_path
+from ..state.packages import is_checkout_path
 from .command import GUEST, Command
 from .initial_files import install_files
 from .own_imports import OwnImports, read_own_imports
@@ -110,7 +110,7 @@ def _read_notes(command: Command, notes: Mapping[tuple[str, str], None]) -> Prel
     installed, sources = {}, {}
     excluded = {*command.reload, "uvloop"}
     for name, _, origin in (text.partition(" ") for kind, text in notes if kind == "import"):
-        if origin.startswith("/") and is_user_path(origin):
+        if origin.startswith("/") and is_checkout_path(origin):
             excluded.add(name.partition(".")[0])  # another program of the app may import an installed package of that name
             real = next(filter(lambda path: Path(path).is_file(), command.list_real_paths(origin)), None)
             is_replaced = origin in command.files or origin.removeprefix(f"{HOME}/") in command.files

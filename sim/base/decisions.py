@@ -58,7 +58,7 @@ class PreemptionScope(msgspec.Struct, frozen=True):
 
     Attributes:
         include: The installed packages or modules in which threads are preempted, or None for all.
-        exclude: The exceptions to `include`.
+        exclude: The packages or modules in which they never are, including the user's own.
         brief: Whether all preemptions of a run together take only milliseconds, as in a marked test.
     """
 
@@ -66,9 +66,13 @@ class PreemptionScope(msgspec.Struct, frozen=True):
     exclude: Sequence[str] = ()
     brief: bool = False
 
+    def excludes(self, module: str) -> bool:
+        """Return True if threads are never preempted in a module, whoever owns it."""
+        return any(f"{module}.".startswith(f"{name}.") for name in self.exclude)
+
     def includes(self, module: str) -> bool:
         """Return True if threads may be preempted in an installed module."""
-        if any(f"{module}.".startswith(f"{name}.") for name in self.exclude):
+        if self.excludes(module):
             return False
         return self.include is None or any(f"{module}.".startswith(f"{name}.") for name in self.include)
 
@@ -85,6 +89,11 @@ class Place(NamedTuple):
     def is_in_package(self) -> bool:
         """Whether the file belongs to an installed package."""
         return self.file.startswith(PACKAGE_PREFIX)
+
+    @property
+    def package(self) -> str:
+        """The top-level name of the installed package, if `is_in_package`."""
+        return self.file.removeprefix(PACKAGE_PREFIX).partition("/")[0].removesuffix(".py")
 
     def describe(self, hit: int = 0) -> str:
         """Return a phrase such as `before pool.py:12`, `after call 1 of pool.py:12` or, with a `hit`, `before hit 2 of pool.py:12`."""

@@ -8,18 +8,18 @@ from __future__ import annotations
 
 import gc
 import inspect
-import os
 import traceback
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from functools import cache
 from itertools import takewhile
-from pathlib import Path
 from types import AsyncGeneratorType, CodeType, FrameType
 from typing import Any, TypeVar
+
+from .origins import Owner, cache_per_project, find_origin, is_in_site_packages
 
 __all__ = ["ADVICE", "FOREIGN", "await_chain", "awaited_object", "defined_at", "innermost_location", "innermost_user_frame"]
 __all__ += ["is_checker", "is_installed", "is_program", "is_simulator", "list_frames", "locate_own_code", "locate_own_line"]
 __all__ += [
+    "is_module",
     "is_standard",
     "list_stack",
     "locate_program",
@@ -39,30 +39,33 @@ FOREIGN = "_killpoint_foreign"
 
 _Function = TypeVar("_Function", bound=Callable[..., Any])
 
-_HERE = Path(__file__)
-_TOPS = _HERE.parents[2], _HERE.resolve().parents[2]
-_RUNNERS = ("sim/", "real/", "explore/crashes/script.py", "explore/marked/")
-_OURS = tuple(f"{top.as_posix()}/{name}" for top in _TOPS for name in _RUNNERS)
-_SIMULATOR = tuple(f"{top.as_posix()}/sim/" for top in _TOPS)
-_EXPLORE = tuple(f"{top.as_posix()}/explore/" for top in _TOPS)
-_CHECKERS = _HERE.parents[2].as_posix() + "/properties/"
-_PYTHON = Path(os.__file__).parent.as_posix() + "/"
+_RUNNERS = ("killpoint.sim", "killpoint.real", "killpoint.explore.crashes.script", "killpoint.explore.marked")
+_SCHEDULER = ("trio", "outcome._impl", "outcome._util")
 _AWAIT_WRAPPERS = ("async_generator_asend", "async_generator_athrow", "anext_awaitable", "coroutine_wrapper")
 """The built-in awaitables that have no attribute for the object that they run.  It is their first referent."""
 
 
-@cache
+@cache_per_project
 def is_program(filename: str) -> bool:
     """Return True unless the file belongs to the simulator, the code for real runs and scripts, trio, `outcome` or Python itself."""
-    name = filename.replace("\\", "/")
-    if is_standard(name):
-        return False
-    return not (name.startswith((*_OURS, "<")) or "/trio/" in name or name.endswith(("/outcome/_impl.py", "/outcome/_util.py")))
+    origin = find_origin(filename)
+    if origin.owner is Owner.KILLPOINT:
+        return not origin.is_in(*_RUNNERS)
+    if origin.owner is Owner.LIBRARY:
+        return not origin.is_in(*_SCHEDULER)
+    return origin.owner is Owner.USER
 
 
 def is_standard(filename: str) -> bool:
     """Return True if the file belongs to the standard library."""
-    return filename.startswith(_PYTHON) and "/site-packages/" not in filename
+    origin = find_origin(filename)
+    return origin.owner is Owner.PYTHON and bool(origin.module)
+
+
+def is_module(filename: str, *names: str) -> bool:
+    """Return True if the file is one of these modules of Python, Killpoint or a library, or is inside one of them."""
+    origin = find_origin(filename)
+    return origin.owner is not Owner.USER and origin.is_in(*names)
 
 
 def part_of_importlib(function: _Function) -> _Function:
@@ -71,24 +74,27 @@ def part_of_importlib(function: _Function) -> _Function:
     return function
 
 
+@cache_per_project
 def is_simulator(filename: str) -> bool:
     """Return True if the file belongs to the simulator."""
-    return filename.startswith(_SIMULATOR)
+    return is_module(filename, "killpoint.sim")
 
 
 def is_installed(filename: str) -> bool:
-    """Return True if the file belongs to an installed package."""
-    return "/site-packages/" in filename or "/dist-packages/" in filename
+    """Return True if the file belongs to an installed package that is not part of the project under test."""
+    return find_origin(filename).owner is Owner.LIBRARY
 
 
 def strip_site_packages(filename: str) -> str:
-    """Return the path of an installed file below its `site-packages` or `dist-packages`, and any other name unchanged."""
-    return filename.replace("/dist-packages/", "/site-packages/").rpartition("/site-packages/")[2]
+    """Return the path of a file below its `site-packages` or `dist-packages`, and any other name unchanged."""
+    if is_installed(filename) or is_in_site_packages(filename):
+        return find_origin(filename).path
+    return filename
 
 
 def name_package(filename: str) -> str:
-    """Return the top-level folder or file of an installed package, or "" for any other file."""
-    return strip_site_packages(filename).partition("/")[0] if is_installed(filename) else ""
+    """Return the top-level name of an installed package, or "" for any other file."""
+    return find_origin(filename).package if is_installed(filename) else ""
 
 
 def select_frames(files: Sequence[str], most: int = 0) -> list[int]:
@@ -108,7 +114,7 @@ def select_frames(files: Sequence[str], most: int = 0) -> list[int]:
 
 def is_checker(filename: str) -> bool:
     """Return True if the file belongs to Killpoint's built-in properties and specifications."""
-    return filename.replace("\\", "/").startswith(_CHECKERS)
+    return is_module(filename, "killpoint.properties")
 
 
 def defined_at(function: object) -> str:
@@ -166,7 +172,7 @@ def innermost_user_frame(error: BaseException) -> traceback.FrameSummary | None:
     """Return the innermost user frame of an exception.  Fall back to a frame of a checker or the generator, then to the innermost frame."""
     frames: list[traceback.FrameSummary] = list(traceback.extract_tb(error.__traceback__))
     programs = [frame for frame in frames if is_program(frame.filename)]
-    own = [frame for frame in programs if not is_checker(frame.filename) and not frame.filename.startswith(_EXPLORE)]
+    own = [frame for frame in programs if not is_module(frame.filename, "killpoint.properties", "killpoint.explore")]
     return next((some[-1] for some in (own, programs, frames) if some), None)
 
 

@@ -118,7 +118,8 @@ def stopped_by_debugger(world: EngineWorld | None = None, *, own_callbacks: int 
 
 def _is_preempting(top: FrameType | None) -> bool:
     """Return True if the innermost frame belongs to the callback that preempts threads, which must not pass for a debugger."""
-    return top is not None and top.f_code.co_filename.endswith(("threaded/line_events.py", "threaded/preemption.py", "sim/noise.py"))
+    modules = "killpoint.sim.threaded.line_events", "killpoint.sim.threaded.preemption", "killpoint.sim.noise"
+    return top is not None and top.f_globals.get("__name__") in modules
 
 
 @contextmanager

@@ -5,12 +5,11 @@ from __future__ import annotations
 import sys
 from _thread import LockType, RLock
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
-from pathlib import Path
 from types import FrameType
 
 import trio
 
-from ..base.frames import walk_frames
+from ..base.frames import is_module, walk_frames
 from ..cpython.operands import read_slot
 from ..threaded.thread import SimThread
 from ..trio_engine.delays import DelayedDeadlines
@@ -20,7 +19,6 @@ from .threaded import asyncio_api, jobs
 
 __all__ = ["creates_thread_or_task", "handles_job", "is_lock", "opens_file", "read_job", "submits_job", "within_sqlite"]
 
-_SQLITE = str(Path(__file__).parents[1] / "sqlite")
 _LOCKS = (LockType, RLock, HostLock)
 _CONSTRUCTORS = {id(vars(kind)["__init__"].__code__) for kind in (SimThread, asyncio_api.Task, trio.lowlevel.Task)}
 _SUBMITTING = {id(jobs.slow_job.__code__): "function", id(DelayedDeadlines.slow_job.__code__): "call"}
@@ -61,4 +59,4 @@ def opens_file(frame: FrameType) -> bool:
 
 def within_sqlite() -> bool:
     """Return True if the current stack includes a call into the simulator's SQLite support."""
-    return any(frame.f_code.co_filename.startswith(_SQLITE) for frame in walk_frames(sys._getframe(1)))
+    return any(is_module(frame.f_code.co_filename, "killpoint.sim.sqlite") for frame in walk_frames(sys._getframe(1)))

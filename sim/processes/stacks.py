@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from ...properties.verdict import WaitFrame
 from ..base.frame_lines import FrameLine, assign_host
-from ..base.frames import is_installed, is_program, select_frames
+from ..base.frames import is_installed, is_module, is_program, select_frames
 from ..engines.spins import describe_loops
 
 __all__ = ["Frame", "describe_current", "describe_threads", "describe_wait", "is_dump", "list_sites", "parse_dump"]
@@ -25,15 +25,15 @@ _SEMAPHORE = "waits for a multiprocessing.Lock or Semaphore"
 """Both classes share their code, and a dump has no variables."""
 _IDLE = "is idle"
 _GOALS = {
-    ("/multiprocessing/synchronize.py", "__enter__"): _SEMAPHORE,
-    ("/billiard/synchronize.py", "__enter__"): "waits for a billiard.Lock or Semaphore",
-    ("/multiprocessing/synchronize.py", "wait"): "waits for a multiprocessing.Event, Condition or Barrier",
-    ("/multiprocessing/popen_fork.py", "poll"): "waits for a child to exit",
-    ("/subprocess.py", "_try_wait"): "waits for a child to exit",
-    ("/socket.py", "accept"): _IDLE,
-    ("/concurrent/futures/thread.py", "_worker"): _IDLE,
+    ("multiprocessing.synchronize", "__enter__"): _SEMAPHORE,
+    ("billiard.synchronize", "__enter__"): "waits for a billiard.Lock or Semaphore",
+    ("multiprocessing.synchronize", "wait"): "waits for a multiprocessing.Event, Condition or Barrier",
+    ("multiprocessing.popen_fork", "poll"): "waits for a child to exit",
+    ("subprocess", "_try_wait"): "waits for a child to exit",
+    ("socket", "accept"): _IDLE,
+    ("concurrent.futures.thread", "_worker"): _IDLE,
 }
-"""The purpose of a wait, by the file and function of its innermost frame."""
+"""The purpose of a wait, by the module and function of its innermost frame."""
 
 
 class Frame(NamedTuple):
@@ -124,8 +124,8 @@ def describe_threads(host: str, waits: Iterable[tuple[str, tuple[str, ...]]]) ->
 
 
 def _find_goal(frame: Frame, locked: str) -> str:
-    for (file, function), goal in _GOALS.items():
-        if frame.function == function and frame.file.endswith(file):
+    for (module, function), goal in _GOALS.items():
+        if frame.function == function and is_module(frame.file, module):
             return goal
     # A function written in C has no frame, and the scheduling point alone does not show whether the call has returned.
     if locked and _LOCKING.search(frame.source):

@@ -95,7 +95,7 @@ class Scenario:
     Attributes: Threads and determinism
         preemption: Whether threads are preempted, in your own files and in installed packages.  The default is True.
         preempt_packages: The installed packages in which threads are preempted.  The default, None, means all.
-        preempt_exclude: The installed packages in which threads are never preempted.
+        preempt_exclude: The packages or modules in which threads are never preempted, installed or your own.
         assume_gil: Whether installed packages are preempted only where the GIL can switch threads.
         hash_seed: The `PYTHONHASHSEED` that runs need, for code that iterates over sets of strings.  The default, None, allows any.
         repeatable_ids: The modules, classes or functions, by their dotted names, in which `id` returns a repeatable number instead of

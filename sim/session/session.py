@@ -36,6 +36,7 @@ from ...properties.judged import Judged
 from ...properties.verdict import Monitor, Verdict
 from ..apps.reloading import choose_reload
 from ..base.marks import HELD, RECOVERY, Finding, Mark, make_mark, skip
+from ..base.origins import enter_project
 from ..base.read_log import active_read_log
 from ..base.thread_observer import observe_threads
 from ..devices.clock import UPTIME
@@ -163,6 +164,7 @@ class Session:
             wall_clock_start=self._kp_wall_clock_start,
         )
         kind = startup.resolve_scenario(scenario, header)
+        enter_project(scenario._kp_private_hooks().definition()[0])
         # `choose_reload` and `prepare_hosts` may make trial runs, which must be over before this run's isolation begins.
         reload = choose_reload(kind, reload, Session)
         self.scenario = kind()

@@ -5,18 +5,16 @@ from __future__ import annotations
 import mmap
 import re
 import sys
-import sysconfig
 from collections.abc import Iterator
 from functools import cache
 from importlib.machinery import EXTENSION_SUFFIXES, PathFinder
 from pathlib import Path
 
-from ..base.frames import is_installed
+from ..base.frames import is_installed, is_standard
+from ..base.origins import is_in_site_packages
 from .holders import globals_of
 
-__all__ = ["RUNTIME_PACKAGES", "can_reload", "is_library", "is_user_module", "is_user_path"]
-
-_STANDARD = tuple(f"{sysconfig.get_path(name)}/" for name in ("stdlib", "platstdlib"))
+__all__ = ["RUNTIME_PACKAGES", "can_reload", "is_checkout_path", "is_library", "is_user_module", "is_user_path"]
 
 RUNTIME_PACKAGES = ("killpoint", "_killpoint_pytest", "trio")
 """The top-level names that are never the user's code, even in an editable installation."""
@@ -28,10 +26,15 @@ _HARNESS = frozenset(
 """The packages that run the simulation or the tests.  Hosts must see the same copy as Killpoint."""
 
 
-@cache
 def is_user_path(path: str) -> bool:
-    """Return True unless a file belongs to the standard library or an installed package."""
-    return not (path.startswith(_STANDARD) or is_installed(path))
+    """Return True unless a file belongs to the standard library, or to an installed package that is not part of the project."""
+    return not (is_standard(path) or is_installed(path))
+
+
+@cache
+def is_checkout_path(path: str) -> bool:
+    """Return True unless a file is stored with the standard library or with the installed packages."""
+    return not (is_standard(path) or is_in_site_packages(path))
 
 
 def is_user_module(name: str) -> bool:
@@ -55,7 +58,7 @@ def can_reload(package: str) -> bool:
     if spec is None:
         return False
     places = spec.submodule_search_locations or [spec.origin or ""]
-    return all(is_installed(place) and not _is_bound_to_c(Path(place)) for place in places)
+    return all(is_in_site_packages(place) and not _is_bound_to_c(Path(place)) for place in places)
 
 
 @cache

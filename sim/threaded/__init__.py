@@ -14,7 +14,7 @@ require_platform()
 # ruff: noqa: E402  # these modules import only on a supported platform
 from .blocking import current as find_host_thread
 from .carriers import RealCarrier
-from .code_files import can_suspend, classify
+from .code_files import can_suspend, classify, name_own_file
 from .context import as_real_thread, here
 from .engine import ThreadEngine
 from .future_owners import list_queued
@@ -25,4 +25,4 @@ from .thread import SimThread
 from .waiter import calling_thread, run_to_end
 
 __all__ = ["HAS_GIL", "Collector", "RealCarrier", "SimThread", "ThreadEngine", "as_real_thread", "calling_thread", "classify", "here"]
-__all__ += ["can_suspend", "find_host_thread", "is_main_task", "list_held_locks", "list_queued", "run_to_end"]
+__all__ += ["can_suspend", "find_host_thread", "is_main_task", "list_held_locks", "list_queued", "name_own_file", "run_to_end"]

@@ -2,21 +2,18 @@
 
 from __future__ import annotations
 
-from functools import cache
-from pathlib import Path
+from enum import Enum, auto
 from types import FrameType
 from typing import NamedTuple
 
 from ..base.decisions import PACKAGE_PREFIX
-from ..base.frames import is_installed, is_program, strip_site_packages
+from ..base.frames import is_module, is_program
+from ..base.origins import Origin, Owner, cache_per_project, find_origin
 
-__all__ = ["CodeFile", "can_suspend", "classify"]
+__all__ = ["CodeFile", "can_suspend", "classify", "describe_as_installed", "name_own_file"]
 
-_ROOTS = dict.fromkeys(f"{top.as_posix()}/" for top in (Path(__file__).parents[2], Path(__file__).resolve().parents[2]))
-_KILLPOINT = tuple(f"{root}{name}/" for root in _ROOTS for name in ("sim", "real", "properties", "explore", "report", "killpoint"))
-_RUNTIME = tuple(f"{root}sim/{name}/" for root in _ROOTS for name in ("threaded", "apps"))
-_LOOP = tuple(f"{root}sim/interpose/threaded/{name}.py" for root in _ROOTS for name in ("asyncio_api", "asyncio_iterations"))
-_EVENT_LOG = tuple(f"{root}sim/recording/event_log.py" for root in _ROOTS)
+_RUNTIME = ("killpoint.sim.threaded", "killpoint.sim.apps")
+_LOOP = ("killpoint.sim.interpose.threaded.asyncio_api", "killpoint.sim.interpose.threaded.asyncio_iterations")
 
 _TOOLS = frozenset(("killpoint", "pytest", "_pytest", "pluggy", "xdist", "execnet", "hypothesis", "coverage", "greenlet", "debugpy"))
 _TOOL_PREFIXES = ("pytest_", "_hypothesis_", "pydevd", "_pydev", "__editable__", "_distutils_hack", "_virtualenv")
@@ -45,19 +42,39 @@ class CodeFile(NamedTuple):
         return self.module.partition(".")[0]
 
 
-@cache
+class _Role(Enum):
+    """The meaning of a frame for the suspension of its thread."""
+
+    ATOMIC = auto()
+    RUNTIME = auto()
+    LOOP = auto()
+    SIMULATOR = auto()
+    PROGRAM = auto()
+    OTHER = auto()
+
+
+@cache_per_project
 def classify(filename: str) -> CodeFile:
     """Return the description of a code object's file."""
-    if not is_program(filename) or filename.startswith(_KILLPOINT) or filename.endswith("/_killpoint_pytest.py"):
+    origin = find_origin(filename)
+    if origin.owner is Owner.KILLPOINT or not is_program(filename):
         return CodeFile()
-    if not is_installed(filename):
-        parts = filename.split("/")
-        return CodeFile("/".join(parts[-2:]) if parts[-1] == "__init__.py" else parts[-1])
-    path = strip_site_packages(filename)
-    file = CodeFile(PACKAGE_PREFIX + path, path.removesuffix(".py").removesuffix("/__init__").replace("/", "."))
-    if file.package in _TOOLS or file.package.startswith(_TOOL_PREFIXES):
+    if origin.owner is Owner.USER:
+        return CodeFile(name_own_file(filename))
+    if origin.package in _TOOLS or origin.package.startswith(_TOOL_PREFIXES):
         return CodeFile()
-    return file
+    return describe_as_installed(origin)
+
+
+def describe_as_installed(origin: Origin) -> CodeFile:
+    """Return the description that a module has in an installed package."""
+    return CodeFile(PACKAGE_PREFIX + origin.path, origin.module)
+
+
+def name_own_file(filename: str) -> str:
+    """Return the name of one of the user's files in schedules."""
+    parts = filename.split("/")
+    return "/".join(parts[-2:]) if parts[-1] == "__init__.py" else parts[-1]
 
 
 def can_suspend(frame: FrameType | None, *, in_loops: bool = False) -> bool:
@@ -65,15 +82,25 @@ def can_suspend(frame: FrameType | None, *, in_loops: bool = False) -> bool:
 
     Without `in_loops`, that includes the tasks of an asyncio loop that the program has started.
     """
-    runtime = _RUNTIME + _LOOP if in_loops else _RUNTIME
     called_by_simulator = False
     while frame is not None:
-        filename = frame.f_code.co_filename
-        if filename.startswith(("<frozen importlib", *_EVENT_LOG)):
+        role = _find_role(frame.f_code.co_filename)
+        if role is _Role.ATOMIC or (role is _Role.PROGRAM and called_by_simulator):
             return False
-        if filename.startswith(_KILLPOINT):
-            called_by_simulator |= not filename.startswith(runtime)
-        elif called_by_simulator and is_program(filename):
-            return False
+        if role is _Role.SIMULATOR or (role is _Role.LOOP and not in_loops):
+            called_by_simulator = True
         frame = frame.f_back
     return True
+
+
+@cache_per_project
+def _find_role(filename: str) -> _Role:
+    if filename.startswith("<frozen importlib") or is_module(filename, "killpoint.sim.recording.event_log"):
+        return _Role.ATOMIC
+    if is_module(filename, *_RUNTIME):
+        return _Role.RUNTIME
+    if is_module(filename, *_LOOP):
+        return _Role.LOOP
+    if is_module(filename, "killpoint"):
+        return _Role.SIMULATOR
+    return _Role.PROGRAM if is_program(filename) else _Role.OTHER

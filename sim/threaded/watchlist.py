@@ -8,8 +8,9 @@ from dataclasses import dataclass
 from types import CodeType
 
 from ..base.decisions import Place, PreemptionScope
+from ..base.origins import find_origin
 from ..cpython.switch_points import InnerPoint, find_switch_points
-from .code_files import CodeFile, classify
+from .code_files import CodeFile, classify, describe_as_installed
 
 __all__ = ["WatchedCode", "Watchlist"]
 
@@ -57,7 +58,8 @@ class Watchlist:
             self._places.setdefault(place.file, []).append(place)
         self._may_preempt_inside_lines = may_preempt_inside_lines
         self._all_packages, self._all_calls = all_packages, all_calls
-        self.has_packages = all_packages or any(places[0].is_in_package for places in self._places.values())
+        self._named_packages = {places[0].package for places in self._places.values() if places[0].is_in_package}
+        self.has_packages = all_packages or bool(self._named_packages)
         self._found: dict[int, WatchedCode | None] = {}
         self._codes: list[CodeType] = []  # keeps the keys of `_found` unique; hashing a code object would be slow
 
@@ -74,9 +76,17 @@ class Watchlist:
             self._codes.append(code)
             return watched
 
+    def _classify(self, filename: str) -> CodeFile:
+        """Describe a file for this run.  It has no name if the scope leaves it out."""
+        file, origin = classify(filename), find_origin(filename)
+        if file.is_own and origin.package in self._named_packages:  # the schedule was recorded where that package counted as a library
+            file = describe_as_installed(origin)
+        is_in_scope = self._scope.includes(file.module) if file.module else not self._scope.excludes(origin.module)
+        return file if is_in_scope else CodeFile()
+
     def _create_entry(self, code: CodeType) -> WatchedCode | None:
-        file = classify(code.co_filename)
-        if not file.name or (file.module and not self._scope.includes(file.module)):
+        file = self._classify(code.co_filename)
+        if not file.name:
             return None
         places = self._places.get(file.name, [])
         if places:

@@ -14,14 +14,14 @@ from functools import cache
 from pathlib import Path
 
 from ..apps.sources import find_sources
-from ..base.frames import is_installed
 from ..base.opened_files import OPENED
+from ..base.origins import is_in_site_packages
 from ..interpose.filesystem.project_files import find_project
 from ..processes.guest.killpoint_edits import VARIABLE as EDITS
 from ..processes.read_cache import list_used_inputs
 from ..scenario import Scenario
 from ..state.holders import globals_of
-from ..state.packages import is_user_module, is_user_path
+from ..state.packages import is_checkout_path, is_user_module
 from .learning import list_sources
 
 __all__ = ["is_program_file", "list_inputs", "list_module_files", "list_opened_files", "list_roots"]
@@ -50,7 +50,7 @@ def list_opened_files() -> set[str]:
     roots = tuple(f"{root}/" for root in list_roots())
     files = set(OPENED.read)
     for path, _ in list_used_inputs():  # a stored result, such as the imports of a zygote, has replaced these reads
-        if is_installed(path) or (path.startswith(roots) and os.path.isfile(path)):  # noqa: PTH113
+        if is_in_site_packages(path) or (path.startswith(roots) and os.path.isfile(path)):  # noqa: PTH113
             files.add(path)
     files.discard(os.environ.get(EDITS, ""))
     return {path for path in files - OPENED.created if not _GENERATED.search(path)}
@@ -81,7 +81,7 @@ def list_inputs(kind: type[Scenario]) -> set[str]:
 
 def is_program_file(path: str) -> bool:
     """Return True unless a file belongs to the machine, Python, Killpoint or an installed package."""
-    return is_user_path(path) and not path.startswith(_SYSTEM + _OURS)
+    return is_checkout_path(path) and not path.startswith(_SYSTEM + _OURS)
 
 
 def list_roots() -> list[str]:

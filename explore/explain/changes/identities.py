@@ -12,13 +12,13 @@ from typing import Any
 from ....sim.cpython.operands import read_slot
 from ..recording import get_bases, get_namespace, get_type_name
 
-__all__ = ["CREATING_FILES", "Identities"]
+__all__ = ["CREATING_MODULES", "Identities"]
 
-CREATING_FILES = (
-    *("/asyncio/base_events.py", "/asyncio/locks.py", "/asyncio/queues.py", "/asyncio/streams.py"),
-    *("/futures/_base.py", "/queue.py", "/threading.py", "/trio/_sync.py"),
+CREATING_MODULES = (
+    *("asyncio.base_events", "asyncio.locks", "asyncio.queues", "asyncio.streams"),
+    *("concurrent.futures._base", "queue", "threading", "trio._sync"),
 )
-"""The files that are not traced, but create objects on which programs wait."""
+"""The modules that are not traced, but create objects on which programs wait."""
 
 
 class Identities:

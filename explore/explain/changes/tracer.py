@@ -18,7 +18,7 @@ from typing import Any
 from ....properties._secrets.masking import note_variable
 from ....properties._secrets.secret_patterns import find_in_value
 from ....report.failures.story import SourceLine
-from ....sim.base.frames import is_installed
+from ....sim.base.frames import is_installed, is_module
 from ....sim.cpython.bytecode import find_start, is_return, is_yield
 from ....sim.record import DEATHS, Record
 from ....sim.recording.trace import TraceEvent
@@ -29,7 +29,7 @@ from ....sim.world import World
 from ..races.files import is_observed
 from ..races.instructions import trace_all_threads
 from ..recording import observe_run
-from .identities import CREATING_FILES, Identities
+from .identities import CREATING_MODULES, Identities
 from .places import Layouts, Scope
 from .statements import Path, Statement, index_statements
 
@@ -243,14 +243,14 @@ class Tracer(Observer):
             sys.settrace(None)  # the rest, such as the control run of the probes, can take far longer than the traced part
 
     def _is_traced(self, file: str) -> bool:
-        return is_observed(file) and (self._packages or not is_installed(file) or "/killpoint/model/" in file)
+        return is_observed(file) and (self._packages or not is_installed(file))
 
     def _enter(self, frame: FrameType) -> Any:
         code = frame.f_code
         function = self.functions.get(id(code))
         if function is None and not self._is_traced(code.co_filename):
             file = frame.f_globals.get("__file__")
-            if type(file) is str and not self._is_traced(file) and not file.endswith(CREATING_FILES):
+            if type(file) is str and not self._is_traced(file) and not is_module(file, *CREATING_MODULES):
                 self._skipped.add(file)
                 return None
             return self.identities.watch(frame, code) if self.is_live() else None

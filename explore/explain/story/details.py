@@ -12,7 +12,8 @@ from msgspec.structs import replace
 from ....report.failures.story_connections import describe_message
 from ....report.formatting import event_text, short, value_text
 from ....report.segments import is_bare, segment_of
-from ....sim.base.frames import is_installed, strip_site_packages
+from ....sim.base.frames import is_installed
+from ....sim.base.origins import find_origin
 from ....sim.recording.trace import ServerSegment, TraceEvent
 from ..changes.recorder import Change, Decision, Effect, Output, Recording
 from ..changes.snapshots import MISSING, Node, describe_change, format_snapshot, is_opaque, list_leaves
@@ -76,7 +77,7 @@ def _hide_connection_objects(effects: Sequence[Effect]) -> Iterator[Effect]:
     """Yield the effects, with class names in place of the objects of the installed modules that send messages."""
     stacks = {effect.stack for effect in effects if isinstance(effect, Output) and effect.event.kind == "send"}
     files = {file for stack in stacks for file in takewhile(is_installed, (line.file for line in stack))}
-    modules = {strip_site_packages(file).removesuffix(".py").removesuffix("/__init__").replace("/", ".") for file in files}
+    modules = {find_origin(file).module for file in files}
 
     def hide(value: object) -> object:
         if not isinstance(value, Node):

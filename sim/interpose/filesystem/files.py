@@ -21,6 +21,7 @@ from operator import index
 from pathlib import Path, PurePath
 from typing import TYPE_CHECKING, Any
 
+from ...base.origins import is_in_site_packages
 from ...engines.patches import Patch, Real, Toggle, for_hosts_class, for_hosts_with_real
 from ...engines.refused_calls import make_descriptor_error
 from ...fs.filesystem import PRESENT
@@ -72,14 +73,14 @@ def is_code(path: object, machine: Machine | None = None) -> bool:
     if not isinstance(path, str | bytes | os.PathLike):
         return False
     name = os.fsdecode(path)
-    if name.startswith(_CODE) or "/site-packages/" in name:
+    if name.startswith(_CODE) or is_in_site_packages(name):
         return True
     if name.startswith("/") and (".dist-info/" in name or ".egg-info/" in name):  # `pip install --target` puts metadata anywhere
         return True
     files = machine.files if machine is not None else None
     if files is not None and files.project is not None and files.project.has_file(name):
         return True
-    return name.startswith("/") and (name.endswith((".py", ".pyc", "/site-packages")) or "/dist-packages/" in f"{name}/")
+    return name.startswith("/") and (name.endswith((".py", ".pyc")) or is_in_site_packages(f"{name}/"))
 
 
 def is_real(machine: Machine, path: Any) -> bool:

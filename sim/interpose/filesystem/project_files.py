@@ -21,7 +21,7 @@ from stat import S_ISDIR, S_ISREG
 from typing import NamedTuple
 
 from ....properties._secrets.masking import LONGEST_SECRET, note_file
-from ...base.frames import is_installed
+from ...base.origins import is_in_site_packages
 from ...base.read_log import active_read_log
 from ...fs.filesystem import PRESENT, TEMPORARY
 from ...threaded.context import as_real_thread
@@ -153,7 +153,7 @@ class ProjectFiles:
 
     def covers(self, path: str) -> bool:
         """Return True for a real path in a project, unless it is in a virtual environment's packages, which are read in full."""
-        return f"{path}/".startswith(self._roots) and not is_installed(f"{path}/")
+        return f"{path}/".startswith(self._roots) and not is_in_site_packages(f"{path}/")
 
     def has_file(self, path: str) -> bool:
         """Return True if an absolute path is the real path of a visible file."""
