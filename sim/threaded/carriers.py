@@ -22,6 +22,7 @@ from ..cpython.thread_state import find_slots, release, state_words
 from ..cpython.tracing import Probe
 from ..engines import driving as running
 from ..engines.watchdog import NeverYieldsError, interrupt_thread, watchdog
+from .coverage_tracers import ThreadCoverage, is_coverage, relay_real_thread
 
 __all__ = ["VARIABLE", "Carrier", "GreenletCarrier", "RealCarrier", "choose_carrier"]
 
@@ -54,7 +55,7 @@ class GreenletCarrier:
     It can only be entered from the OS thread that created it.
     """
 
-    __slots__ = ("_current", "_first", "_loop", "_saved", "_task", "_words")
+    __slots__ = ("_coverage", "_current", "_first", "_loop", "_saved", "_task", "_words")
 
     greenlet: Any = None
     slots: tuple[int, ...] = ()
@@ -65,10 +66,12 @@ class GreenletCarrier:
         self._saved = [0] * len(self.slots)
         self._loop: asyncio.AbstractEventLoop | None = None
         self._task: object = None
+        self._coverage: ThreadCoverage | None = None
 
     def enter(self) -> None:
         """Switch to the greenlet."""
         first, words, saved, slots = self._first, self._words, self._saved, self.slots
+        coverage = None if sys.gettrace() is None else self._find_coverage()
         first.parent = self.greenlet.getcurrent()
         outer = _get_loop()  # the world may be driven from an event loop, as in a notebook
         if outer is not None:
@@ -84,7 +87,10 @@ class GreenletCarrier:
                 _set_loop(self._loop)
                 if _swap_task is not None:
                     _swap_task(self._loop, self._task)
-            self._current.switch()
+            if coverage is None:
+                self._current.switch()
+            else:
+                coverage.switch(self._current.switch)
             self._loop = loop = _get_loop()
             if loop is not None:
                 if _swap_task is not None:
@@ -100,9 +106,18 @@ class GreenletCarrier:
                     _swap_task(outer, outer_task)
         if first.dead:
             self._loop = self._task = None
+            if coverage is not None:
+                coverage.release()
             while saved:
                 if word := saved.pop():
                     release(word)
+
+    def _find_coverage(self) -> ThreadCoverage | None:
+        """Return the thread's own tracer if coverage is measuring the world."""
+        outer = sys.gettrace()
+        if self._coverage is None and not self._first and is_coverage(outer):  # a greenlet is false until it starts
+            self._coverage = ThreadCoverage(outer)
+        return self._coverage if self._coverage is not None and self._coverage.outer == outer else None
 
     def leave(self) -> None:
         """Switch to the world."""
@@ -137,6 +152,7 @@ class RealCarrier:
 
     def _run(self) -> None:
         self._probe = Probe()
+        relay_real_thread()
         self.leave()
         try:
             with contextlib.suppress(NeverYieldsError):

@@ -14,9 +14,11 @@ from collections.abc import Iterable
 from types import CodeType, FrameType, FunctionType, MethodType
 from typing import TYPE_CHECKING, Any, ClassVar, Protocol
 
+from ..base.origins import on_new_project
 from ..engines.watchdog import watchdog
 from .code_files import CodeFile, classify
 from .context import here
+from .coverage_tracers import ResumeTracing, is_coverage, preemptible, report_line
 
 if TYPE_CHECKING:
     from ..cpython.switch_points import InnerPoint
@@ -88,7 +90,6 @@ class _Monitor:
     tool = 0
     examined: ClassVar[dict[int, CodeType]] = {}
     """The functions whose events suit the watchlists of all instances, by `id`."""
-    instrumented: ClassVar[dict[int, CodeType]] = {}
 
     def __init__(self, listener: Listener) -> None:
         self.listener = listener
@@ -139,9 +140,9 @@ class _Monitor:
             return
         _Monitor.instances.remove(self)
         if not _Monitor.instances:
-            for code in _Monitor.instrumented.values():
+            for code in preemptible.values():
                 _monitoring.set_local_events(_Monitor.tool, code, 0)
-            _Monitor.instrumented.clear()
+            preemptible.clear()
             _Monitor.examined.clear()
             _monitoring.set_events(_Monitor.tool, 0)
             _monitoring.free_tool_id(_Monitor.tool)
@@ -177,7 +178,7 @@ def _instrument(code: CodeType) -> None:
         if monitor.listener.tracks_calls:
             events |= _monitoring.events.CALL
     if events:
-        _Monitor.instrumented[id(code)] = code
+        preemptible[id(code)] = code
         _monitoring.set_local_events(_Monitor.tool, code, events)
 
 
@@ -209,12 +210,12 @@ def _on_monitored_throw(code: CodeType, offset: int, _error: BaseException) -> N
 
 
 def _on_monitored_line(_code: CodeType, line: int) -> None:
-    thread = here.thread
-    if thread is not None and isinstance(monitor := thread.lines, _Monitor):
-        frame = sys._getframe(1)
-        if (state := monitor.state_of(frame)) is not None:
-            monitor.listener.on_line(thread, frame, state, line)
-            state.previous_line = line
+    thread, frame = here.thread, sys._getframe(1)
+    if thread is not None and isinstance(monitor := thread.lines, _Monitor) and (state := monitor.state_of(frame)) is not None:
+        monitor.listener.on_line(thread, frame, state, line)
+        state.previous_line = line
+    if frame.f_trace is not None:
+        report_line(frame)
 
 
 def _on_monitored_instruction(_code: CodeType, offset: int) -> None:
@@ -311,6 +312,7 @@ class _Tracer:
         watched = listener.watchlist.find(code)
         if watched is None:
             return local
+        frame.f_trace_lines = True  # coverage turns them off in the files that it does not measure
         if watched.inner:
             frame.f_trace_opcodes = True
         return _FrameTracer(self, watched, local)
@@ -328,19 +330,21 @@ def _note_python_call(frame: FrameType) -> None:
 class _FrameTracer(FrameState):
     """The local trace function of a watched frame.  `other` gets opcode events only if it has the attribute `wants_opcodes`."""
 
-    __slots__ = ("_forwards_opcodes", "_other", "_tracer")
+    __slots__ = ("_delays_lines", "_forwards_opcodes", "_other", "_tracer")
 
     def __init__(self, tracer: _Tracer, watched: WatchedCode, other: Any) -> None:
         self.watched, self._tracer, self._other = watched, tracer, other
         self._forwards_opcodes = other is not None and hasattr(other, "wants_opcodes")
+        self._delays_lines = other is not None and is_coverage(other)  # a thread that is preempted before a line may never run it
         self.previous_line = self.python_call = -1
 
     def __call__(self, frame: FrameType, event: str, argument: object) -> Any:
-        if self._other is not None and self._tracer.other is not None and event != "opcode":
-            self._other = self._other(frame, event, argument) or self._other
         thread = here.thread
+        is_late = event == "opcode" or (event == "line" and self._delays_lines)
+        if self._other is not None and self._tracer.other is not None and not is_late:
+            self._other = self._other(frame, event, argument) or self._other
         if thread is None or thread.lines is None:
-            if self._forwards_opcodes and event == "opcode":
+            if is_late and (self._forwards_opcodes or event == "line"):
                 self._other(frame, event, argument)
             return self
         try:
@@ -348,6 +352,8 @@ class _FrameTracer(FrameState):
                 line = frame.f_lineno
                 thread.lines.listener.on_line(thread, frame, self, line)
                 self.previous_line = line
+                if is_late:
+                    self._other(frame, event, argument)
                 if self.watched.inner and not self._forwards_opcodes:
                     frame.f_trace_opcodes = line in self.watched.inner_lines
             elif event == "opcode":
@@ -357,6 +363,8 @@ class _FrameTracer(FrameState):
                     self._other(frame, event, argument)
         except BaseException:
             self._tracer.raised = True  # Python now removes the trace function
+            if self._delays_lines:
+                frame.f_trace = ResumeTracing(frame, self._other)  # type: ignore[assignment]  # it is never called
             raise
         return self
 
@@ -366,5 +374,6 @@ _write = os.write
 
 if sys.version_info >= (3, 12):
     LineEvents = _Monitor
+    on_new_project(_monitoring.restart_events)  # the functions of a former library may have been disabled
 else:
     LineEvents = _Tracer
