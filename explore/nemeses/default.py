@@ -20,6 +20,7 @@ from .lasting_fault import can_keep_fault, lasting_fault
 from .late_messages import late_messages
 from .leader_churn import leader_churn
 from .long_runs.nemesis import can_run_long, estimate_long_run, long_runs
+from .long_runs.plans import FIRST_PLANS
 from .poisson import poisson, targeted
 from .quorum_contention import partial_broadcasts
 from .rehearsed.late_write import can_hold_back
@@ -60,9 +61,9 @@ def _estimate_directed(ctx: Context) -> float:
 
 SHARES = (
     Share(single_faults, 30, lambda ctx: ctx.kinds, estimate_case, is_list=True),
-    Share(hand_overs, 80, lambda ctx: _can_direct(ctx) and is_protocol(ctx.scenario), _estimate_directed),
+    Share(hand_overs, 80, lambda ctx: _can_direct(ctx) and is_protocol(ctx.scenario), _estimate_directed, floor=1 / 2),
     Share(hand_overs, 12, lambda ctx: _can_direct(ctx) and not is_protocol(ctx.scenario), _estimate_directed),
-    Share(long_runs, 20, can_run_long, estimate_long_run),
+    Share(long_runs, 20, can_run_long, estimate_long_run, floor=1 / 4, floor_turns=len(FIRST_PLANS)),
     Share(lasting_fault, 12, can_keep_fault),
     Share(unsynced_writes, 5, lambda ctx: ctx.has_calls and can_lose_writes(ctx)),
     Share(transaction_races, 12),
@@ -75,7 +76,11 @@ SHARES = (
     Share(bridge_restart, 3, can_bridge),
     Share(poisson, 6),
 )
-"""The main nemeses.  The rows that apply to a scenario divide the work of its search in the ratio of their shares."""
+"""The main nemeses.  The rows that apply to a scenario divide the work of its search in the ratio of their shares.
+
+The two costly nemeses have floors, because each of their few turns counts.  A bug behind a threshold needs one particular plan, so long
+runs keep their floor until every plan has had a turn.
+"""
 
 _ENDLESS_LIVE = (hand_overs, long_runs, unsynced_writes, recovery_faults, late_writes)
 LIVE = (single_faults, *_ENDLESS_LIVE)

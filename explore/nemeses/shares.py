@@ -2,6 +2,9 @@
 
 The next number goes to the row that has spent the least work in relation to its share.  Costs are estimates from the calibration, not
 the work of earlier schedules, so a worker can draw schedule n without running the others.
+
+Every row that applies dilutes the others, and most rows apply to the systems with the deepest bugs.  So a row can have a **floor**, a
+fraction of the work that it keeps however many rows apply.
 """
 
 from __future__ import annotations
@@ -11,7 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 from functools import cache
-from math import ceil
+from math import ceil, inf
 from typing import NamedTuple
 
 from .base import Nemesis
@@ -32,6 +35,8 @@ class Share:
             so a nemesis that declines only some schedules needs it.
         cost: Estimates the work of the turn after `ctx.earlier` others, in ordinary runs.  It returns 0 at the end of a list.
         is_list: Whether the turns differ in cost and come to an end.
+        floor: The least fraction of the work that the row gets.  The floors of a search must add up to less than 1.
+        floor_turns: The number of turns after which the floor ends.
     """
 
     nemesis: Nemesis
@@ -39,6 +44,8 @@ class Share:
     applies: Callable[[Context], object] | None = None
     cost: Callable[[Context], float] = lambda _ctx: 1.0
     is_list: bool = False
+    floor: float = 0.0
+    floor_turns: float = inf
 
 
 class Turn(NamedTuple):
@@ -103,11 +110,28 @@ class Allocator:
     def _has_constant_strides(self) -> bool:
         if len(self._turns) <= max(UNMEASURED, *self._reserved):
             return False
-        return not any(row.is_list for row in self._spent)
+        if any(row.is_list for row in self._spent):
+            return False
+        return not any(self._find_floor(row) for row in self._spent if row.floor_turns < inf)
 
     def _find_stride(self, row: Share) -> Fraction:
         earlier = self._counts[row.nemesis.name] if row.is_list else 0
-        return Fraction(self._find_cost(row, earlier) / row.share)
+        return Fraction(self._find_cost(row, earlier) / self._find_share(row))
+
+    def _find_floor(self, row: Share) -> float:
+        return row.floor if self._counts[row.nemesis.name] < row.floor_turns else 0.0
+
+    def _find_share(self, row: Share) -> float:
+        """Return the share of a row, raised as far as its floor needs."""
+        if not self._find_floor(row):  # asking which rows apply could cost a calibration
+            return row.share
+        floors = {each: self._find_floor(each) for each in self._spent if self._applies(each)}
+        total = sum(each.share for each in floors)
+        for _ in filter(None, floors.values()):  # raising one row can push another below its floor
+            raised = [each for each in floors if each.share < floors[each] * total]
+            others = sum(each.share for each in floors if each not in raised)
+            total = others / (1 - sum(floors[each] for each in raised))
+        return max(row.share, floors[row] * total)
 
     def _skip(self, count: int) -> Turn:
         """Return the turn after `count` further ones.  The strides are constant, so all but the last few turns need only be counted."""

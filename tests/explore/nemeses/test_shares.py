@@ -6,9 +6,10 @@ from itertools import accumulate
 import pytest
 
 from killpoint import Inject, Noise, Scenario, faults, operation
-from killpoint.explore.generate import find_turn, generate_named
+from killpoint.explore.generate import calibrate, find_turn, generate_named
 from killpoint.explore.nemeses.base import Nemesis
 from killpoint.explore.nemeses.default import SHARES
+from killpoint.explore.nemeses.long_runs.plans import FIRST_PLANS
 from killpoint.explore.nemeses.shares import UNMEASURED, Allocator, Share
 from killpoint.sim.session import Session
 
@@ -36,8 +37,8 @@ def list_injections(schedule):
     return [action for action in schedule.actions if isinstance(action, Inject)]
 
 
-def make_row(name, share, cost, *, applies=True, is_list=False):
-    return Share(Nemesis(list, name), share, lambda _earlier: applies, cost, is_list)
+def make_row(name, share, cost, *, applies=True, is_list=False, **floor):
+    return Share(Nemesis(list, name), share, lambda _earlier: applies, cost, is_list, **floor)
 
 
 def make_allocator(*rows):
@@ -60,6 +61,43 @@ def test_skipping_gives_the_same_turns_as_stepping_and_reaches_any_number():
     stepping, skipping = make_allocator(*make_rows(True)), make_allocator(*make_rows(False))
     assert skipping.find_turn(10**30).earlier > 10**28
     assert [skipping.find_turn(number) for number in range(500)] == [stepping.find_turn(number) for number in range(500)]
+
+
+def count_turns(allocator, numbers):
+    return Counter(allocator.find_turn(number).name for number in numbers)
+
+
+@pytest.mark.parametrize("others", [1, 4, 20])
+def test_further_rows_push_no_row_below_its_floor(others):
+    rows = [make_row("half", 8, lambda _: 1, floor=1 / 2), make_row("quarter", 2, lambda _: 1, floor=1 / 4)]
+    rows += [make_row(f"other {each}", 3, lambda _: 1) for each in range(others)]
+    turns = count_turns(make_allocator(*rows), range(1, 801))
+    assert turns["half"] >= 395
+    assert turns["quarter"] == pytest.approx(200, abs=5)
+    assert len(turns) == len(rows)
+
+
+def test_a_floor_ends_after_its_turns_and_ignores_rows_that_do_not_apply():
+    def allocate(is_list):
+        floored = make_row("floored", 1, lambda _: 1, floor=1 / 2, floor_turns=50)
+        unsuited = make_row("unsuited", 90, lambda _: 1, applies=False, floor=1 / 4)
+        return make_allocator(floored, make_row("other", 9, lambda _: 1, is_list=is_list), unsuited)
+
+    stepping, skipping = allocate(is_list=True), allocate(is_list=False)
+    assert skipping.find_turn(10**30).earlier > 10**28
+    assert count_turns(skipping, range(1, 101))["floored"] == 50
+    assert count_turns(skipping, range(101, 601))["floored"] == pytest.approx(50, abs=1)
+    assert [skipping.find_turn(number) for number in range(600)] == [stepping.find_turn(number) for number in range(600)]
+
+
+@pytest.mark.long_runs
+def test_long_runs_get_a_quarter_of_a_protocols_work_until_each_plan_has_had_a_turn():
+    calibration = calibrate(Service)
+    turns = [find_turn(Service, 1, number).name for number in range(UNMEASURED, 1000)]
+    places = [place for place, name in enumerate(turns) if name == "long-runs"]
+    directed = turns[: places[len(FIRST_PLANS)]].count("hand-overs") * calibration.directed_work / calibration.ordinary_work
+    long = len(FIRST_PLANS) * calibration.count_runs(max(12 * calibration.usual_work, 16_000))
+    assert long / directed == pytest.approx(1 / 2, rel=0.1)
 
 
 def test_a_turn_does_not_depend_on_the_turns_that_were_asked_for_before():
