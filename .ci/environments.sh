@@ -24,6 +24,18 @@ debian_packages() {
         apt-get update --quiet=2 && DEBIAN_FRONTEND=noninteractive apt-get install --quiet=2 --no-install-recommends "$@"
 }
 
+# Runs a command without root's rights.  Under root, it runs as `nobody`, who gets the first argument as home folder.
+as_ordinary_user() {
+    if [ "$(id -u)" -ne 0 ]; then
+        "${@:2}"
+        return
+    fi
+    chown -R nobody: "$1"
+    # Root's path and caches may be in folders that nobody else can enter.
+    setpriv --reuid nobody --regid "$(id -g nobody)" --clear-groups \
+        env -u XDG_CACHE_HOME -u TMPDIR HOME="$1" USER=nobody LOGNAME=nobody PATH=/usr/local/bin:/usr/bin:/bin PYTHONPYCACHEPREFIX="$1/compiled" "${@:2}"
+}
+
 # Creates a folder with packages of conda-forge.  Two micromambas cannot share their cache.
 conda_packages() { flock "$scratch/conda.lock" micromamba create --quiet --yes --no-pyc --channel conda-forge --prefix "$@" >&2; }
 

@@ -55,14 +55,19 @@ from killpoint.sim.base.trio_versions import $2 as end
 assert trio.__version__.startswith('%d.%d.' % end), f'trio {trio.__version__} is installed, so $2 is not tested'"
 }
 
+# Copies the files of the checkout to a new folder.
+copy_checkout() {
+    mkdir "$1"
+    git ls-files -z --cached --others --exclude-standard | tar --null --files-from=- --ignore-failed-read --create | tar --extract -C "$1"
+}
+
 # Runs the README's commands in a copy of the checkout, because they create `.venv` and save a failure.
 check_readme() {
     local commands
     need tools
     mapfile -t commands < <(grep '^python3 -m venv' README.md)
     [ "${#commands[@]}" -eq 2 ]
-    mkdir "$scratch/clone"
-    git ls-files -z --cached --others --exclude-standard | tar --null --files-from=- --ignore-failed-read --create | tar --extract -C "$scratch/clone"
+    copy_checkout "$scratch/clone"
     cd "$scratch/clone"
     export PATH=$scratch/tools/bin:$PATH PIP_COMPILE=0 NIGHTLY=''
     printf '$ %s\n' "${commands[0]}"
@@ -106,11 +111,26 @@ check_real_time() {
     real_time_tests "$usual" "${paths[@]}" tests/releases
 }
 
+# Runs the README's tests in the named environment as an ordinary user, because root passes every check of permissions.
+# That user may be unable to enter the checkout, so the environment and the tests use a copy.
+run_readme_tests() {
+    local home=$scratch/home-$1
+    umask 022
+    mkdir "$home"
+    copy_checkout "$home/clone"
+    cd "$home/clone"
+    make_environment "$1" "$2" -e '.[quick]'
+    NIGHTLY='' as_ordinary_user "$home" "$scratch/$1/bin/pytest" -q -m 'not slow' --junitxml="$home/outcomes"
+    cp "$home/outcomes" "$scratch/outcomes-quick-$1"
+    cd "$root"
+}
+
 # Runs the tests that depend on the interpreter's internals or its standard library, with another version of Python.
+# The newest version runs all the README's tests first.
 check_python() {
-    local interpreter packages=() newest_tests=() pytest=$scratch/$1/bin/pytest
+    local interpreter packages=() newest_tests=() unless_passed=() pytest=$scratch/$1/bin/pytest
     need tools
-    if [ "$1" = "$("$scratch/tools/bin/python" -c 'import sys; print("%d.%d" % sys.version_info[:2])')" ]; then
+    if [ "$1" != "${pythons[-1]}" ] && [ "$1" = "$("$scratch/tools/bin/python" -c 'import sys; print("%d.%d" % sys.version_info[:2])')" ]; then
         echo "The main environment has Python $1, so the parts tests-* cover it."
         return
     fi
@@ -122,15 +142,20 @@ check_python() {
         packages=('httpx[http2]' 'hypercorn[trio]' trio-websocket websockets aiohttp fastapi uvicorn flask requests waitress sqlalchemy aiosqlite psutil)
         newest_tests=(tests/conformance tests/thirdparty tests/cli/test_cli_debug{,_threads}.py)
         newest_tests+=(tests/sim/disk/test_sim_file_system.py)  # `mmap.flush` has flags only there
+        unless_passed=(-o pythonpath=tests -p passed_tests "--passed-in=$scratch/outcomes-quick-$1")
+        run_readme_tests "$1" "$interpreter"
+        add_packages "$1" -e . "${packages[@]}"
+    else
+        make_environment "$1" "$interpreter" -e ".[$sim_extras]" trustme
     fi
-    make_environment "$1" "$interpreter" -e ".[$sim_extras]" trustme "${packages[@]}"
     use_programs
     if [ -n "${NIGHTLY:-}" ]; then
-        NIGHTLY='' recorded "$pytest" -q -m 'medium or not slow' tests/sim "${newest_tests[@]}"
+        NIGHTLY='' recorded "$pytest" -q -m 'medium or not slow' tests/sim "${newest_tests[@]}" "${unless_passed[@]}"
         recorded "$pytest" -q tests/fingerprints tests/processes/test_process_trees.py
     else
-        recorded "$pytest" -q -m 'not slow' tests/sim/{engines,interpose,threaded,test_shared_state.py} "${newest_tests[@]}"
-        recorded "$pytest" -q -m "$usual" tests/fingerprints tests/processes/test_process_trees.py tests/sim/test_python_versions.py tests/explore/test_generated_answers.py
+        recorded "$pytest" -q -m 'not slow' tests/sim/{engines,interpose,threaded,test_shared_state.py} "${newest_tests[@]}" "${unless_passed[@]}"
+        recorded "$pytest" -q -m "$usual" tests/fingerprints tests/processes/test_process_trees.py tests/sim/test_python_versions.py tests/explore/test_generated_answers.py \
+            "${unless_passed[@]}"
     fi
 }
 

@@ -3,6 +3,7 @@
 import os
 import shutil
 import subprocess
+import tempfile
 
 import pytest
 from project_files import ROOT
@@ -52,3 +53,10 @@ def test_every_part_runs_once_and_stops_at_its_first_error(run, broken, code):
 def test_a_part_runs_alone_and_a_wrong_name_is_refused(run):
     assert list_runs(run("manual")) == ["manual"]
     assert run("manual", "manul").returncode == 2
+
+
+def test_the_ordinary_user_is_not_root_and_can_write_at_home():
+    with tempfile.TemporaryDirectory() as home:  # only its owner can enter pytest's own folder
+        script = 'source .ci/environments.sh && as_ordinary_user "$0" sh -c \'touch "$0/file" && id -u\' "$0"'
+        done = subprocess.run(["bash", "-c", script, home], cwd=ROOT, capture_output=True, text=True, check=True)
+    assert int(done.stdout) != 0
