@@ -15,6 +15,7 @@ from collections.abc import Awaitable, Iterable, Mapping
 from contextlib import suppress
 from functools import cache
 from hashlib import sha256
+from importlib.machinery import ModuleSpec, SourceFileLoader
 from pathlib import Path
 from types import ModuleType
 from typing import TYPE_CHECKING, Any, ClassVar
@@ -181,11 +182,16 @@ def _make_script_class(path: str, source: str, functions: tuple[str, str]) -> ty
         if folder not in sys.path:
             sys.path.append(folder)  # so that the script can import its neighbours
 
+    # Since Python 3.15, formatting a traceback warns about a module without a loader.
+    full_name = f"{package}.{name}" if package else name
+    spec = ModuleSpec(full_name, SourceFileLoader(full_name, code.co_filename), origin=code.co_filename)
+
     def begin() -> Mapping[str, Any]:
         """Execute the script, as a new process would."""
         script_imports.reset(Script)
         module = ModuleType(name)
         module.__file__, module.__package__ = code.co_filename, package or None
+        module.__spec__, module.__loader__ = spec, spec.loader
         exec(code, module.__dict__)  # noqa: S102  # the user asked to run this script
         return module.__dict__
 
