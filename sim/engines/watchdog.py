@@ -1,12 +1,12 @@
 """The watchdog, which interrupts a host that never yields.
 
 A busy loop in a host's code lets no virtual time pass, so no virtual timeout can end it.  A daemon thread checks whether a world has been
-in the same slice for too much real time.  If so, it raises an asynchronous exception in the driving thread, repeatedly, because the host
+in the same slice for too long.  If so, it raises an asynchronous exception in the driving thread, repeatedly, because the host
 may catch it.  Unlike an interval timer, this needs no signal handler and works in any thread.
 
 The watchdog cannot interrupt a C call that never returns, or nested endless loops that catch every exception.  Its verdict is the only part
 of a run that depends on the machine's speed.  The limit is 10 s by default.  `KILLPOINT_WATCHDOG` sets it in seconds, and 0 disables it.
-Time in a debugger does not count.
+Time in a debugger does not count, nor does time in which the host waits for a core (`slice_clock.py`).
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from ..base.frames import is_program, locate_program, walk_host_frames
 from ..cpython.thread_state import raise_in
 from . import driving as running
+from .slice_clock import SliceClock
 
 if TYPE_CHECKING:
     from .engine import EngineHost, EngineWorld
@@ -86,7 +87,7 @@ def _drain_async_exception() -> None:
 
 
 class _Watch:
-    """One watched world, and the real seconds for which its current slice has run."""
+    """One watched world, and the seconds that were charged to its current slice."""
 
     __slots__ = ("alarm", "is_paused", "slices", "stuck", "thread", "world")
 
@@ -98,8 +99,12 @@ class _Watch:
         self.is_paused = False
         self.alarm: Alarm | None = None
 
+    def is_in_same_slice(self) -> bool:
+        """Return True if the slice of the previous look is still running."""
+        return self.world.running is not None and self.world.slices == self.slices
+
     def look(self, seconds: float, limit: float) -> bool:
-        """Count `seconds` of real time.  Return True if the slice must be interrupted now."""
+        """Charge `seconds` to the slice.  Return True if it must be interrupted now."""
         machine, slices = self.world.running, self.world.slices
         if machine is None or slices != self.slices:
             self.slices, self.stuck = slices, 0.0
@@ -210,10 +215,17 @@ class Watchdog:
         return f"the host computed for {self.limit:g} s of real time without yielding: {why}; {how}"
 
     def _patrol(self) -> None:
+        clock = SliceClock()
         while True:
             seconds = INSIST if self.alarmed else max(min(self.limit / 4, 1.0), 0.01)
             self._never.wait(seconds)
-            self._look(seconds)
+            with self._lock:
+                is_charged = any(watch.is_in_same_slice() for watch in self._watches.values())
+            if is_charged:
+                self._look(clock.charge(seconds))
+            else:  # nearly always, and then no file is read
+                clock.restart()
+                self._look(0.0)
 
     def _look(self, seconds: float) -> None:
         with self._lock:

@@ -28,6 +28,25 @@ _RECEIVING = "the system call recvmsg"
 _CALLS: dict[int, str] = {Report.TICKS: "a reading of the wall clock", Report.DISK: "a call on a file", Report.FLUSH: "a write to a pipe"}
 
 
+class _CpuClock:
+    """The processor time of the process that has the turn, together with the simulator's, where a simulated call spends most of its time."""
+
+    def __init__(self) -> None:
+        self.pid = 0
+        """The process at the latest look."""
+        self._used = self._own = 0.0
+
+    def measure(self, pid: int) -> float:
+        """Return the seconds since the latest look.  Those of the process count only if that look was at the same one."""
+        used = sum(map(int, _read_fields(f"/proc/{pid}")[_TIME_FIELDS])) / os.sysconf("SC_CLK_TCK")
+        own = time.thread_time()
+        spent = own - self._own
+        if pid == self.pid:
+            spent += used - self._used
+        self.pid, self._used, self._own = pid, used, own
+        return spent
+
+
 class ProgressWatch:
     """A watch that calls `warn` once, after `limit` seconds of processor time in which `measure` returns the same value."""
 
@@ -36,19 +55,12 @@ class ProgressWatch:
         self._limit = limit
         self._measure = measure
         self._progress: object = None
-        self._latest = 0, 0.0, 0.0
-        """The process at the latest look, its processor time, and the simulator's."""
+        self._clock = _CpuClock()
         self._spent = 0.0
 
     def check(self, pid: int, call: str) -> None:
         """Look at the process that has the turn.  `call` names its latest call, for the warning."""
-        earlier_pid, earlier_used, earlier_own = self._latest
-        used = sum(map(int, _read_fields(f"/proc/{pid}")[_TIME_FIELDS])) / os.sysconf("SC_CLK_TCK")
-        own = time.thread_time()  # a simulated call spends most of its time here
-        self._latest = pid, used, own
-        self._spent += own - earlier_own
-        if pid == earlier_pid:
-            self._spent += used - earlier_used
+        self._spent += self._clock.measure(pid)
         progress = self._measure()
         if progress != self._progress:
             self._progress, self._spent = progress, 0.0
@@ -58,7 +70,7 @@ class ProgressWatch:
 
 
 class TurnWatch:
-    """The limit on the real time of one turn.
+    """The limit on the time of one turn.  A process that computes is charged its processor time, so the machine's load does not count.
 
     Args:
         limit: The most seconds.
@@ -72,7 +84,10 @@ class TurnWatch:
         self._on_look = on_look
         self._on_wait = on_wait
         self._progress = progress
-        self._blocked = self._busy_looks = 0
+        self._blocked = 0
+        self._clock = _CpuClock()
+        self._silent = self._busy = 0.0
+        """The seconds that were charged since the latest message, and to the messages of this turn."""
         self._next_look = 0.0
 
     def check_busy(self, pid: int, message: Message | None, *, is_first: bool) -> None:
@@ -85,11 +100,11 @@ class TurnWatch:
         """
         now = time.monotonic()
         if is_first:
-            self._busy_looks, self._next_look = 0, now + PATIENCE
+            self._busy, self._next_look = 0.0, now + PATIENCE
         elif now >= self._next_look:
             self._next_look = now + PATIENCE
-            self._busy_looks += 1
-            self._check_limit(pid, self._busy_looks, _name_message(message))
+            self._busy += self._charge(pid, is_computing=message is not None)
+            self._check_limit(pid, self._busy, _name_message(message))
 
     def check(self, pid: int, looks: int) -> None:
         """Look at the process that has the turn.  `looks` counts the looks of this turn.
@@ -98,19 +113,28 @@ class TurnWatch:
             StuckError: The process is blocked, or has computed for too long.
         """
         self._on_wait()
+        if looks == 1:
+            self._silent = 0.0
         if looks == 1 or not _is_asleep(pid):
             self._blocked = 0
         self._blocked += 1
         if self._blocked >= _BLOCKED_LOOKS:
             raise StuckError(f"it waits in {_name_call(pid)}, which cannot wait in virtual time", pid)
-        self._check_limit(pid, looks)
+        self._silent += self._charge(pid, is_computing=_is_runnable(pid))
+        self._check_limit(pid, self._silent)
 
-    def _check_limit(self, pid: int, looks: int, call: str = "") -> None:
+    def _charge(self, pid: int, *, is_computing: bool) -> float:
+        """Return the seconds that count since the latest look.  All count if the process waits, or if its processor time is not known."""
+        is_known = pid == self._clock.pid
+        spent = self._clock.measure(pid)
+        return min(spent, PATIENCE) if is_computing and is_known else PATIENCE
+
+    def _check_limit(self, pid: int, seconds: float, call: str = "") -> None:
         self._on_look()
         if self._progress is not None:
             self._on_wait()  # output counts as progress
             self._progress.check(pid, call)
-        if looks * PATIENCE >= self._limit:
+        if seconds >= self._limit:
             raise SpinError(f"it was still computing after {self._limit:g} s of real time", pid, call)
 
 
@@ -152,6 +176,10 @@ def list_tasks(pid: int) -> list[str]:
 
 def _is_asleep(pid: int) -> bool:
     return all(read_state(task) in (b"S", b"T", b"Z") for task in list_tasks(pid))
+
+
+def _is_runnable(pid: int) -> bool:
+    return any(read_state(task) == b"R" for task in list_tasks(pid))
 
 
 def _name_call(pid: int) -> str:

@@ -9,7 +9,8 @@ from process_runs import play
 
 from killpoint import app
 from killpoint.sim.engines.watchdog import watchdog
-from killpoint.sim.processes.stuck import ProgressWatch
+from killpoint.sim.processes.errors import SpinError
+from killpoint.sim.processes.stuck import PATIENCE, ProgressWatch, TurnWatch, read_state
 
 pytestmark = pytest.mark.slow
 
@@ -145,3 +146,16 @@ def test_time_off_the_processor_does_not_count_against_prepare():
     watch.check(os.getpid(), "")
     time.sleep(0.2)
     watch.check(os.getpid(), "")
+
+
+@pytest.mark.smoke
+def test_a_turn_is_charged_processor_time_while_it_computes_and_real_time_while_it_waits():
+    watch = TurnWatch(10 * PATIENCE, lambda: None, lambda: None, None)
+    for looks in range(1, 50):
+        watch.check(os.getpid(), looks)  # this process runs, and uses almost no time between two looks
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as waiting:
+        while read_state(f"/proc/{waiting.pid}") != b"S":
+            time.sleep(0.001)
+        with pytest.raises(SpinError):  # noqa: PT012
+            for looks in range(1, 12):
+                watch.check(waiting.pid, looks)

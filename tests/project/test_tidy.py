@@ -212,7 +212,8 @@ def test_private_names_and_messages_of_hypothesis_are_used_in_one_package() -> N
         r"|DidNotReproduce|more than five minutes|generate-phase"
     )
     using = {name for name in modules(*LINKED, "killpoint") if private.search((ROOT / name).read_text("utf-8"))}
-    using.remove("sim/base/hypothesis_constants.py")  # the simulator draws arguments too, and cannot import the adapter
+    # The simulator and the shrinker draw arguments too, and cannot import the adapter.
+    using -= {"sim/base/hypothesis_constants.py", "sim/base/hypothesis_generator.py"}
     # The other two must not import Hypothesis.  They only set or look for an attribute, so a renamed one cannot make them raise.
     outside = {name for name in using if not name.startswith("killpoint/testing/hypothesis_adapter/")}
     assert outside == {"killpoint/pytest_plugin/reports.py", "sim/scenario/validation.py"}
@@ -291,6 +292,8 @@ ALLOWED = {
     ("sim/processes/guest/killpoint_preloader.py", "random"): "counts the draws of imports",
     ("explore/support/local_records.py", "secrets"): "the key for the names of local records, which no run reads",
     ("sim/processes/guest/zygote.py", "random"): "seeds it from the host's entropy at each start",
+    ("sim/engines/slice_clock.py", "threading"): "asks which thread is calling",
+    ("sim/engines/slice_clock.py", "time"): "the watchdog's clock, whose verdict says that it depends on the machine",
     ("sim/engines/driving.py", "threading"): "asks which thread is calling",
     **{
         (f"explore/{name}.py", "threading"): "recognizes the functions of simulated threads and locks"

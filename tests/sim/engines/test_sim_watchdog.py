@@ -3,6 +3,7 @@
 import ctypes
 import datetime as dt
 import gc
+import hashlib
 import inspect
 import os
 import random
@@ -21,6 +22,7 @@ from sim_worlds import gossip, idle, open_world
 import killpoint.sim.world as world_module
 from killpoint.properties.history import Incident
 from killpoint.properties.verdict import Status
+from killpoint.sim.engines import slice_clock
 from killpoint.sim.engines.watchdog import watchdog
 from killpoint.sim.scenario import Scenario, operation
 from killpoint.sim.schedule import Call, Schedule
@@ -260,6 +262,59 @@ def test_the_watchdog_ignores_time_between_slices(impatient):
         world.advance(1)
         assert [event.kind for event in world.event_log.history if hasattr(event, "kind")] == ["start", "exit"]
     limit.wait(0.3)
+
+
+@pytest.fixture
+def crowded_core():
+    """Make this thread share its core with seven processes that spin."""
+    cores, spinners = os.sched_getaffinity(0), []
+    os.sched_setaffinity(0, {min(cores)})
+    try:
+        for _ in range(7):
+            spinners.append(subprocess.Popen(["sh", "-c", "while :; do :; done"]))  # noqa: PERF401  # each must be ended after an error
+        yield
+    finally:
+        os.sched_setaffinity(0, cores)
+        for spinner in spinners:
+            spinner.kill()
+            spinner.wait()
+
+
+@pytest.mark.smoke
+@pytest.mark.real_time
+@pytest.mark.skipif(sys.platform != "linux", reason="chooses a core")
+@pytest.mark.parametrize("work", [lambda: hashlib.pbkdf2_hmac("sha256", b"word", b"salt", 5000), lambda: [n for n in range(9999) if n < 0]])
+def test_waiting_for_a_core_does_not_count(monkeypatch, request, work):
+    began, rounds = time.thread_time(), 0
+    while time.thread_time() < began + 0.1:
+        work()
+        rounds += 1
+
+    async def hashes(host):
+        for _ in range(rounds):
+            work()
+
+    monkeypatch.setattr(watchdog, "limit", 0.3)
+    with open_world(hashes) as world:
+        request.getfixturevalue("crowded_core")
+        world.advance(1)
+        assert [event.kind for event in world.event_log.history if isinstance(event, Incident)] == ["start", "exit"]
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("has_proc", [True, False])
+def test_a_host_that_blocks_in_real_time_is_reported(impatient, monkeypatch, tmp_path, has_proc):
+    if not has_proc:
+        monkeypatch.setattr(slice_clock, "_TASKS", str(tmp_path / "missing"))
+    sleep, naps = ctypes.CDLL(None).usleep, []
+
+    async def blocks(host):
+        while len(naps) < 200:  # uses far less CPU than the limit
+            naps.append(sleep(50_000))
+
+    with open_world(blocks) as world:
+        world.advance(1)
+        assert crash_of(world)[:2] == ("n1", "NeverYields")
 
 
 def test_a_watchdog_that_is_switched_off_watches_nothing():
