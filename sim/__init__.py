@@ -20,7 +20,7 @@ Other packages import only the following modules, and from each only the names t
   `fault_world`, `apps.entry`, `sqlite.connecting`, `servers`, `servers.pgbouncer`, `servers.postgres`, `servers.redis`.
 - To validate it: `scenario.validation`, `scenario.settings`, `scenario.hash_seed`, `scenario.intent`, `scenario.schedule_validation`.
 - To choose the arguments of its calls: `scenario.argument_pools`, `scenario.keys`, `scenario.nested_values`, `scenario.placeholders`,
-  `scenario.unique_values`, `workload.shared_arguments`.
+  `scenario.unique_values`, `workload.shared_arguments`, `base.hypothesis_generator`.
 - To prepare its apps: `apps.app_hosts`, `apps.reloading`, `apps.shared_state`, `trials.learning`, `trials.measurements`.
 - To describe a run: `schedule`, `base.budgets`, `noise`, `record`, `recording`, `recording.trace`, `codec`, `faults.message_noise`,
   `net.message_kinds`.

@@ -2,18 +2,83 @@
 
 import importlib
 import os
+import subprocess
 import sys
 
 import pytest
 from sim_apps import play
 
-from killpoint import Scenario, Session, app
+from killpoint import ClusterMachine, Scenario, Session, app, machine
 from killpoint.explore.explain.changes.places import Layouts
 from killpoint.explore.explain.changes.snapshots import Copier
 from killpoint.explore.inspection.reloading import find_reloaded
 from killpoint.sim.cpython.switch_points import find_switch_points
+from killpoint.testing.machines.overrides import is_plain
 
 needs_315 = pytest.mark.skipif(sys.version_info < (3, 15), reason="needs Python 3.15")
+
+
+FIRST_USES_OF_HYPOTHESIS = {
+    "machine": """
+class Waiting(ClusterMachine):
+    scenario = Idle
+    examples = 2
+
+    @rule()
+    def wait(self):
+        self.advance(0.1)
+
+Waiting.TestCase().runTest()
+""",
+    "shrinker": """
+with gc_frozen():
+    _find_simplest(strategies.booleans(), lambda value: None)
+""",
+}
+IDLE = """
+from hypothesis import strategies
+from hypothesis.stateful import rule
+from killpoint import ClusterMachine, Scenario, operation
+from killpoint.explore.shrink.passes.strategies import _find_simplest
+from killpoint.properties._support.gc_control import gc_frozen
+
+async def echo(host):
+    while True:
+        (await host.receive()).reply(None)
+
+class Idle(Scenario):
+    hosts = {"a": echo}
+
+    @operation()
+    async def ping(self, client):
+        await client.request("a", None, timeout=1.0)
+"""
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("use", FIRST_USES_OF_HYPOTHESIS)
+def test_the_first_use_of_hypothesis_in_a_search_gives_no_warning(tmp_path, use):
+    (tmp_path / "first.py").write_text(IDLE + FIRST_USES_OF_HYPOTHESIS[use])
+    done = subprocess.run([sys.executable, "-W", "error", "first.py"], cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+    assert "Warning" not in done.stderr
+
+
+def test_annotations_are_not_the_users_methods():
+    async def idle(host):
+        await host.receive()
+
+    system = type("System", (Scenario,), {"hosts": {"a": idle}})
+
+    class Plain(machine(system)):
+        examples: int = 2
+
+    class Standard(ClusterMachine):
+        scenario = system
+        examples: int = 2
+
+    assert not Plain.is_stateful()
+    assert is_plain(Standard)
 
 
 def find_shared_state(write, header, statement):

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from ....properties.history import Value
 from ....properties.values.encoding import to_canonical_text
+from ....sim.base.hypothesis_generator import register_generator
 from ....sim.record import Record
 from ....sim.scenario import Unique, any_key
 from ....sim.scenario.keys import is_pool
@@ -76,6 +77,7 @@ def _find_simplest(strategy: Any, attempt: Callable[[Value], Record | None]) -> 
     from hypothesis import Phase, Verbosity, find, settings  # noqa: PLC0415  # slow to import
     from hypothesis.errors import HypothesisException  # noqa: PLC0415
 
+    register_generator()
     records: dict[str, Record | None] = {}
 
     def run_once(value: Value) -> Record | None:

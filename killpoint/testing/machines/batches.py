@@ -12,6 +12,7 @@ from hypothesis.database import InMemoryExampleDatabase
 from ...explore.generate import survey_single_faults
 from ...properties._support.gc_control import gc_frozen
 from ...sim.activation.patching import rebind_imported_names
+from ...sim.base.hypothesis_generator import register_generator
 from ...sim.record import Record
 from ..jobs.lookahead import Declined, Lookahead, describe_failure
 from .failed_run import FailedRun
@@ -67,6 +68,7 @@ class BatchSearch:
     def find_failure(self, finish: Callable[[], Record | None] = lambda: None) -> FailedRun | Record | None:
         """Run batches until the configuration is satisfied, and then call `finish`.  Return the first failure, or None."""
         progress, config = self._progress, self._config
+        register_generator()
         rebind_imported_names()  # before freezing hides the modules' objects from `gc`
         gc.collect()  # frozen garbage would stay for the whole search
         with gc_frozen(), self._jobs as jobs:  # freezing spares the collections within runs a scan of everything that was imported

@@ -9,9 +9,10 @@ from hypothesis.stateful import RuleBasedStateMachine
 
 from ..hypothesis_adapter.rules import list_functions, list_rule_signatures
 
-__all__ = ["GENERATED", "is_generated", "is_users", "keeps_rule", "list_user_checks", "list_user_rules"]
+__all__ = ["GENERATED", "is_generated", "is_users", "keeps_rule", "list_member_names", "list_user_checks", "list_user_rules"]
 
 GENERATED = "killpoint_generated"
+_ANNOTATORS = ("__annotate__", "__annotate_func__")
 
 
 def is_users(member: Callable[..., Any]) -> bool:
@@ -27,6 +28,11 @@ def is_generated(member: object) -> bool:
 def keeps_rule(kind: type, name: str) -> bool:
     """Return True if a machine has the standard rule of this name."""
     return is_generated(getattr(kind, name, None))
+
+
+def list_member_names(kind: type) -> list[str]:
+    """Return the names that a class itself defines.  Leave out those of its annotations, which look like methods since Python 3.14."""
+    return [name for name in vars(kind) if name not in _ANNOTATORS]
 
 
 def list_user_checks(kind: type[RuleBasedStateMachine]) -> list[str]:

@@ -13,7 +13,7 @@ from ..hypothesis_adapter.rules import is_rule_or_invariant, list_rule_signature
 from .cluster_strategies import FaultDrawer
 from .core import MachineCore
 from .following import restrict_scenario
-from .members import is_generated, is_users
+from .members import is_generated, is_users, list_member_names
 
 __all__ = [
     "create_drawer",
@@ -61,7 +61,7 @@ def has_user_rules(cls: type[MachineCore]) -> bool:
 
 def is_plain(cls: type[MachineCore]) -> bool:
     """Return True if no code of the user's would run beside a schedule, and no rule is removed."""
-    names = [name for base in cls.__mro__ if is_users(base) and base not in MachineCore.__mro__ for name in vars(base)]
+    names = [name for base in cls.__mro__ if is_users(base) and base not in MachineCore.__mro__ for name in list_member_names(base)]
     for name in names:
         member = getattr(cls, name, None)
         is_override = isfunction(_find_standard(cls, name))

@@ -21,6 +21,7 @@ from ..hypothesis_adapter.rules import is_rule_or_invariant, run_invariants
 from ..schedule_strategy import GeneratedSchedules
 from .base_machine import BaseMachine
 from .following import Follower
+from .members import list_member_names
 
 __all__ = ["BaseMachine", "NotDeterministicError", "NothingSucceededError", "PropertyFailedError", "ScenarioMachine", "machine"]
 
@@ -57,7 +58,7 @@ class ScenarioMachine(BaseMachine):
     def is_stateful(cls) -> bool:
         """Return True if a subclass or a mixin adds a rule or an invariant, or overrides a method such as `__init__` or `teardown`."""
         own = [base for base in cls.__mro__ if base not in ScenarioMachine.__mro__]
-        return any(_needs_engine(cls, name) for base in own for name in vars(base))
+        return any(_needs_engine(cls, name) for base in own for name in list_member_names(base))
 
     @classmethod
     def chosen_nemesis(cls) -> str | NemesisLike | None:
