@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+import warnings
 from contextlib import closing, suppress
 from math import inf
 from numbers import Integral, Real
@@ -50,7 +52,8 @@ def sample(
     Args:
         scenario: A scenario class, or a name such as `civictrust` or `file.py:ClassName`.
         runs: The number of runs.
-        jobs: The number of processes.  Above 1 they are forked, so a scenario from a notebook cell works.  Windows cannot fork.
+        jobs: The number of processes.  Above 1 they are forked, so a scenario from a notebook cell works.
+            Outside Linux, one process is used, with a warning.
         seed: Selects the schedules.
         mutant: The name of a planted bug.
         budget: `quorum-safe` or `unlimited`.  By default each schedule draws its own.
@@ -72,6 +75,9 @@ def sample(
     runs, jobs = _whole("runs", runs, least=1), _whole("jobs", jobs, least=1)
     if jobs > 1 and not can_fork():
         raise ValueError(f"jobs={jobs} needs fork(), which this platform does not have. Use jobs=1")
+    if jobs > 1 and sys.platform != "linux":  # the system libraries of macOS can crash in a forked process
+        warnings.warn(f"jobs={jobs} has no effect, because forking is safe only on Linux", RuntimeWarning, stacklevel=2)
+        jobs = 1
     if budget not in BUDGETS:
         raise ValueError(f"budget must be 'quorum-safe' or 'unlimited', not {budget!r}")
     kind, reference = _resolve(scenario, mutant)

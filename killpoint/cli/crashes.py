@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import shlex
+import sys
 import time
 from argparse import Namespace
 from collections.abc import Generator
@@ -43,7 +44,7 @@ from ..sim.record import Record
 from ..sim.schedule import Inject
 from ..sim.session import run as run_schedule
 from .arguments import FAILED, INTERRUPTED, UNKNOWN, VALID, UsageError
-from .console import ProgressLog, is_foreign, print_json, progress_bar, show, verdict_to_dict
+from .console import ProgressLog, is_foreign, print_json, progress_bar, show, tell, verdict_to_dict
 from .explore import refuse_unwritable_folder
 from .interrupt import Interruptible, is_interrupted
 from .scenarios import load_valid_scenario
@@ -71,6 +72,8 @@ def run(options: Namespace) -> int:
     refuse_unwritable_folder(options.out)
     if not options.jobs:
         raise UsageError("--jobs 0 would start no process: give the number of processes, at least 1")
+    if options.jobs > 1 and sys.platform != "linux":
+        tell(f"note: --jobs {options.jobs} has no effect, because forking is safe only on Linux")
     options.kinds = _parse_kinds(options.kinds)
     add_folders(options.import_path or ())
     sweep = _Sweep(options)

@@ -12,6 +12,7 @@ import shlex
 import subprocess
 import sys
 import tempfile
+import warnings
 from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Literal
@@ -76,7 +77,7 @@ def check_crashes(
         noise: Let disks take time, and delay, reorder and duplicate messages.
         together: Crash all hosts at once.
         fail_fast: Stop at the first failure.
-        jobs: The number of processes.
+        jobs: The number of processes.  Outside Linux, one is used, with a warning.
         out: The folder for failing schedules.  Unlike the command's, its default is `.killpoint/crashes`.
 
     Returns:
@@ -90,6 +91,8 @@ def check_crashes(
     caller = sys._getframe(1).f_globals.get("__file__")
     reference = _reference(target, check, Path(caller).parent if caller else None)
     options = current()
+    if jobs is not None and jobs > 1 and sys.platform != "linux":
+        warnings.warn(f"jobs={jobs} has no effect, because forking is safe only on Linux", RuntimeWarning, stacklevel=2)
     values = {"kinds": kinds if kinds is None or isinstance(kinds, str) else ",".join(kinds), "persistence": persistence}
     numbers = {"states": states, "samples": samples, "most": most, "operations": operations, "seed": seed, "jobs": jobs}
     flags = {"again": again, "exhaustive": exhaustive, "noise": noise, "together": together, "fail-fast": fail_fast}

@@ -18,7 +18,18 @@ from ..interpose.entropy.c_generator import CGenerator
 from ..interpose.filesystem import descriptors, file_locks, files, listing, memory_maps, metadata, posix, procfs, real_files, temporary
 from ..interpose.filesystem.os_aliases import list_aliases
 from ..interpose.imported_names import Replacements, forget_module, restore_originals, search_modules
-from ..interpose.network import dns, polling, proxy_openers, socket_class, socket_descriptors, tls_connections, tls_contexts, tls_dates
+from ..interpose.network import (
+    dns,
+    kqueue,
+    polling,
+    proxy_openers,
+    socket_class,
+    socket_descriptors,
+    system_proxies,
+    tls_connections,
+    tls_contexts,
+    tls_dates,
+)
 from ..interpose.packages import cffi_functions, cryptography_keys, libpq, psutil_calls
 from ..interpose.process import (
     credentials,
@@ -54,7 +65,7 @@ _OS_MODULES = (credentials, descriptors, file_locks, listing, metadata, posix)
 """The modules with the functions of `os` and `fcntl`.  Some of these also take sockets, or have aliases."""
 _OTHER_MODULES = (
     *(files, memory_maps, procfs, real_files, temporary, interception),
-    *(dns, polling, proxy_openers, socket_class, tls_connections, tls_contexts, tls_dates),
+    *(dns, kqueue, polling, proxy_openers, socket_class, system_proxies, tls_connections, tls_contexts, tls_dates),
     *(daemon_threads, exit_hooks, file_input, host_signals, interpreter, logged_errors, logs, mutexes, resource_limits, system_info),
     unsupported,
     *(environment, times, randomness, shared_generators, uuids, object_ids),

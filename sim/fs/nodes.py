@@ -39,10 +39,12 @@ class Write(msgspec.Struct, gc=False):
 
 
 class Node:
-    """The base class of all kinds of inode.  `accessed`, `modified` and `changed` are seconds since 1970."""
+    """The base class of all kinds of inode.  `born`, `accessed`, `modified` and `changed` are seconds since 1970."""
 
     links = 0
     owner = group = 0
+    flags = 0
+    """The flags of `chflags`, on macOS."""
     set_times = (0, 0)
     """The access and modification times that `utime` set last, in nanoseconds.  A float cannot hold them exactly."""
     extended: Mapping[str, bytes] = {}
@@ -60,7 +62,7 @@ class Node:
     def __init__(self, number: int, mode: int, now: float = EPOCH) -> None:
         self.number = number
         self.mode = self.durable_mode = mode
-        self.accessed = self.modified = self.changed = now
+        self.born = self.accessed = self.modified = self.changed = now
 
 
 class Inode(Node):

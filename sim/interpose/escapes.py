@@ -54,7 +54,7 @@ VARIABLE = "KILLPOINT_ESCAPES"
 """The environment variable that holds the policy, so that child processes inherit it."""
 
 _FILES = ("open", "sqlite3.connect", "os.truncate", "os.mkdir", "os.rename", "os.remove", "os.rmdir", "os.link", "os.symlink", "os.chmod")
-_METADATA = ("os.chown", "os.utime", "os.setxattr", "os.removexattr")
+_METADATA = ("os.chown", "os.chflags", "os.utime", "os.setxattr", "os.removexattr")
 _PROCESS = ("os.chdir", "os.putenv", "os.unsetenv", "os._clearenv", "os.system", "os.exec", "os.fork", "os.posix_spawn", "os.kill")
 _NETWORK = (
     "socket.__new__",

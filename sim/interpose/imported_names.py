@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import asyncio
 import atexit
-import selectors
 import sys
 import time
 from builtins import id  # noqa: A004  # its replacement during runs is several times slower
@@ -27,7 +26,7 @@ __all__ = ["Replacements", "forget_module", "restore_originals", "search_modules
 _EARLY = ("tarfile", "bz2", "tokenize")
 """Modules of the standard library that keep their own reference to `open`."""
 
-_KEPT = (asyncio.Task, asyncio.TimerHandle, selectors.DefaultSelector, time)
+_KEPT = (asyncio.Task, asyncio.TimerHandle, time)
 """Classes and modules that work in a host as they are, and whose replacements would fail `isinstance`."""
 
 _originals: dict[int, Any] = {}

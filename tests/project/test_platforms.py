@@ -1,7 +1,8 @@
-"""The commands work without the names that macOS lacks.  On Windows and on an unknown Python, each works or says why not."""
+"""The commands work under an imitation of macOS.  On Windows and on an unknown Python, each works or says why not."""
 
 import os
 import re
+import shutil
 import subprocess
 import sys
 import tomllib
@@ -17,28 +18,15 @@ from killpoint.sim.base.platform import NEWEST_PYTHON, OLDEST_PYTHON
 
 SYSTEM_MODULES = "errno fcntl mmap os posix resource select selectors signal socket _socket termios time"
 
-# A sitecustomize module, so that child processes lose the names too.
-IMITATION = """
-import importlib, os, selectors, shutil, sys, tempfile
-import trio  # which has its own back end there
+MISSING = {module: list_missing_names(module, "darwin") for module in SYSTEM_MODULES.split()}
 
-def hide(module, *names):
-    namespace = vars(__import__(module))
-    for name in names:
-        namespace.pop(name, None)
-    if "__all__" in namespace:
-        namespace["__all__"] = [name for name in namespace["__all__"] if name in namespace]
-
-for module, names in {missing!r}.items():
-    hide(module, *names)
-hide("socket", "MSG_NOSIGNAL")  # older versions of macOS lack it
-importlib.reload(shutil)  # these two have looked for the names already
-importlib.reload(tempfile)
-selectors.DefaultSelector = selectors.SelectSelector
-os.environ["KILLPOINT_C_HOOKS"] = "0"  # they need ELF libraries
+# Each is a sitecustomize module, so that child processes are changed too.
+MACOS = f"""
+from macos_imitation import hide, imitate
+imitate({MISSING!r})
 """
-MACOS = IMITATION.format(missing={module: list_missing_names(module, "darwin") for module in SYSTEM_MODULES.split()})
 WINDOWS = f"""{MACOS}
+import sys, trio  # which has its own back end there
 sys.modules["fcntl"] = sys.modules["resource"] = None
 hide("select", *{list_missing_names("select", "win32")})
 hide("os", "fork", "forkpty", "O_ACCMODE")
@@ -104,6 +92,18 @@ def test_streams():
             writer.close()
     asyncio.run(main())
 """
+PARALLEL = """
+import killpoint
+from echo import Echo
+
+TestEcho = killpoint.machine(Echo).TestCase
+
+def test_sweep():
+    killpoint.check_crashes("script.py", jobs=2)
+
+def test_sample():
+    assert len(killpoint.sample(Echo, runs=2, jobs=2).runs) == 2
+"""
 SCRIPT = """
 import os, shutil, signal, sqlite3, tempfile
 
@@ -127,6 +127,7 @@ def run_on(tmp_path):
     (tmp_path / "echo.py").write_text(SOCKETS)
     (tmp_path / "test_marked.py").write_text(MARKED)
     (tmp_path / "script.py").write_text(SCRIPT)
+    shutil.copy(ROOT / "tests/project/macos_imitation.py", tmp_path)
 
     def run(system, line):
         (tmp_path / "sitecustomize.py").write_text(system)
@@ -170,6 +171,34 @@ def test_the_simulator_runs_without_the_names_that_only_linux_has(run_on, line):
     done = run_on(MACOS, line)
     assert done.returncode == 0, done.stdout + done.stderr
     assert "note [guard-off]" in done.stdout
+
+
+@pytest.mark.smoke
+@pytest.mark.slow
+def test_the_calls_that_only_macos_makes_work_or_are_refused(run_on, tmp_path):
+    shutil.copy(ROOT / "tests/project/macos_programs.py", tmp_path)
+    done = run_on(MACOS, "pytest macos_programs.py --killpoint-seed=1")
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.slow
+@pytest.mark.smoke("sample")
+@pytest.mark.parametrize(
+    ("line", "is_serial"),
+    [
+        pytest.param("killpoint explore echo.py:Echo --examples 4 --seed 1 --jobs 2", False, id="explore"),
+        pytest.param("killpoint crashes script.py --jobs 2", True, id="crashes"),
+        pytest.param("pytest test_parallel.py -k Echo --killpoint-jobs=2 --killpoint-examples=20", True, id="machine"),
+        pytest.param("pytest test_parallel.py -k sweep", True, id="sweep"),
+        pytest.param("pytest test_parallel.py -k sample", True, id="sample"),
+    ],
+)
+def test_on_macos_parallel_work_is_not_forked(run_on, tmp_path, line, is_serial):
+    (tmp_path / "test_parallel.py").write_text(PARALLEL)
+    done = run_on(MACOS, line)
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert not (tmp_path / "forks.log").exists()
+    assert ("forking is safe only on Linux" in done.stdout + done.stderr) == is_serial
 
 
 @pytest.mark.parametrize(

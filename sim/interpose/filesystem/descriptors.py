@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
+import posix
 import sys
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any
@@ -27,6 +28,8 @@ _WRITE_FLAGS = {
     getattr(os, "RWF_DSYNC", 2): getattr(os, "O_DSYNC", 0),
     getattr(os, "RWF_APPEND", 16): os.O_APPEND,
 }
+_COPYFILE_DATA = 8
+_LARGEST_COPY = 2**30
 _STANDARD = (0, 1, 2)
 _NONBLOCK = getattr(os, "O_NONBLOCK", 0)
 
@@ -218,6 +221,15 @@ def _sendfile(machine: Machine, real: Real, out_fd: int, in_fd: int, offset: int
     return _transfer(source, count, offset, target.write)
 
 
+def _fcopyfile(machine: Machine, real: Real, in_fd: int, out_fd: int, flags: int, /) -> None:
+    """Copy the content of a file, as `shutil` and `pathlib` do on macOS.  After ENOTSUP they read and write it themselves."""
+    source, target = file_of(machine, in_fd), file_of(machine, out_fd)
+    if source is None or target is None or flags != _COPYFILE_DATA:
+        fail(errno.ENOTSUP)
+    while _transfer(source, _LARGEST_COPY, None, target.write):
+        pass
+
+
 _FUNCTIONS = {
     "open": _open,
     "close": _close,
@@ -247,4 +259,4 @@ _FUNCTIONS = {
     "copy_file_range": _copy_file_range,
     "sendfile": _sendfile,
 }
-PATCHES = patch_each(os, for_hosts_with_real, _FUNCTIONS)
+PATCHES = (*patch_each(os, for_hosts_with_real, _FUNCTIONS), *patch_each(posix, for_hosts_with_real, {"_fcopyfile": _fcopyfile}))

@@ -1,4 +1,4 @@
-"""The functions of `os` that read or set what an inode records: `stat`, modes, owners, times and extended attributes.
+"""The functions of `os` that read or set what an inode records: `stat`, modes, owners, times, flags and extended attributes.
 
 A host's program runs as the superuser, so permission bits are recorded and never deny anything.
 """
@@ -18,9 +18,11 @@ from ...engines.patches import Real, for_hosts_with_real, patch_each
 from ...fs.holes import list_holes
 from ...fs.nodes import BLOCK, Directory, Inode, Node, Symlink
 from ...fs.paths import NAME_MAX, PATH_MAX, decode, fail
+from ...kernel.errors import refuse
 from .descriptors import file_of
 from .files import is_real
 from .host_files import HostFiles, files_of
+from .stat_results import make_stat_result
 
 if TYPE_CHECKING:
     from ...machine import Machine
@@ -30,6 +32,8 @@ __all__ = ["PATCHES", "status"]
 
 _NANO = 1_000_000_000
 _XATTR_CREATE, _XATTR_REPLACE = 1, 2  # `os` has these flags, and the functions that take them, only on Linux
+_PROTECTING_FLAGS = stat.UF_IMMUTABLE | stat.UF_APPEND | stat.UF_NOUNLINK | stat.SF_IMMUTABLE | stat.SF_APPEND | stat.SF_NOUNLINK
+"""The flags of `chflags` that deny changes even to the superuser, which the simulated disk would not do."""
 _LIMITS = {"PC_NAME_MAX": NAME_MAX, "PC_PATH_MAX": PATH_MAX, "PC_LINK_MAX": 65_000, "PC_PIPE_BUF": 4096, "PC_FILESIZEBITS": 64}
 _LIMITS |= {"PC_NO_TRUNC": 1, "PC_CHOWN_RESTRICTED": 1, "PC_MAX_CANON": 255, "PC_MAX_INPUT": 255, "PC_VDISABLE": 0}
 _LIMITS |= dict.fromkeys(("PC_ALLOC_SIZE_MIN", "PC_REC_MIN_XFER_SIZE", "PC_REC_XFER_ALIGN"), BLOCK)
@@ -50,15 +54,17 @@ def status(files: HostFiles, node: Node) -> os.stat_result:
     else:
         kind, size = stat.S_IFREG if node.generated else stat.S_IFCHR, 0
     fields = kind | node.mode, node.number + 3, 1, links, node.owner, node.group, size
-    return _status(fields, blocks, (node.accessed, node.modified, node.changed), node.set_times)
+    return _status(fields, blocks, (node.accessed, node.modified, node.changed), node.set_times, node.flags, node.born)
 
 
 @lru_cache(4096)
-def _status(fields: tuple[int, ...], blocks: int, times: tuple[float, ...], exact: tuple[int, int]) -> os.stat_result:
-    more: dict[str, float] = {"st_blksize": BLOCK, "st_blocks": blocks * (BLOCK // 512), "st_rdev": 0}
+def _status(
+    fields: tuple[int, ...], blocks: int, times: tuple[float, ...], exact: tuple[int, int], flags: int, born: float
+) -> os.stat_result:
+    more: dict[str, float] = {"st_blksize": BLOCK, "st_blocks": blocks * (BLOCK // 512), "st_flags": flags, "st_birthtime": born}
     for which, seconds, given in zip("amc", times, (*exact, 0), strict=True):
         more |= {f"st_{which}time": seconds, f"st_{which}time_ns": given if given / _NANO == seconds else round(seconds * _NANO)}
-    return os.stat_result((*fields, *map(floor, times)), more)
+    return make_stat_result((*fields, *map(floor, times)), more)
 
 
 def _node(machine: Machine, path: Any, dir_fd: int | None = None, follow_symlinks: bool = True) -> Node:
@@ -137,6 +143,12 @@ def _chown(machine: Machine, real: Real, path: Any, uid: int, gid: int, *, dir_f
     node.owner, node.group = node.owner if uid == -1 else index(uid), node.group if gid == -1 else index(gid)
 
 
+def _chflags(machine: Machine, real: Real, path: Any, flags: int, follow_symlinks: bool = True) -> None:
+    if index(flags) & _PROTECTING_FLAGS:
+        refuse("flags that make a file immutable or append-only", "leave them out in the test")
+    _changing(machine, path, None, follow_symlinks).flags = index(flags)
+
+
 def _utime(
     machine: Machine, real: Real, path: Any, times: Any = None, *, ns: Any = None, dir_fd: int | None = None, follow_symlinks: bool = True
 ) -> None:
@@ -211,6 +223,8 @@ _FUNCTIONS = {
     "chown": _chown,
     "fchown": lambda machine, real, fd, uid, gid: _chown(machine, real, index(fd), uid, gid),
     "lchown": lambda machine, real, path, uid, gid: _chown(machine, real, path, uid, gid, follow_symlinks=False),
+    "chflags": _chflags,
+    "lchflags": lambda machine, real, path, flags: _chflags(machine, real, path, flags, follow_symlinks=False),
     "utime": _utime,
     "umask": _umask,
     "listxattr": _listxattr,

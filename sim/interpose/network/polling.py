@@ -15,7 +15,7 @@ from operator import index
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
 from ...engines.patches import Patch, for_hosts, patch_each
-from ...engines.refused_calls import note_refusal, refuse_blocking
+from ...engines.refused_calls import refuse_blocking
 from ...kernel.description import Deadline, Description, Hold
 from ...kernel.errors import INT_MAX, check_int, check_seconds, raise_errno, refuse
 from ...threaded import blocking as threads
@@ -387,19 +387,11 @@ def _select(
     return reads, writes, []
 
 
-def _refuse_kqueue(_machine: Machine) -> None:
-    raise note_refusal(
-        RuntimeError("a simulated host has no kqueue: use selectors.DefaultSelector, select.poll or select.select"), "select.kqueue"
-    )
-
-
 PATCHES: tuple[Patch, ...] = (
-    *patch_each(select, for_hosts, {"select": _select, "poll": Poll, "epoll": Epoll, "kqueue": _refuse_kqueue}),
+    *patch_each(select, for_hosts, {"select": _select, "poll": Poll, "epoll": Epoll}),
     # `selectors` keeps its own references to these functions.
     Patch(selectors.SelectSelector, "_select", _select, for_hosts),
     Patch(selectors.PollSelector, "_selector_cls", Poll, for_hosts),
 )
 if hasattr(selectors, "EpollSelector"):
     PATCHES += (Patch(selectors.EpollSelector, "_selector_cls", Epoll, for_hosts),)
-else:  # on macOS the default selector uses kqueue
-    PATCHES += (Patch(selectors, "DefaultSelector", lambda _machine: selectors.PollSelector(), for_hosts),)

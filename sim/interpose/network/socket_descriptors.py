@@ -16,6 +16,7 @@ from typing import Any
 from ...engines.patches import Patch
 from ...kernel.description import Description
 from ...kernel.errors import raise_errno, refuse
+from ..filesystem.stat_results import make_stat_result
 from .host_socket import as_bytes, writable_view
 
 __all__ = ["extend"]
@@ -51,7 +52,7 @@ def _set_blocking(description: Description, _number: int, blocking: bool) -> Non
 
 
 def _fstat(description: Description, _number: int) -> os.stat_result:
-    return os.stat_result((description.mode, description.inode, 0, 1, 0, 0, 0, 0, 0, 0), {"st_blksize": 4096, "st_blocks": 0, "st_rdev": 0})
+    return make_stat_result((description.mode, description.inode, 0, 1, 0, 0, 0, 0, 0, 0), {"st_blksize": 4096})
 
 
 def _dup2(description: Description, number: int, fd2: int, inheritable: bool = True) -> int:

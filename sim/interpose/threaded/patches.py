@@ -18,6 +18,7 @@ import trio
 from ...engines.patches import Patch, Toggle, patch_each
 from ...threaded import locks, task_waits
 from ...threaded.context import for_threads
+from ..network import kqueue
 from ..packages import uvloop_guard
 from . import (
     asyncio_api,
@@ -62,3 +63,5 @@ PATCHES: tuple[Patch | Toggle, ...] = (
 )
 if hasattr(selectors, "EpollSelector"):
     PATCHES += (Patch(selectors.EpollSelector, "_selector_cls", ThreadEpoll, lambda real, ours: staticmethod(for_threads(real, ours))),)
+if kqueue.SELECTOR is not None:
+    PATCHES += (Patch(kqueue.SELECTOR, "__init__", lambda thread, self: kqueue.set_up_selector(self, ThreadEpoll(thread)), for_threads),)

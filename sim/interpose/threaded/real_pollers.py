@@ -1,4 +1,4 @@
-"""Stop a host that uses a real `epoll` or `poll` object.
+"""Stop a host that uses a real `epoll`, `kqueue` or `poll` object.
 
 A module that is imported outside the simulation may create an event loop.  That loop would never see a simulated socket, and would block
 in the kernel, where the watchdog cannot interrupt it.  An exception is not enough, because event loops catch and log those.
@@ -50,6 +50,10 @@ def _guard(real: Any) -> Any:
     return for_threads(real, call)
 
 
-_KINDS = (type(select.poll()), *((select.epoll,) if hasattr(select, "epoll") else ()))
+_METHODS: dict[type, tuple[str, ...]] = {type(select.poll()): ("register", "poll")}
+if hasattr(select, "epoll"):
+    _METHODS[select.epoll] = ("register", "poll")
+if hasattr(select, "kqueue"):
+    _METHODS[select.kqueue] = ("control",)
 
-PATCHES = tuple(Patch(kind, name, _guard(vars(kind)[name])) for kind in _KINDS for name in ("register", "poll"))
+PATCHES = tuple(Patch(kind, name, _guard(vars(kind)[name])) for kind, names in _METHODS.items() for name in names)
