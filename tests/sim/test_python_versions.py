@@ -32,7 +32,7 @@ Waiting.TestCase().runTest()
 """,
     "shrinker": """
 with gc_frozen():
-    _find_simplest(strategies.booleans(), lambda value: None)
+    assert _find_simplest(strategies.booleans(), lambda value: "failure") == "failure"
 """,
 }
 IDLE = """
