@@ -23,4 +23,9 @@ require_trio()
 # ruff: noqa: E402  # these modules import only on a supported platform
 from .engine import TrioEngine
 
-__all__ = ["TrioEngine"]
+__all__ = ["NURSERY_MODULE", "SYNC_MODULE", "TrioEngine"]
+
+NURSERY_MODULE = "trio._core._run"
+"""The module whose frames wait for a nursery's tasks."""
+SYNC_MODULE = "trio._sync"
+"""The module whose frames create events, locks and semaphores."""

@@ -103,6 +103,7 @@ def test_the_world_sees_the_vocabulary_of_properties_and_no_checkers() -> None:
     # The simulator imports one checker, because an unexpected crash fails every scenario.
     vocabulary = {"properties.history", "properties.verdict", "properties._support.atomic_write", "properties._support.interruption"}
     vocabulary |= {"properties._secrets.masking", "properties._support.plugins", "properties._support.renamed", "properties.judged"}
+    vocabulary.add("properties._secrets.content")
     for name, target in arrows("sim"):
         if ours(target) and not is_in(target, "sim"):
             crash = name == "sim/session/ending.py" and target == "properties.invariants.safety"
@@ -156,6 +157,7 @@ def test_the_search_knows_no_system() -> None:
 def test_real_processes_are_the_simulators_sibling() -> None:
     # The hosts of a real run load their scenario like other workers, and their crashes are checked as in the simulator.
     shared = {"explore.catalog", "explore.determinism.confirm", "properties.invariants.safety", "properties.history", "properties.verdict"}
+    shared.add("properties._support.unmasked_files")  # the folder of a run is checked for secrets
     for name, target in arrows("real"):
         if ours(target) and not is_in(target, "real", "sim"):
             assert target in shared, f"{name} imports {target}"
@@ -348,6 +350,7 @@ ALLOWED = {
     ("explore/support/workers.py", "threading"): "listens for a stop request while a batch runs",
     ("explore/campaign/sampling_timer.py", "threading"): "leaves other threads alone",
     ("explore/campaign/abandon.py", "time"): "limits the wait after a stop request",
+    ("explore/campaign/deferral.py", "time"): "limits the number of deferred schedules, like the search's own time limit",
     (
         "explore/campaign/check_timeout.py",
         "time",

@@ -74,7 +74,7 @@ def test_the_package_that_contains_the_test_is_the_users(tmp_path):
     assert find_origin(f"{library}/acme/pool/bank.py").owner is Owner.LIBRARY
 
 
-@pytest.mark.parametrize("file", ["/home/trio/shop/bank.py", "/shop/trio/bank.py", "/shop/outcome/_impl.py", "/killpoint/sim/world.py"])
+@pytest.mark.parametrize("file", ["/srv/trio/shop/bank.py", "/shop/trio/bank.py", "/shop/outcome/_impl.py", "/killpoint/sim/world.py"])
 def test_the_name_of_a_folder_does_not_make_a_file_part_of_the_runtime(file):
     assert is_program(file)
     assert not is_program("/other/site-packages/trio/_sync.py")

@@ -10,13 +10,14 @@ from types import CellType, CodeType, FrameType
 from typing import Any
 
 from ....sim.cpython.operands import read_slot
+from ....sim.trio_engine import SYNC_MODULE
 from ..recording import get_bases, get_namespace, get_type_name
 
 __all__ = ["CREATING_MODULES", "Identities"]
 
 CREATING_MODULES = (
     *("asyncio.base_events", "asyncio.locks", "asyncio.queues", "asyncio.streams"),
-    *("concurrent.futures._base", "queue", "threading", "trio._sync"),
+    *("concurrent.futures._base", "queue", "threading", SYNC_MODULE),
 )
 """The modules that are not traced, but create objects on which programs wait."""
 
