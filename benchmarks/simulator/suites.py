@@ -34,6 +34,8 @@ from benchmarks.support.command import Parser, Table, parse_count
 SCRIPT = Path(__file__).with_name("_sampled_session.py")
 RESULTS = {"passed": "equal", "refused": "refused", "skipped": "refused", "failed": "failed", "error": "error"}
 _POLL = 0.2
+_EXIT = 5.0
+"""The seconds that a process gets after its last test.  A thread that a test has left behind may keep it alive."""
 
 
 class Suite:
@@ -103,7 +105,7 @@ class Suite:
             for test, outcome in self.read_outcomes(mode).items():
                 if test in tests and test not in shown:
                     shown.add(test)
-                    due = time.monotonic() + self._options.timeout
+                    due = time.monotonic() + (self._options.timeout if len(shown) < len(tests) else _EXIT)
                     print(f"{mode} {len(shown)}/{len(tests)} {outcome}: {test}", file=sys.stderr, flush=True)
 
 

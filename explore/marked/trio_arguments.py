@@ -49,6 +49,18 @@ class _VirtualClock(trio.abc.Clock):
         _refuse("make its clock jump")
 
 
+class _InstantLoopback(trio.abc.Instrument):
+    """Delivers local segments as Linux does, before the next tick.  Their usual latency would show on an autojump clock."""
+
+    def __init__(self, machine: Machine) -> None:
+        self._machine = machine
+
+    def after_task_step(self, task: trio.lowlevel.Task) -> None:  # noqa: ARG002  # the instrument's signature
+        stack = self._machine.stack
+        if stack is not None and stack.looped and self._machine.alive:
+            stack.catch_up(at_once=True)
+
+
 def adopt_argument(machine: Machine, value: object) -> object:
     """Return the value that a test on trio gets in place of an argument.
 
@@ -64,6 +76,7 @@ def adopt_argument(machine: Machine, value: object) -> object:
     if trio.lowlevel.current_statistics().seconds_to_next_deadline < inf:
         _refuse("get its clock after a fixture has set a timer")
     machine.clock.restart_trio_clock()
+    trio.lowlevel.add_instrument(_InstantLoopback(machine))
     if machine.delays is not None:
         machine.delays.be_punctual()
     return _VirtualClock()
