@@ -10,7 +10,7 @@ import asyncio
 import inspect
 from builtins import id  # noqa: A004  # the replacement for hosts would use up numbers that the test sees
 from collections.abc import AsyncGenerator, Callable, Generator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from itertools import takewhile
 from typing import Any
@@ -47,6 +47,8 @@ class Body:
     arguments: Mapping[str, object]
     fixtures: tuple[PerRunFixture, ...] = ()
     reset: Callable[[], None] = lambda: None
+    parameters: Mapping[str, object] = field(default_factory=dict)
+    """The values from `parametrize`, whether the test or a fixture gets them."""
 
 
 class _Request:

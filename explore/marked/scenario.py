@@ -23,6 +23,7 @@ from ...sim.threaded import calling_thread
 from ..support.errors import NemesisRefusedError
 from .body import Body, BodyRun, is_async
 from .forced_timeouts import reports_forced_timeout
+from .leftovers import Leftovers
 from .mocks import suspending_mocks
 from .overlap import OverlapWatch, TrioTurns
 from .own_process import OwnProcess, read_own_process
@@ -60,6 +61,7 @@ class MarkedTest(Scenario):
     tolerates = 1
     _is_async: ClassVar[bool]
     _schedules: ClassVar[dict[int, MarkedSchedules]]
+    leftovers: ClassVar[Leftovers]
     body_run: BodyRun | None = None
 
     @classmethod
@@ -103,6 +105,12 @@ class _MarkedHooks(ScenarioHooks[MarkedTest]):
     def own_schedule(self, seed: int, number: int, budget: str | None) -> Schedule:  # noqa: ARG002  # there are no faults to limit
         """Return a numbered schedule.  Number 0 reorders nothing."""
         return self.scenario.find_schedules(seed).draw(number)
+
+    def begin_run(self) -> None:
+        self.scenario.leftovers.begin_run()
+
+    def end_run(self) -> None:
+        self.scenario.leftovers.end_run()
 
     def prolong_phase(self, world: World) -> None:
         wait_for_return(world, world.machines[HOST])
@@ -172,7 +180,7 @@ def make_scenario(body: Body, reference: str, file: Path, settings: Mapping[str,
 
     on_trio = is_async(body.function) and settings["loop"] == "trio"
     members = {**settings, "hosts": {HOST: run_on_trio if on_trio else run_on_threads}, "reference": reference, "file": file}
-    members |= {"_is_async": is_async(body.function), "_schedules": {}}
+    members |= {"_is_async": is_async(body.function), "_schedules": {}, "leftovers": Leftovers(body.parameters)}
     return type("MarkedTest", (MarkedTest,), {**members, "name": reference.partition("::")[2], "__module__": __name__})
 
 

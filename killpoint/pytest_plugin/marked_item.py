@@ -189,9 +189,10 @@ class MarkedItem:
         factory = PerRunFixture("tmp_path_factory", _move_temporary_folders, {"config": item.config})
         databases = self._until_done.enter_context(copy_databases(item, self._fixtures))
         fixtures = (factory, *databases, *self._fixtures)
+        parameters = item.callspec.params if hasattr(item, "callspec") else {}
         if instance is None:
-            return Body(function, arguments, fixtures)
-        return Body(function, arguments, fixtures, partial(_restore_attributes, instance, dict(vars(instance))))
+            return Body(function, arguments, fixtures, parameters=parameters)
+        return Body(function, arguments, fixtures, partial(_restore_attributes, instance, dict(vars(instance))), parameters)
 
     def _refuse_unsupported(self, function: object) -> None:
         if hasattr(function, "hypothesis"):

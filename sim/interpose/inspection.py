@@ -6,6 +6,7 @@ import sys
 from _thread import LockType, RLock
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from types import FrameType
+from typing import Any
 
 import trio
 
@@ -13,17 +14,33 @@ from ..base.frames import is_module, walk_frames
 from ..cpython.operands import read_slot
 from ..threaded.thread import SimThread
 from ..trio_engine.delays import DelayedDeadlines
+from .filesystem.files import HostFile
 from .filesystem.host_files import HostFiles
+from .network.host_socket import HostSocket
+from .network.polling import Epoll
 from .process.mutexes import HostLock
 from .threaded import asyncio_api, jobs
 
-__all__ = ["creates_thread_or_task", "handles_job", "is_lock", "opens_file", "read_job", "submits_job", "within_sqlite"]
+__all__ = ["creates_thread_or_task", "handles_job", "is_lock", "is_lost_resource", "opens_file", "read_job", "submits_job", "within_sqlite"]
 
 _LOCKS = (LockType, RLock, HostLock)
 _CONSTRUCTORS = {id(vars(kind)["__init__"].__code__) for kind in (SimThread, asyncio_api.Task, trio.lowlevel.Task)}
 _SUBMITTING = {id(jobs.slow_job.__code__): "function", id(DelayedDeadlines.slow_job.__code__): "call"}
 _JOBS = {**_SUBMITTING, id(jobs._run_job.__code__): "function", id(DelayedDeadlines._run_job.__code__): "call"}
 """The functions that delay a job, by the address of their code, each with the parameter that holds the job's function."""
+
+
+def is_lost_resource(value: Any) -> bool:
+    """Return True for a thread that teardown has cut off, and for a host's open socket, poller or file, or its database connection."""
+    kind = type(value)
+    if kind is SimThread:
+        return bool(value.unwinds)
+    if issubclass(kind, HostSocket):
+        return not value._closed
+    if issubclass(kind, Epoll | HostFile):
+        return not value.closed
+    connections = sys.modules.get("killpoint.sim.sqlite.connections")  # it is a higher layer, and is loaded at its first use
+    return connections is not None and issubclass(kind, connections.Connection)
 
 
 def is_lock(value: object) -> bool:

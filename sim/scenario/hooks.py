@@ -32,7 +32,8 @@ class ScenarioHooks(Generic[_Scenario]):
     Attributes:
         serves_clients: Whether hosts are meant to keep running and answer calls.
         brief_preemptions: Whether all preemptions of a run take only milliseconds.  A marked test sleeps to wait for threads.
-        exact_timers: Whether asyncio's timers are free of rounding errors.  The saved schedules of other scenarios depend on those errors.
+        exact_timers: Whether asyncio's timers are free of rounding errors, and a poll waits for at least a millisecond.  The saved
+            schedules of other scenarios depend on the opposite.
         threads_must_return: Whether any exception of a thread is a crash, unless the scenario sets its own `tolerated_errors`.
         sweep_states: A crash sweep's default limit of disk states at one injection point.
     """
@@ -98,6 +99,12 @@ class ScenarioHooks(Generic[_Scenario]):
     def reason_key(self, verdict: Verdict) -> str:  # noqa: ARG002  # for subclasses
         """Return the text that distinguishes failures with the same property and kind of evidence."""
         return ""
+
+    def begin_run(self) -> None:
+        """Prepare for a run whose world does not exist yet."""
+
+    def end_run(self) -> None:
+        """Repair shared state after the teardown of a run.  It may be called twice."""
 
     def prolong_phase(self, world: World) -> None:
         """Advance the world at the end of the fault phase and of the recovery phase.  A plain script uses this to finish its waits."""

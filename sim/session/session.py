@@ -185,6 +185,7 @@ class Session:
         """Whether the run was stopped before teardown, which always sets `world.stopped`.  None until teardown."""
 
         self._clients = clients = Clients(self.scenario, self.operations, header.scenario)
+        self._hooks.begin_run()
         self._isolation = Isolation(kind, holder=clients)  # the world keeps its clients alive, but not its session
         config = startup.build_config(self.scenario, header, self._isolation.shared, trace=trace, may_lose_power=self._may_lose_power)
         self.world = world = startup.build_world(self.scenario, header, clients, config, keep_noise=keep_noise)
@@ -429,6 +430,7 @@ class Session:
         # Teardown runs the programs' cleanup code, which can still change the modules that `release` restores.
         self._tear_down()
         self._isolation.release()
+        self._hooks.end_run()
         self.world.event_log.seeded_keys.warn_of_survivors(type(self.scenario))
 
     def _tear_down(self) -> None:

@@ -472,3 +472,14 @@ def test_a_failure_in_the_usual_order_names_the_command_of_a_plain_run(run_tests
     assert not (pytester.path / "ran").exists()
     pytester.runpytest_subprocess("test_it.py::test_name", "--killpoint-plain").assert_outcomes(passed=1)
     assert (pytester.path / "ran").exists()
+
+
+@pytest.mark.medium
+def test_each_run_gets_the_original_content_of_its_parameters(run_tests):
+    result = run_tests("""
+        @pytest.mark.killpoint(examples=3)
+        @pytest.mark.parametrize("expected", [{"replies": [1, 2]}])
+        def test_replies(expected):
+            assert expected["replies"].pop() == 2
+    """)
+    result.assert_outcomes(passed=1, warnings=0)

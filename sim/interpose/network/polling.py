@@ -28,6 +28,8 @@ __all__ = ["ALWAYS", "PATCHES", "Epoll", "Interest", "Poll", "descriptor_of"]
 
 ALWAYS = select.POLLERR | select.POLLHUP | select.POLLNVAL
 _FILE = select.POLLIN | select.POLLOUT | select.POLLRDNORM | select.POLLWRNORM
+_MILLISECOND = 0.001
+"""The shortest wait of `poll` and `epoll`."""
 _DEFAULT_EVENTS = select.POLLIN | select.POLLPRI | select.POLLOUT
 _ONESHOT, _EDGE = getattr(select, "EPOLLONESHOT", 0), getattr(select, "EPOLLET", 0)
 _WRITE_EVENTS = select.POLLOUT | select.POLLWRNORM
@@ -49,13 +51,15 @@ def descriptor_of(file: Any) -> int:
     return check_int(number)
 
 
-def _check_poll_timeout(timeout: Any, unit: float) -> float | None:
+def _check_poll_timeout(machine: Machine, timeout: Any, unit: float) -> float | None:
     """Return the timeout of `poll` in seconds.  None and negative values mean no limit."""
     if timeout is None:
         return None
     seconds = check_seconds(timeout, unit)
     if abs(seconds) * 1000 > INT_MAX:
         raise OverflowError("timeout is too large")
+    if 0 < seconds < _MILLISECOND and machine.world.config.exact_timers:  # the saved schedules of other scenarios lack this rounding
+        return _MILLISECOND
     return None if seconds < 0 else seconds
 
 
@@ -139,7 +143,7 @@ class Poll:
 
     def poll(self, timeout: float | None = None, /) -> list[tuple[int, int]]:
         """Return the ready (descriptor, events) pairs.  `timeout` is in milliseconds, and None or a negative value means no limit."""
-        seconds = _check_poll_timeout(timeout, 0.001)
+        seconds = _check_poll_timeout(self._machine, timeout, _MILLISECOND)
         if self._polling:
             raise RuntimeError("concurrent poll() invocation")
         machine, wanted = self._machine, dict(self._wanted)  # a blocked call does not see later registrations
@@ -306,12 +310,12 @@ class Epoll:
         if is_plain and 0 < maxevents <= INT_MAX and not self.closed:
             if timeout == -1:
                 return None
-            if 0 <= timeout < INT_MAX // 1000:
+            if timeout == 0 or _MILLISECOND <= timeout < INT_MAX // 1000:
                 return float(timeout)
         self._check_open()
         if maxevents != -1 and check_int(maxevents) < 1:
             raise ValueError(f"maxevents must be greater than 0, got {maxevents}")
-        return _check_poll_timeout(timeout, 1.0)
+        return _check_poll_timeout(self._machine, timeout, 1.0)
 
     def poll(self, timeout: float | None = None, maxevents: int = -1) -> list[tuple[int, int]]:
         """Return the ready (descriptor, events) pairs.  `timeout` is in seconds."""

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import ctypes.util
 import importlib.metadata
+import linecache
 import os
 import platform
 from collections.abc import Callable
@@ -15,6 +16,7 @@ from functools import cache
 from typing import Any
 
 from ...engines.patches import Patch, Real, for_hosts, for_hosts_with_real
+from ...engines.process_state import Incarnation, state_of
 from ...threaded.context import as_real_thread
 from .. import current as running
 
@@ -44,6 +46,12 @@ def _describe_platform(_machine: object, real: Real, *args: Any, **kwargs: Any) 
         names["_platform_cache"].clear()
 
 
+def _check_source(machine: Incarnation, real: Real, filename: str | None = None) -> None:
+    """Let a marked test trust the cached source lines.  asyncio's debug mode, which `unittest` turns on, checks them for each callback."""
+    if filename is None or state_of(machine).identity is None:
+        real(filename)
+
+
 _PROCESSOR = platform._Processor  # type: ignore[attr-defined]
 _FOLDER = importlib.metadata.FastPath  # type: ignore[attr-defined]
 
@@ -54,5 +62,6 @@ PATCHES = (
     Patch(platform, "node", lambda machine: machine.name, for_hosts),
     Patch(platform, "uname", lambda _machine: platform.uname_result(*os.uname()), for_hosts),
     Patch(platform, "platform", _describe_platform, for_hosts_with_real),
+    Patch(linecache, "checkcache", _check_source, for_hosts_with_real),
     Patch(_FOLDER, "search", _from_outside(_FOLDER.search, cached=False)),
 )

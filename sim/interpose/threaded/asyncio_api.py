@@ -55,7 +55,12 @@ class Task(asyncio.Task[Any]):
             faults = machine.cancellations
             if faults is not None and faults.waiting and (loop := asyncio._get_running_loop()) is not None:
                 note_new_task(faults, self, coro, loop)
-        super().__init__(coro, name=name, **options)
+        try:
+            super().__init__(coro, name=name, **options)
+        except BaseException:
+            if thread is not None and getattr(self, "_coro", None) is None:  # `get_coro` would crash the interpreter
+                thread.engine.asyncio_tasks.pop(self._killpoint_number, None)
+            raise
 
 
 def patch_eager_tasks() -> list[Toggle]:

@@ -1,7 +1,12 @@
 """A marked test runs in the process that has imported it, and leaves that process usable."""
 
+import asyncio
+import functools
 import os
+import queue
 import select
+import socket
+import sqlite3
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -146,6 +151,46 @@ def test_a_shared_pool_works_afterwards():
         assert pool.submit(int).result(timeout=10) == 0
 
 
+class Lazy:
+    jobs = worker = None
+
+    @classmethod
+    def call(cls):
+        if cls.jobs is None:
+            cls.jobs = queue.Queue()
+            cls.worker = threading.Thread(target=serve, args=(cls.jobs,), daemon=True)
+            cls.worker.start()
+        done = threading.Event()
+        cls.jobs.put(done)
+        assert done.wait(10)
+
+
+def serve(jobs):
+    while True:
+        jobs.get().set()
+
+
+OPENED = {}
+
+
+def use_a_socket():
+    if not OPENED:
+        OPENED["pair"] = socket.socketpair()
+    OPENED["pair"][0].send(b"a")
+
+
+@functools.cache
+def connect():
+    return sqlite3.connect("data.db")
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("test", [Lazy.call, use_a_socket, lambda: connect().execute("SELECT 1")])
+def test_no_resource_of_a_run_stays_in_a_module(test):
+    assert find_failure(mark(test), 5) is None
+    assert (Lazy.jobs, Lazy.worker, OPENED, connect.cache_info().currsize) == (None, None, {}, 0)
+
+
 def test_a_race_on_a_file_in_the_working_folder_is_found(tmp_path, monkeypatch):
     def add():
         text = Path("count").read_text()
@@ -199,3 +244,22 @@ def test_any_other_use_of_a_clock_is_refused(test, threshold):
     record = run_once(test, loop="trio", clock=trio.testing.MockClock(autojump_threshold=threshold))
     assert record.failure is None
     assert record.verdicts[0].name == NO_REFUSAL
+
+
+def test_a_task_that_could_not_be_created_does_not_crash_teardown():
+    async def test():
+        with pytest.raises(TypeError) as raised:
+            asyncio.get_running_loop().create_task(1)
+        kept.append(raised)
+
+    kept = []
+    assert run_once(test).failure is None
+
+
+def test_a_poll_waits_for_a_millisecond_as_on_linux():
+    def test():
+        began = time.monotonic()
+        Stored().poller().poll(1e-6)
+        assert time.monotonic() - began == pytest.approx(0.001, abs=1e-5)
+
+    assert run_once(test).failure is None
