@@ -32,7 +32,7 @@ from .server_plans import HEAD_START
 from .trio_arguments import adopt_argument
 from .unfinished import describe_unfinished, noting_abandoned_tasks
 from .waiting import wait_for_return
-from .winding_down import let_threads_finish
+from .winding_down import let_daemons_finish, let_threads_finish
 
 if TYPE_CHECKING:
     from ...sim.machine import SimHost
@@ -157,6 +157,8 @@ def make_scenario(body: Body, reference: str, file: Path, settings: Mapping[str,
         with _own_environment(), _mocks_of(host):
             await _begin(body, host, process).run_on_trio(partial(adopt_argument, host._machine))
         _end(host)
+        with _own_environment():
+            await let_daemons_finish(host._machine)
 
     def run_on_threads(host: SimHost) -> None:
         if has_servers:

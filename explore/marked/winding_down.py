@@ -6,15 +6,20 @@ by then, so nothing that these threads do can fail it.  `unfinished.py` warns ab
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from math import inf
-from threading import Timer
+from threading import Thread, Timer
 from typing import TYPE_CHECKING
 
+import trio
+
+from ...sim.engines import state_of
+
 if TYPE_CHECKING:
-    from ...sim.machine import MachineWorld
+    from ...sim.machine import Machine, MachineWorld
     from ...sim.threaded import SimThread
 
-__all__ = ["let_threads_finish"]
+__all__ = ["let_daemons_finish", "let_threads_finish"]
 
 _SECONDS = 60.0
 """The virtual time in which a thread must notice that it should stop."""
@@ -31,16 +36,34 @@ def let_threads_finish(main: SimThread, world: MachineWorld) -> None:
     engine = main.engine
     if all(thread is main or thread.is_idle_worker for thread in engine.threads):
         return
-    world.errors.close()
-    world.noise.detach_observer()
-    world.noise.calm()
-    for thread in list(engine.threads):
-        if isinstance(thread.public, Timer):  # it would fire only because virtual time is fast
-            thread.public.cancel()
-    end = engine.now() + (_SECONDS if len(world.machines) == 1 else _SECONDS_WITH_SERVERS)
+    end = engine.now() + _stop_judging(world, [thread.public for thread in engine.threads])
     due = -inf
     for _ in range(_MOST_ROUNDS):
         if len(engine.threads) == 1 or due > end:
             return
         main.park(max(due, engine.now()) + _SETTLING)
         due = engine.next_deadline()
+
+
+async def let_daemons_finish(machine: Machine) -> None:
+    """Do the same for the daemon threads of a test on trio."""
+    threads = state_of(machine).daemon_threads
+    if not threads:
+        return
+    last_slice = machine.slices + _MOST_ROUNDS
+    end = trio.current_time() + _stop_judging(machine.world, list(threads))
+    pause = _SETTLING
+    while threads and machine.slices < last_slice and trio.current_time() < end:
+        await trio.sleep_until(min(trio.current_time() + pause, end))
+        pause *= 2
+
+
+def _stop_judging(world: MachineWorld, threads: Iterable[Thread | None]) -> float:
+    """Turn checks, noise and pending timers off.  Return the virtual seconds that the threads have."""
+    world.errors.close()
+    world.noise.detach_observer()
+    world.noise.calm()
+    for thread in threads:
+        if isinstance(thread, Timer):  # it would fire only because virtual time is fast
+            thread.cancel()
+    return _SECONDS if len(world.machines) == 1 else _SECONDS_WITH_SERVERS

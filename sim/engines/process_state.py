@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from random import Random
+from threading import Thread
 from types import FunctionType
 from typing import Any, NamedTuple, Protocol
 from weakref import WeakKeyDictionary
@@ -59,6 +60,7 @@ class ProcessState:
         module_globals: The process's copy of the globals of each standard module that keeps state there, by the module's name.
         libpq: The sockets and connections of PostgreSQL's C client, once the program has used it.
         tls_contexts: The process's additions to each `ssl.SSLContext` that it has used.
+        daemon_threads: The threads that a program on trio has started, and that have not ended.
         busy_loop: The calls that trio's event loop repeats.
         previous: The state of the last incarnation.  Freeing its hooks before teardown could run finalizers.
     """
@@ -87,6 +89,7 @@ class ProcessState:
     module_globals: dict[str, dict[str, Any]] = field(default_factory=dict)
     libpq: Any = None
     tls_contexts: WeakKeyDictionary[Any, Any] = field(default_factory=WeakKeyDictionary)
+    daemon_threads: list[Thread] = field(default_factory=list)
     busy_loop: BusyLoop = field(default_factory=BusyLoop)
     previous: ProcessState | None = None
 

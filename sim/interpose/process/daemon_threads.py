@@ -18,6 +18,7 @@ import trio
 
 from ...engines import host_threads
 from ...engines.patches import Patch, for_hosts
+from ...engines.process_state import state_of
 from ...engines.refused_calls import note_refusal
 from .mutexes import HostLock
 from .thread_errors import run_thread
@@ -81,6 +82,7 @@ def _mark_started(machine: Machine, public: Any) -> HostLock:
     setattr(public, _HANDLE, _Handle(alive))
     del _INTERNALS._limbo[public]
     public._started.set()
+    state_of(machine).daemon_threads.append(public)
     return alive
 
 
@@ -90,6 +92,7 @@ async def _call_in_loop(function: Callable[[], None]) -> None:
 
 def _run(machine: Machine, public: Any, alive: HostLock) -> None:
     """Call `run`, during which `threading.current_thread` returns the program's object."""
+    running = state_of(machine).daemon_threads
     ident = public._ident = threading.get_ident()
     carrier, _INTERNALS._active[ident] = _INTERNALS._active[ident], public
     try:
@@ -97,6 +100,7 @@ def _run(machine: Machine, public: Any, alive: HostLock) -> None:
         run_thread(machine, public, partial(context.run, public.run))
     finally:
         _INTERNALS._active[ident] = carrier
+        running[:] = [thread for thread in running if thread is not public]
     alive.release()
 
 

@@ -125,6 +125,23 @@ def test_a_thread_that_was_told_to_stop_finishes(pause, fails):
     assert ended == [True]
 
 
+def test_a_daemon_thread_of_a_test_on_trio_finishes():
+    def work(stop):
+        while not stop:
+            time.sleep(5)
+        ended.append(True)
+        raise KeyError
+
+    async def test():
+        stop = []
+        threading.Thread(target=work, args=(stop,), daemon=True).start()
+        await trio.sleep(1)
+        stop.append(True)
+
+    ended = []
+    assert (run_once(test, loop="trio").failure, ended) == (None, [True])
+
+
 def test_a_thread_that_outlives_the_test_is_named_but_not_judged():
     def fail_later():
         time.sleep(1)
