@@ -22,7 +22,7 @@ __tracebackhide__ = True  # pytest shows the user's frames only
 
 
 def _refuse(what: str) -> NoReturn:
-    advice = "use `autojump_clock` as it is, and `await trio.sleep` to let time pass"
+    advice = "use `autojump_clock` with its own settings"
     raise note_refusal(RuntimeError(f"a marked test runs in virtual time, and cannot {what}; {advice}"), "trio.testing.MockClock")
 
 
@@ -31,6 +31,11 @@ class _VirtualClock(trio.abc.Clock):
 
     rate = 0.0
     autojump_threshold = 0.0
+
+    _machine: Machine
+
+    def __init__(self, machine: Machine) -> None:
+        vars(self)["_machine"] = machine
 
     def __setattr__(self, name: str, value: object) -> None:
         if value != getattr(self, name, None):
@@ -45,8 +50,10 @@ class _VirtualClock(trio.abc.Clock):
     def deadline_to_sleep_time(self, deadline: float) -> float:
         return deadline - trio.current_time()
 
-    def jump(self, _seconds: float) -> None:
-        _refuse("make its clock jump")
+    def jump(self, seconds: float) -> None:
+        if seconds < 0:
+            raise ValueError("time can't go backwards")
+        self._machine.clock.set_trio_clock(trio.current_time() + seconds)
 
 
 class _InstantLoopback(trio.abc.Instrument):
@@ -75,11 +82,11 @@ def adopt_argument(machine: Machine, value: object) -> object:
         _refuse("use a clock that does not jump by itself from 0")
     if trio.lowlevel.current_statistics().seconds_to_next_deadline < inf:
         _refuse("get its clock after a fixture has set a timer")
-    machine.clock.restart_trio_clock()
+    machine.clock.set_trio_clock(0.0)
     trio.lowlevel.add_instrument(_InstantLoopback(machine))
     if machine.delays is not None:
         machine.delays.be_punctual()
-    return _VirtualClock()
+    return _VirtualClock(machine)
 
 
 def _is_autojump_clock(clock: trio.abc.Clock) -> bool:

@@ -134,11 +134,11 @@ class MachineClock:
         self.true = False
         self.ahead = self._stray + self._start
 
-    def restart_trio_clock(self) -> None:
-        """Let trio's clock read 0 now, and leave the other clocks as they are.  trio must have no pending deadline."""
-        reading = self._machine.world.now + self.ahead
-        self._start -= reading
-        self.ahead = -self._machine.world.now
+    def set_trio_clock(self, reading: float) -> None:
+        """Let trio's clock read `reading` seconds now, and leave the other clocks as they are."""
+        ahead = reading - self._machine.world.now
+        self._start += ahead - self.ahead
+        self.ahead = ahead
         self.true = False
 
     def _origin_offset(self, number: int, size: int) -> int:

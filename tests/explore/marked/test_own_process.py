@@ -227,6 +227,11 @@ async def back_off(clock):
         with trio.fail_after(1 + delay):
             await trio.sleep(delay)
     assert trio.current_time() == clock.current_time() == 6.5
+    with trio.move_on_after(1) as scope:
+        clock.jump(2)
+        await trio.sleep_forever()
+    await trio.sleep(1)
+    assert (scope.cancelled_caught, trio.current_time()) == (True, 9.5)
 
 
 def test_an_autojump_clock_is_exact():
@@ -248,15 +253,11 @@ def test_tasks_are_reordered_under_an_autojump_clock():
     assert find_failure(mark(test, loop="trio", clock=trio.testing.MockClock(autojump_threshold=0)), 50) == "crash:AssertionError"
 
 
-async def jump(clock):
-    clock.jump(1)
-
-
 async def speed_up(clock):
     clock.rate = 2
 
 
-@pytest.mark.parametrize(("test", "threshold"), [(back_off, float("inf")), (jump, 0), (speed_up, 0)])
+@pytest.mark.parametrize(("test", "threshold"), [(back_off, float("inf")), (speed_up, 0)])
 def test_any_other_use_of_a_clock_is_refused(test, threshold):
     record = run_once(test, loop="trio", clock=trio.testing.MockClock(autojump_threshold=threshold))
     assert record.failure is None
