@@ -8,6 +8,7 @@ This module reads the real disk, so hosts must not call it.
 
 from __future__ import annotations
 
+import json
 import re
 import tomllib
 from collections.abc import Iterator, Sequence
@@ -17,6 +18,7 @@ from contextlib import suppress
 from functools import cache
 from pathlib import Path
 from typing import NamedTuple
+from urllib.parse import unquote, urlsplit
 
 __all__ = ["LIBRARY_FOLDERS", "Project", "describe_project"]
 
@@ -52,11 +54,30 @@ def describe_project(start: str, definition: str | None, import_path: tuple[str,
     for file in (Path(start, "conftest.py"), Path(start, definition or "conftest.py")):  # any file stands for its folder
         roots.update(_list_roots(file.parent))
         installed.add(_find_enclosing_package(file))
-    sources = {root / name for root in roots for name in _SOURCE_FOLDERS}
+    sources = {source for root in roots for source in _list_sources(root)}
     for library in libraries:
+        sources.update(_list_editable_sources(library))
         for root in roots:
             installed.update(_list_installed(root, library))
     return Project(frozenset(installed - {""}), frozenset(map(str, {*sources, *folders} - set(libraries))))
+
+
+def _list_sources(root: Path) -> list[Path]:
+    """Return the folders from which a project's modules may be imported.  A package named `src` or `lib` is not such a folder."""
+    return [root / name for name in _SOURCE_FOLDERS if not (name and _has_any(root / name, ("__init__.py",)))]
+
+
+@cache
+def _list_editable_sources(library: Path) -> tuple[Path, ...]:
+    """Return the source folders of the editable installations in `library` (PEP 610).  An import hook may keep them off `sys.path`."""
+    sources = []
+    for entry in _list_entries(library):
+        if entry.suffix == ".dist-info":
+            with suppress(OSError, ValueError, LookupError, TypeError):
+                origin = json.loads((entry / "direct_url.json").read_bytes())
+                if origin["dir_info"]["editable"]:
+                    sources += _list_sources(Path(unquote(urlsplit(origin["url"]).path)))
+    return tuple(sources)
 
 
 def _find_enclosing_package(file: Path) -> str:

@@ -1,6 +1,7 @@
 """Code is identified by its module, and the project under test is the user's wherever it is stored."""
 
 import importlib
+import json
 import sys
 import threading
 from contextlib import closing
@@ -72,6 +73,21 @@ def test_the_package_that_contains_the_test_is_the_users(tmp_path):
     enter_project(f"{library}/acme/shop/tests/test_a.py")
     assert find_origin(f"{library}/acme/shop/bank.py").owner is Owner.USER
     assert find_origin(f"{library}/acme/pool/bank.py").owner is Owner.LIBRARY
+
+
+def test_a_package_named_like_a_source_folder_keeps_its_name(tmp_path):
+    write_files(tmp_path, {"pyproject.toml": "", "lib/__init__.py": ""})
+    enter_project(f"{tmp_path}/test_a.py")
+    assert find_origin(f"{tmp_path}/lib/redis.py").module == "lib.redis"
+
+
+def test_an_editable_library_keeps_its_name_without_being_on_the_path(tmp_path, monkeypatch):
+    origin = {"url": (tmp_path / "my library").as_uri(), "dir_info": {"editable": True}}
+    records = {"shop-1.dist-info/direct_url.json": json.dumps(origin), "damaged-1.dist-info/direct_url.json": "[]"}
+    write_files(tmp_path / "site-packages", records)
+    monkeypatch.syspath_prepend(tmp_path / "site-packages")
+    enter_project(None)
+    assert find_origin(f"{tmp_path}/my library/shop/bank.py").module == "shop.bank"
 
 
 @pytest.mark.parametrize("file", ["/srv/trio/shop/bank.py", "/shop/trio/bank.py", "/shop/outcome/_impl.py", "/killpoint/sim/world.py"])
