@@ -51,6 +51,12 @@ def required_hash_seed(error: BaseException | None) -> int | None:
     return None
 
 
+def _copy_environment() -> dict[str, str]:
+    """Return the variables for the restart.  If a scenario was loaded, the proxies that it has set must not pass for the machine's."""
+    proxies = sys.modules.get("killpoint.sim.base.proxies")  # importing the simulator is slow, and fails on Windows
+    return dict(os.environ if proxies is None else proxies.mark_real_proxies(os.environ))
+
+
 def restart_with_hash_seed(seed: int, arguments: Sequence[str] | None) -> int | None:
     """Run the command again and return its exit code.  If Python cannot start itself, as under an emulator, warn and return None.
 
@@ -61,7 +67,7 @@ def restart_with_hash_seed(seed: int, arguments: Sequence[str] | None) -> int | 
     sys.stderr.flush()
     try:
         if arguments is None:
-            os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], {**os.environ, "PYTHONHASHSEED": str(seed)})  # noqa: S606
+            os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], {**_copy_environment(), "PYTHONHASHSEED": str(seed)})  # noqa: S606
         import subprocess  # noqa: PLC0415  # slow to import
 
         from ..explore.determinism.confirm import fresh_environment  # noqa: PLC0415  # slow to import

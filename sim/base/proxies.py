@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -10,20 +11,22 @@ __all__ = ["INHERITED_PROXIES", "drop_real_proxies", "mark_real_proxies"]
 
 _MARK = "_KILLPOINT_SET_PROXIES"
 """The variable that names, for a child process, the proxy variables that did not come from the real machine."""
+_PROXY = re.compile(rb"(?i)(?:https?|ftps?|wss?|socks\w*|grpc|no_grpc|all|no)_proxy")
 
 
 def _is_proxy(name: bytes) -> bool:
-    """Return True for `http_proxy`, `NO_PROXY` and their relatives, by the rule of `urllib`."""
-    return name.lower().endswith(b"_proxy")
+    """Return True for `http_proxy`, `NO_PROXY` and their relatives, but not for a program's own setting such as `BEHIND_PROXY`."""
+    return _PROXY.fullmatch(name) is not None
 
 
 def _read_initial(process: object) -> dict[bytes, bytes]:
-    """Return the environment with which a process started.  Without `/proc`, return the present one."""
+    """Return the environment with which a process started.  If `/proc` does not have it, return the present one."""
     try:
         entries = Path(f"/proc/{process}/environ").read_bytes().split(b"\0")
     except OSError:
-        return dict(os.environb)
-    return {name: value for name, _, value in (entry.partition(b"=") for entry in entries)}
+        entries = []
+    initial = {name: value for name, equals, value in (entry.partition(b"=") for entry in entries) if equals}
+    return initial or dict(os.environb)  # `setproctitle` erases the initial one
 
 
 def _find_inherited() -> dict[bytes, bytes]:

@@ -4,10 +4,12 @@ import os
 import subprocess
 import sys
 from contextlib import closing
+from types import SimpleNamespace
 
 import pytest
 
 from killpoint import Scenario
+from killpoint.cli.restart import restart_with_hash_seed
 from killpoint.sim.base import proxies
 from killpoint.sim.session import Session
 
@@ -74,6 +76,25 @@ def test_a_host_sees_only_the_proxies_of_its_scenario(monkeypatch):
         session.advance_to(1.0)
     assert seen == [{"ALL_PROXY": "http://gateway"}, {"ALL_PROXY": "http://gateway", "http_proxy": REAL}]
     assert os.environ["HTTPS_PROXY"] == REAL
+
+
+@pytest.mark.usefixtures("real_proxies")
+@pytest.mark.parametrize("initial", [b"http_proxy=%s\0BEHIND_PROXY=1\0" % REAL.encode(), bytes(9)], ids=["intact", "erased"])
+def test_the_proxies_of_the_shell_are_recognized_but_not_a_programs_setting(initial, monkeypatch):
+    monkeypatch.setenv("BEHIND_PROXY", "1")
+    monkeypatch.setattr(proxies, "Path", lambda _name: SimpleNamespace(read_bytes=lambda: initial))
+    inherited = proxies._find_inherited()
+    assert b"http_proxy" in inherited
+    assert b"BEHIND_PROXY" not in inherited
+
+
+@pytest.mark.usefixtures("real_proxies")
+def test_a_restart_keeps_the_proxies_of_its_scenario(monkeypatch):
+    monkeypatch.setenv("ALL_PROXY", "http://gateway")
+    monkeypatch.setattr(os, "execve", lambda _path, _arguments, variables: sys.exit(variables))
+    with pytest.raises(SystemExit) as restart:
+        restart_with_hash_seed(5, None)
+    assert restart.value.code[proxies._MARK] == "ALL_PROXY"
 
 
 @pytest.mark.slow
