@@ -1,7 +1,8 @@
 """Trace the Python code of a process for one question, and send the events that it asks about.  `call_tracing.py` is the other side.
 
 Each event is sent at once, so a kill loses none.  Every question counts the same calls, which keeps their numbers valid.  The standard
-library is left out.  So are the imports of installed modules and finalizers, whose times depend on caches and on the tracer.
+library is left out.  So are the imports of installed modules and finalizers, whose times depend on caches and on the tracer.  That
+includes an installed copy of the project, because a zygote may have imported it.
 """
 
 from __future__ import annotations
@@ -56,7 +57,7 @@ else:
     from killpoint_values import Values, address_of, list_fields
 
 _UNTRACED = (os.path.dirname(os.__file__) + "/", "<frozen ", "<attrs ")  # noqa: PTH120
-_SCHEDULER = re.compile(r"-packages/(?:trio|outcome|sniffio|attr|sortedcontainers)/")
+_SCHEDULER = re.compile(r"/(?:site|dist)-packages/(?:trio|outcome|sniffio|attr|sortedcontainers)/")
 """trio and the packages that its scheduler calls, which in-process hosts leave out too."""
 _HERE = os.path.dirname(__file__)  # noqa: PTH120
 _YIELDS = (dis.opmap["YIELD_VALUE"], dis.opmap["RESUME"])
