@@ -129,7 +129,7 @@ class Statehouse:
     # -- requests -------------------------------------------------------------------------------------
 
     async def health(self) -> str:
-        """Return the daemon's status, which is `ok` whenever it answers."""
+        """Return the daemon's status, which is `ok` whenever it answers.  Only `grpc.health.v1.Health` shows failed commits."""
         return (await self._call_method("Health", m.Empty(), m.HealthResponse)).status
 
     async def version(self) -> tuple[str, str]:

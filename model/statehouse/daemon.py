@@ -88,7 +88,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         epilog="Settings come from environment variables, with defaults in parentheses: "
         "STATEHOUSE_LISTEN_ADDR (127.0.0.1:50051), STATEHOUSE_DATA_DIR (./statehouse-data), STATEHOUSE_USE_MEMORY (0), "
         "STATEHOUSE_FSYNC_ON_COMMIT (1), STATEHOUSE_SNAPSHOT_INTERVAL (1000 commits), STATEHOUSE_TX_TIMEOUT_MS (30000), "
-        "STATEHOUSE_STORAGE (log, or sqlite).",
+        "STATEHOUSE_STORAGE (log, or sqlite), STATEHOUSE_RETAIN_COMMITS (0, which keeps the whole history).",
     )
     parser.add_argument("--version", action="version", version=__version__)
     parser.add_argument("--supervise", action="store_true", help="restart the daemon whenever it exits")

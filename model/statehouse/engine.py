@@ -13,6 +13,9 @@ caller also writes directly if no other client could be kept waiting.
 **Snapshots** are written by a separate task, every `snapshot_interval` commits or `snapshot_bytes`.  The same task compacts the log every
 `compaction_bytes`, which frees the memory of old versions.  Commits wait while the log is truncated, and while that task is far behind.
 
+**Retention** trims the history after each snapshot and at each start.  It keeps the commits after the older of the two snapshots, so
+that a damaged newest snapshot still loses nothing.
+
 **Defects.**  An unexpected exception in the writer or snapshot task may leave the in-memory state half updated.  The engine then stops
 committing and fails all waiting commits.  Its owner must exit, and the next start recovers from disk.
 
@@ -25,6 +28,7 @@ import time
 import uuid
 from collections.abc import AsyncGenerator, Callable
 from contextlib import suppress
+from functools import partial
 from itertools import count
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
@@ -32,8 +36,10 @@ from typing import TYPE_CHECKING, Any, Self
 import trio
 from trio.lowlevel import Abort, Task, current_task, reschedule, spawn_system_task, wait_task_rescheduled
 
+from .failures import CommitFailures
 from .records import (
     DEFAULT_NAMESPACE,
+    Agent,
     Cell,
     Changes,
     Event,
@@ -48,7 +54,18 @@ from .records import (
 from .recovery import CommitMark, DirectoryLock, Recovery, explain
 from .settings import Settings
 from .snapshots import Snapshots, encode_snapshot_parts
-from .storage import BATCH_BYTES, DamageError, DirectoryError, MemoryStorage, Storage, StorageError, UnknownOutcomeError
+from .storage import (
+    BATCH_BYTES,
+    DamageError,
+    DirectoryError,
+    MemoryStorage,
+    Storage,
+    StorageError,
+    TrimmedError,
+    UnknownOutcomeError,
+    check_retained,
+    is_shortage,
+)
 from .storage_log import EventLog
 from .transactions import (
     REMEMBERED,
@@ -81,6 +98,7 @@ __all__ = [
     "StorageError",
     "TooLarge",
     "TransactionError",
+    "TrimmedError",
     "Unknown",
     "UnknownOutcomeError",
 ]
@@ -133,6 +151,7 @@ class Engine:
         self._log = log
         self._transactions = self.transactions_type()
         self._records = Records()
+        self.failures = CommitFailures(log)
         self._queue: list[_PendingCommit] = []
         self._batch: list[_PendingCommit] = []
         """The commits that are being written."""
@@ -208,6 +227,8 @@ class Engine:
         self._snapshot_ts = self._records.commit_ts - recovery.replayed
         self._transactions.remember_committed(self._storage.recent(REMEMBERED))
         recovery.log_repairs()
+        if self.settings.retain_commits and self._snapshots is not None:
+            self._trim_or_log_failure(self._snapshot_ts, log)
 
     def make_storage(self) -> Storage:
         """Create the storage that the settings select."""
@@ -228,6 +249,7 @@ class Engine:
                 await self._keeping.wait()
             await self._take_turn()
             self._ended = True
+            self.failures.log_remaining()
             if self._turn is not None:
                 self._turn.set()
             await self.run_blocking(self._release_resources)
@@ -484,6 +506,8 @@ class Engine:
     def succeed(self, batch: list[_PendingCommit], transactions: list[Transaction], changes: Changes | None) -> None:
         """Make durable transactions visible, then acknowledge them."""
         self._transactions.clear_undecided()
+        if self.failures.pending:
+            self.failures.record_success(trio.current_time())
         size = sum(item.staged.size for item in batch)
         self._bytes_since_snapshot += size
         self._bytes_since_compaction += size
@@ -499,6 +523,7 @@ class Engine:
     def fail_batch(self, batch: list[_PendingCommit], error: Exception) -> None:
         """Report `error` to each commit of the batch.  Report an unknown outcome if this or an earlier attempt may have reached the disk."""
         reason = (error.strerror or str(error)) if isinstance(error, OSError) else str(error)
+        self.failures.record_failure(len(batch), sum(item.staged.size for item in batch), reason, trio.current_time())
         if isinstance(error, OSError):
             error = StorageError(f"the commit could not be written: {reason}; nothing of it was applied")
         unknown = isinstance(error, UnknownOutcomeError)
@@ -523,6 +548,29 @@ class Engine:
             reschedule(other)
         elif writable:
             self._wake_writer()
+
+    # ---- health
+
+    async def probe_if_failing(self) -> None:
+        """Try the disk if commits were failing and none has tried it lately.
+
+        A load balancer sends no commits to a sick daemon, so no commit would show its recovery.
+        """
+        if self._closed or self._keeping is not None or not self.failures.is_probe_due(trio.current_time()):
+            return
+        self._keeping = trio.Event()  # only one task may wait for the storage, so take the place of the snapshot task
+        try:
+            with trio.CancelScope(shield=True):
+                await self._run_between_commits(self._storage.probe, self.failures.size)
+        except (OSError, StorageError, DamageError):
+            self.failures.record_failed_probe(trio.current_time())
+        except Exception as error:  # noqa: BLE001  # logged here, and raised by the engine's owner
+            self._stop_after_defect(error)
+        else:
+            if self.failures.is_probe_due(trio.current_time()):  # otherwise a commit has given a better answer meanwhile
+                self.failures.record_success(trio.current_time())
+        finally:
+            self._end_keeping()
 
     # ---- defects
 
@@ -564,7 +612,10 @@ class Engine:
 
     def _start_snapshot_if_due(self) -> None:
         """Start a snapshot, or only a compaction, if one is due."""
-        if self._snapshots is None or self._keeping is not None or self._closed:
+        if self._snapshots is None:
+            self._trim_memory_if_due()
+            return
+        if self._keeping is not None or self._closed:
             return
         interval = self.settings.snapshot_interval
         many_commits = self.commit_ts - self._snapshot_ts >= interval
@@ -600,10 +651,15 @@ class Engine:
         except Exception as error:  # noqa: BLE001  # logged here, and raised by the engine's owner
             self._stop_after_defect(error)
         finally:
-            keeping, self._keeping = self._keeping, None
-            keeping.set()
-            if not self._flushing:
-                self._release_storage_access()
+            self._end_keeping()
+
+    def _end_keeping(self) -> None:
+        """Wake the commits, and any `close`, that wait for the snapshot task."""
+        assert self._keeping is not None
+        keeping, self._keeping = self._keeping, None
+        keeping.set()
+        if not self._flushing:
+            self._release_storage_access()
 
     async def snapshot(self) -> int:
         """Write a snapshot of the current state, compact the storage, and return the snapshot's `commit_ts`.
@@ -632,6 +688,11 @@ class Engine:
         self._snapshot_ts = commit_ts
         await self._run_between_commits(self._storage.compact, commit_ts)
         self._log(f"snapshot written, commit_ts {commit_ts}, {len(records)} records")
+        if self.settings.retain_commits:
+            lines: list[str] = []  # buffered, because `log` must not be called from a thread
+            await self._run_between_commits(partial(self._trim_or_log_failure, log=lines.append), commit_ts)
+            for line in lines:
+                self._log(line)
         return commit_ts
 
     async def _run_between_commits(self, step: Callable[[int], None], commit_ts: int) -> None:
@@ -647,6 +708,33 @@ class Engine:
         """Return the `commit_ts` for a snapshot of `records`, which is the number of their last transaction."""
         return records.commit_ts
 
+    # ---- retention
+
+    def _trim_or_log_failure(self, snapshot_ts: int, log: Callable[[str], None]) -> None:
+        """Trim the history, given the latest sound snapshot.  Only log a failure, because the next snapshot tries again."""
+        before = self._storage.trimmed
+        try:
+            limit = self.find_trim_limit(snapshot_ts)
+            if limit > before:
+                self._storage.trim(limit, REMEMBERED)
+        except (OSError, DamageError) as error:
+            log(f"the history cannot be trimmed: {error}; the next snapshot tries again")
+            return
+        if self._storage.trimmed > before:
+            log(f"history trimmed up to commit_ts {self._storage.trimmed}")
+
+    def find_trim_limit(self, snapshot_ts: int) -> int:
+        """Return the last transaction that neither the setting nor a recovery needs."""
+        assert self._snapshots is not None
+        return min(self.commit_ts - self.settings.retain_commits, self._snapshots.find_fallback(snapshot_ts))
+
+    def _trim_memory_if_due(self) -> None:
+        """Trim a history in memory once it is a quarter too long, which keeps the cost per commit constant."""
+        retained = self.settings.retain_commits
+        limit = self.commit_ts - retained
+        if retained and limit - self._storage.trimmed > retained // 4:
+            self._storage.trim(limit, REMEMBERED)
+
     # ---- reading
 
     def get(self, record: RecordKey) -> State:
@@ -657,6 +745,7 @@ class Engine:
         """Return the state of a record at `version`.  A version that does not exist reads like a record that was never written.
 
         Raises:
+            TrimmedError: Retention has removed the version.
             DamageError: The history is damaged.
             StorageError: The history cannot be read.
         """
@@ -670,6 +759,8 @@ class Engine:
             found = self._storage.find_write(record, version)
         except OSError as error:
             raise _build_read_error(error) from error
+        except TrimmedError:
+            raise _build_trimmed_version_error(record, version, now.version, self._storage.trimmed) from None
         if found is None:
             raise _build_missing_version_error(record, version)
         return decode_cell(Cell(found[0].value, version, found[1]))
@@ -692,6 +783,7 @@ class Engine:
         """Yield an agent's transactions in order, from `start_ts` to `end_ts` inclusive.  Omit those committed after the replay starts.
 
         Raises:
+            TrimmedError: Retention has removed, or may have removed, some of them.  The events yielded so far are correct.
             DamageError: The history is damaged.  The events yielded so far are correct.
             StorageError: The history cannot be read.
         """
@@ -699,8 +791,12 @@ class Engine:
         start = start_ts or 0
         end = self.commit_ts if end_ts is None else min(end_ts, self.commit_ts)
         latest = self._records.versions(agent, start, end)
-        portions = self._storage.agent_transactions(agent, start, end)
+        if self._storage.trimmed and max(start, 1) > end:
+            return
         try:
+            if max(start, 1) <= self._storage.trimmed:
+                start = await self._skip_trimmed(agent)
+            portions = self._storage.agent_transactions(agent, start, end)
             while (portion := await self.run_blocking(next, portions, None)) is not None:
                 for transaction in portion:
                     event = build_replay_event(transaction, agent)
@@ -713,6 +809,18 @@ class Engine:
         for key, version in latest.items():
             raise _build_missing_version_error(RecordKey(*agent, key), version)
 
+    async def _skip_trimmed(self, agent: Agent) -> int:
+        """Return the first retained `commit_ts`, or raise TrimmedError if the agent wrote before it.  Cost: one more replay."""
+        trimmed, end = self._storage.trimmed, self.commit_ts
+        missing = sum(self._records.versions(agent, 0, end).values())  # a version counts the writes of its record
+        portions = self._storage.agent_transactions(agent, trimmed + 1, end)
+        while (portion := await self.run_blocking(next, portions, None)) is not None:
+            for transaction in portion:
+                missing -= sum((item.namespace, item.agent_id) == agent for item in transaction.operations)
+        if missing:
+            check_retained(1, self._storage.trimmed)
+        return trimmed + 1
+
 
 async def _raise(error: Exception) -> None:
     raise error
@@ -723,8 +831,17 @@ def _build_missing_version_error(record: RecordKey, version: int) -> DamageError
     return DamageError(f"the history is damaged: it lacks version {version} of {name!r}; restore the data directory from a copy")
 
 
+def _build_trimmed_version_error(record: RecordKey, version: int, current: int, trimmed: int) -> TrimmedError:
+    name = ":".join(record)[:200]
+    return TrimmedError(
+        f"version {version} of {name!r} was trimmed with the history up to commit_ts {trimmed} (STATEHOUSE_RETAIN_COMMITS): "
+        f"read a later version, up to the current {current}, or use a backup"
+    )
+
+
 def _build_read_error(error: OSError) -> StorageError:
-    return StorageError(f"the history cannot be read: {error}")
+    advice = "; try again, or raise the daemon's limits" if is_shortage(error) else ""
+    return StorageError(f"the history cannot be read: {error}{advice}")
 
 
 def _import_sqlite_storage() -> type[SqliteStorage]:

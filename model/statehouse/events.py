@@ -25,6 +25,7 @@ __all__ = [
     "check_format",
     "decode_operations",
     "decode_transactions",
+    "decompress",
     "encode_archive",
     "pack",
 ]
@@ -103,7 +104,7 @@ class Archive:
 
     def ids(self) -> list[str]:
         """Return the transaction ids in order."""
-        return _decode_ids(_decompress(self._ids))
+        return _decode_ids(decompress(self._ids))
 
     def transactions(self) -> list[Transaction]:
         """Return the transactions in order."""
@@ -121,7 +122,7 @@ class Archive:
         """Yield the transactions in order, without decompressing much more than `BATCH_BYTES` at once."""
         with self._open_transactions() as file:
             if self.read_size() <= BATCH_BYTES:
-                yield _decode_transactions(_decompress(file.read()))
+                yield _decode_transactions(decompress(file.read()))
                 return
             try:
                 yield from self._split_array(zstandard.ZstdDecompressor().read_to_iter(file, write_size=2**20))
@@ -193,7 +194,8 @@ def _pop_transaction(buffer: bytearray, following: bytes, start: int) -> Transac
     return None
 
 
-def _decompress(data: bytes) -> bytes:
+def decompress(data: bytes) -> bytes:
+    """Decompress one Zstandard frame, or raise ValueError."""
     try:
         return zstandard.ZstdDecompressor().decompress(data)
     except zstandard.ZstdError as error:

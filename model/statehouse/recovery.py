@@ -4,6 +4,7 @@
 2. Open the storage, which repairs the effects of a crash.
 3. Load the latest readable snapshot.
 4. Replay the events after the snapshot.
+5. Remove the files of unfinished snapshots.
 
 Only the storage's own repairs modify stored data, so an interrupted start can be repeated.
 """
@@ -53,6 +54,8 @@ def explain(directory: Path, error: OSError) -> DirectoryError:
         errno.EDQUOT: "free some space",
         errno.EACCES: "give this user the right to write there",
         errno.EPERM: "give this user the right to write there",
+        errno.EMFILE: "raise the limit on open files",
+        errno.ENFILE: "raise the system's limit on open files",
         errno.EROFS: "mount it for writing",
         errno.ENOTDIR: "set STATEHOUSE_DATA_DIR to a directory",
         errno.EEXIST: "set STATEHOUSE_DATA_DIR to a directory",
@@ -199,6 +202,8 @@ class Recovery:
         self.log_phase(f"snapshot loaded: {name}, commit_ts {records.commit_ts}, {len(records)} records" if name else "no snapshot")
         self.replayed = self.replay(records)
         self.log_phase(f"events replayed: {self.replayed}")
+        if self._snapshots is not None:
+            self._snapshots.remove_unfinished()
         return records
 
     def load_latest_snapshot(self) -> tuple[Path | None, Records]:
@@ -214,6 +219,11 @@ class Recovery:
             raise DamageError(
                 f"{name} has transaction {records.commit_ts}, but the storage ends at {self._storage.last}: "
                 "restore the directory from a copy"
+            )
+        if records.commit_ts < self._storage.trimmed:
+            raise DamageError(
+                f"the history up to transaction {self._storage.trimmed} was trimmed, and {self._snapshots.path(0).parent} has no "
+                "readable snapshot that replaces it: restore the directory from a copy"
             )
         return name, records
 

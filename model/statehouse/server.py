@@ -28,6 +28,7 @@ from .engine import (
     StorageError,
     TooLarge,
     TransactionError,
+    TrimmedError,
     Unknown,
     UnknownOutcomeError,
 )
@@ -53,6 +54,7 @@ _STATUSES: tuple[tuple[type[Exception], Status, str], ...] = (
     (StorageError, Status.RESOURCE_EXHAUSTED, "STORAGE_ERROR"),
     (InvalidValueError, Status.INVALID_ARGUMENT, "INVALID_REQUEST"),
     (m.MalformedError, Status.INVALID_ARGUMENT, "INVALID_REQUEST"),
+    (TrimmedError, Status.OUT_OF_RANGE, "HISTORY_TRIMMED"),
     (DamageError, Status.DATA_LOSS, "DAMAGED_DATA"),
 )
 """The status and error name for each exception type.  The first match wins."""
@@ -236,7 +238,8 @@ async def serve(
 ) -> None:
     """Serve until `stop` is set, then let open calls finish.  `portion` is the number of bytes of a stream to send at once."""
     stop = trio.Event() if stop is None else stop
-    server = service.server_type(service.methods() | Health([SERVICE], stop).methods() | build_reflection_methods(), explain, log)
+    health = Health([SERVICE], stop, service.engine.failures, service.engine.probe_if_failing)
+    server = service.server_type(service.methods() | health.methods() | build_reflection_methods(), explain, log)
     server.portion = portion
     service.engine.is_alone = server.has_one_call
     await server.serve(listeners, stop=stop)

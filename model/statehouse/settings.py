@@ -27,6 +27,7 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
         snapshot_interval: The most commits between snapshots, or 0 for no snapshots.
         tx_timeout_ms: The default transaction timeout in milliseconds.
         storage: `log` or `sqlite`.  This setting is specific to Killpoint's daemon.
+        retain_commits: Keep the history of at least this many commits and trim older ones, or 0 to keep all.  It is specific too.
     """
 
     listen_addr: str = "127.0.0.1:50051"
@@ -36,6 +37,7 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     snapshot_interval: int = 1000
     tx_timeout_ms: int = 30_000
     storage: str = "log"
+    retain_commits: int = 0
 
     @classmethod
     def from_environment(cls, environment: Mapping[str, str]) -> Settings:
@@ -52,7 +54,12 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
                 values[field.name] = _parse_value(name, text, field.type)
         if values.get("storage", "log") not in KINDS:
             raise SettingsError(f"STATEHOUSE_STORAGE is {values['storage']!r}: it can be {' or '.join(KINDS)}")
-        return cls(**values)  # type: ignore[arg-type]
+        settings = cls(**values)  # type: ignore[arg-type]
+        if settings.retain_commits and not settings.snapshot_interval and not settings.use_memory:
+            raise SettingsError(
+                "STATEHOUSE_RETAIN_COMMITS needs snapshots, which replace the trimmed history: set STATEHOUSE_SNAPSHOT_INTERVAL above 0"
+            )
+        return settings
 
 
 def _parse_value(name: str, text: str, kind: object) -> object:

@@ -11,6 +11,7 @@
 In namespaces and agent ids, `:` is written as `%3A` and `%` as `%25`.  Otherwise (`a:b`, `c`) and (`a`, `b:c`) would collide.
 
 The latest two snapshots are kept.  An unreadable snapshot costs only time: recovery uses the previous one, or replays the whole history.
+Retention therefore keeps the history after the previous one.
 """
 
 from __future__ import annotations
@@ -19,25 +20,33 @@ import errno
 import os
 import re
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from pathlib import Path
+from typing import BinaryIO
 from zlib import crc32
 
 import msgspec
 
-from ..wal.ordinary import make_directory, read_file, replace_file_atomically
+from ..wal.ordinary import make_directory, read_file, replace_file_atomically, sync_directory
 from .records import Cell, RecordKey, Records
+from .snapshot_parts import decode_members
+from .storage import is_shortage
 
-__all__ = ["Snapshots", "decode_snapshot", "encode_snapshot", "encode_snapshot_parts"]
+__all__ = ["Snapshots", "check_snapshot", "decode_snapshot", "encode_snapshot", "encode_snapshot_parts"]
 
 KEPT = 2
 PORTION = 5000
 """Records to encode in one call.  No other thread runs during the call."""
+
+READ_BYTES = 2**18
+"""Bytes of a snapshot to read at once."""
 
 _NAME = re.compile(r"snapshot-(0|[1-9][0-9]{0,18})\.json")
 _START = b'{"version":1,"created_at":'
 _PART_BYTES = 2**15  # the allocator reuses buffers of this size, while larger ones cause page faults
 _END = re.compile(rb',"checksum":"crc32:([0-9a-f]{8})"}\s*\Z')
 _END_SIZE = 40
+_STATE = b',"state":{'
 
 _text = msgspec.json.Encoder().encode
 
@@ -55,6 +64,7 @@ class _Snapshot(msgspec.Struct, frozen=True):
 
 
 _decode = msgspec.json.Decoder(_Snapshot).decode
+_decode_entries = msgspec.json.Decoder(dict[str, _Entry]).decode
 
 
 def encode_snapshot(records: Records, created_at: int, commit_ts: int) -> bytes:
@@ -88,24 +98,78 @@ def decode_snapshot(data: bytes, commit_ts: int) -> Records:
     Raises:
         ValueError: The data is damaged, or is not that snapshot.
     """
-    end = _END.search(data, max(len(data) - _END_SIZE, 0))
-    if end is None:
+    end, checksum = _find_checksum(data[-_END_SIZE:], len(data))
+    _compare_checksum(checksum, [memoryview(data)[:end]])
+    return _build_records(_decode(data), commit_ts)
+
+
+def check_snapshot(file: BinaryIO) -> int:
+    """Check a snapshot file in parts, and return the offset of its checksum.
+
+    Raises:
+        ValueError: The file is damaged.
+    """
+    size = file.seek(0, os.SEEK_END)
+    file.seek(max(size - _END_SIZE, 0))
+    end, checksum = _find_checksum(file.read(), size)
+    _compare_checksum(checksum, _read_parts(file, 0, end))
+    return end
+
+
+def read_snapshot(file: BinaryIO, commit_ts: int) -> Records:
+    """Parse a snapshot file like `decode_snapshot`, but in parts, so that the state is never in memory twice."""
+    end = check_snapshot(file)
+    file.seek(0)
+    head = file.read(200).partition(_STATE)[0] + _STATE
+    records = _build_records(_decode(head + b"}}"), commit_ts)
+    for entries in decode_members(_read_parts(file, len(head), end - 1), b'":{"value":', _decode_entries):
+        _put_entries(records, entries)
+    return records
+
+
+def _read_parts(file: BinaryIO, start: int, end: int) -> Iterator[bytes]:
+    file.seek(start)
+    while start < end:
+        part = file.read(min(READ_BYTES, end - start))
+        if not part:
+            raise ValueError("it became shorter while it was read")
+        start += len(part)
+        yield part
+
+
+def _find_checksum(ending: bytes, size: int) -> tuple[int, int]:
+    """Return the offset and the value of the checksum, given the last bytes of a file and its size."""
+    found = _END.search(ending)
+    if found is None:
         raise ValueError("it has no checksum at its end, so it is incomplete or another program wrote it")
-    if crc32(memoryview(data)[: end.start()]) != int(end[1], 16):
+    return size - len(ending) + found.start(), int(found[1], 16)
+
+
+def _compare_checksum(expected: int, parts: Iterable[bytes | memoryview]) -> None:
+    checksum = 0
+    for part in parts:
+        checksum = crc32(part, checksum)
+    if checksum != expected:
         raise ValueError("its checksum is wrong")
-    found = _decode(data)
+
+
+def _build_records(found: _Snapshot, commit_ts: int) -> Records:
     if found.version != 1:
         raise ValueError(f"it has version {found.version} of the format, but this program reads version 1: use a newer Killpoint")
     if found.commit_ts != commit_ts:
         raise ValueError(f"it holds the state at transaction {found.commit_ts}, but its name says {commit_ts}")
     records = Records()
-    for name, entry in found.state.items():
+    records.commit_ts = commit_ts
+    _put_entries(records, found.state)
+    return records
+
+
+def _put_entries(records: Records, entries: dict[str, _Entry]) -> None:
+    for name, entry in entries.items():
         namespace, agent_id, key = name.split(":", 2)
         value = bytes(entry.value)
         cell = Cell(None if value == b"null" else value, entry.version, entry.commit_ts)
         records.put(RecordKey(_unescape_name(namespace), _unescape_name(agent_id), key), cell)
-    records.commit_ts = found.commit_ts
-    return records
 
 
 def _escape_name(name: str) -> str:
@@ -121,6 +185,7 @@ class Snapshots:
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory / "snapshots"
+        self._unfinished: list[Path] = []
         self.size = 0
         """The size in bytes of the snapshot that was last loaded or written."""
 
@@ -130,7 +195,9 @@ class Snapshots:
 
     def list_newest_first(self) -> list[int]:
         """Return the `commit_ts` of each snapshot file, latest first."""
-        return sorted((int(match[1]) for path in self._directory.iterdir() if (match := _NAME.fullmatch(path.name))), reverse=True)
+        paths = sorted(self._directory.iterdir())
+        self._unfinished = [path for path in paths if path.suffix == ".partial" and _NAME.fullmatch(path.stem)]
+        return sorted((int(match[1]) for path in paths if (match := _NAME.fullmatch(path.name))), reverse=True)
 
     def path(self, commit_ts: int) -> Path:
         """Return the path of the snapshot for `commit_ts`."""
@@ -141,11 +208,14 @@ class Snapshots:
         for commit_ts in self.list_newest_first():
             path = self.path(commit_ts)
             try:
-                records = decode_snapshot(read_file(path), commit_ts)
+                size = path.stat().st_size
+                records = _load_snapshot(path, size, commit_ts)
             except (OSError, ValueError) as error:
+                if is_shortage(error):
+                    raise
                 problems.append(f"{path} is not used: {error}")
             else:
-                self.size = path.stat().st_size
+                self.size = size
                 yield path, records
 
     def write(self, commit_ts: int, data: bytes | Iterable[bytes]) -> None:
@@ -165,6 +235,30 @@ class Snapshots:
         paths = [path for path in map(self.path, self.list_newest_first()) if _is_snapshot(path)]
         for path in paths[KEPT:]:
             path.unlink()
+
+    def remove_unfinished(self) -> None:
+        """Remove the unfinished snapshots that the last listing found.  Ignore errors, because such a file only wastes space."""
+        while self._unfinished:
+            with suppress(OSError):
+                self._unfinished.pop().unlink()
+
+    def find_fallback(self, commit_ts: int) -> int:
+        """Return the `commit_ts` of the snapshot before the sound one at `commit_ts`, or 0 unless those are the latest two.
+
+        Both are durable on return.
+        """
+        latest = [number for number in self.list_newest_first() if _is_snapshot(self.path(number))]
+        if len(latest) < KEPT or latest[0] != commit_ts:
+            return 0
+        sync_directory(self._directory)  # after a process kill, a name may be only in the page cache
+        return latest[1]
+
+
+def _load_snapshot(path: Path, size: int, commit_ts: int) -> Records:
+    if size <= READ_BYTES:
+        return decode_snapshot(read_file(path), commit_ts)
+    with path.open("rb") as file:
+        return read_snapshot(file, commit_ts)
 
 
 def _is_snapshot(path: Path) -> bool:

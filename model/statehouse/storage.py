@@ -1,17 +1,20 @@
 """The interface through which the engine stores its history, and an in-memory implementation.
 
-A storage keeps every committed transaction permanently, in order.  It does not keep the current state, which recovery builds from the
-latest snapshot and the later transactions.  All methods block.  Read methods may be called concurrently, and the others from one thread at
-a time.
+A storage keeps every committed transaction in order, until `trim` removes the oldest.  It does not keep the current state, which recovery
+builds from the latest snapshot and the later transactions.  All methods block.  Read methods may be called concurrently, and the others
+from one thread at a time.
 """
 
 from __future__ import annotations
 
+import errno
+import os
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from threading import Lock
 from typing import Protocol
 
+from ..wal.ordinary import sync_directory, write_at
 from .records import Agent, Operation, RecordKey, Transaction
 
 MARK = "committed"
@@ -33,9 +36,13 @@ __all__ = [
     "MemoryStorage",
     "Storage",
     "StorageError",
+    "TrimmedError",
     "UnknownOutcomeError",
     "check_committed",
     "check_order",
+    "check_retained",
+    "is_shortage",
+    "probe_directory",
 ]
 
 
@@ -53,6 +60,38 @@ class DamageError(Exception):
 
 class StorageError(Exception):
     """A commit could not be written.  Nothing was applied, and the commit can be retried."""
+
+
+class TrimmedError(Exception):
+    """Retention has removed the requested part of the history."""
+
+
+def check_retained(commit_ts: int, trimmed: int) -> None:
+    """Raise TrimmedError if transaction `commit_ts` is among the first `trimmed` ones."""
+    if commit_ts <= trimmed:
+        raise TrimmedError(
+            f"the history up to commit_ts {trimmed} was trimmed (STATEHOUSE_RETAIN_COMMITS): "
+            f"read the current records, and replay with a start_ts of {trimmed + 1} or more"
+        )
+
+
+def is_shortage(error: Exception) -> bool:
+    """Return whether an error is a lack of descriptors or memory, which says nothing about a file."""
+    return isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE, errno.ENOMEM)
+
+
+def probe_directory(directory: Path, size: int) -> None:
+    """Check that a file of at least `size` bytes can be created and synced, or raise OSError.  The file is not kept."""
+    path = directory / "probe.partial"
+    descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_TRUNC, 0o600)
+    try:
+        path.unlink()  # first, so that a kill frees the space
+        for offset in range(0, size, 2**16):
+            write_at(descriptor, bytes(2**16), offset)
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
+    sync_directory(directory)
 
 
 def check_committed(path: Path, last: int, committed: int) -> None:
@@ -91,6 +130,9 @@ class Storage(Protocol):
     last: int
     """The `commit_ts` of the latest transaction."""
 
+    trimmed: int
+    """The `commit_ts` of the last transaction that `trim` has removed, or 0."""
+
     repairs: list[str]
     """A message for each repair that `open` made."""
 
@@ -128,11 +170,18 @@ class Storage(Protocol):
     def agent_transactions(self, agent: Agent, start: int, end: int) -> Iterator[Sequence[Transaction]]:
         """Iterate, in batches, over the transactions that changed an agent's records and have a `commit_ts` from `start` to `end`
         inclusive.
+
+        Raises:
+            TrimmedError: Some of them may have been removed, before or during the iteration.
         """
         ...
 
     def find_write(self, record: RecordKey, version: int) -> tuple[Operation, int] | None:
-        """Return the operation that wrote this version of a record and its `commit_ts`, or None if the version does not exist."""
+        """Return the operation that wrote this version of a record and its `commit_ts`, or None if the version does not exist.
+
+        Raises:
+            TrimmedError: The version was removed.
+        """
         ...
 
     def recent(self, number: int) -> Iterator[tuple[str, int]]:
@@ -154,6 +203,24 @@ class Storage(Protocol):
 
         Raises:
             OSError: A write failed.  No transaction is lost.
+        """
+        ...
+
+    def trim(self, commit_ts: int, remembered: int) -> None:
+        """Remove transactions up to `commit_ts` at most, which is below `last`.  A durable snapshot must cover them.
+
+        `recent` still returns the ids of the last `remembered` transactions.  A crash leaves a history without gaps.
+
+        Raises:
+            OSError: A write failed.  No later transaction is lost.
+        """
+        ...
+
+    def probe(self, size: int) -> None:
+        """Recover from an earlier disk error, and check that `size` bytes can be written.  Transactions in doubt may be dropped.
+
+        Raises:
+            OSError: A commit of that size would probably fail.
         """
         ...
 
@@ -211,6 +278,7 @@ class MemoryStorage:
 
     def __init__(self) -> None:
         self.last = 0
+        self.trimmed = 0
         self.repairs: list[str] = []
         self.in_doubt = False
         self._tail = Tail()
@@ -225,15 +293,19 @@ class MemoryStorage:
 
     def transactions_since(self, commit_ts: int) -> Iterator[Transaction]:
         """Iterate over the transactions after `commit_ts`."""
-        return iter(self._tail.transactions[commit_ts:])
+        return iter(self._tail.transactions[commit_ts - self.trimmed :])
 
     def agent_transactions(self, agent: Agent, start: int, end: int) -> Iterator[Sequence[Transaction]]:
         """Yield an agent's transactions from `start` to `end` as one batch."""
+        check_retained(max(start, 1), self.trimmed)
         yield self._tail.agent_transactions(agent, start, end)
 
     def find_write(self, record: RecordKey, version: int) -> tuple[Operation, int] | None:
         """Return the operation that wrote this version and its `commit_ts`, or None."""
-        return self._tail.find_write(record, version)
+        found = self._tail.find_write(record, version)
+        if found is None:
+            check_retained(1, self.trimmed)
+        return found
 
     def recent(self, number: int) -> Iterator[tuple[str, int]]:
         """Iterate over (id, `commit_ts`) of the last `number` transactions."""
@@ -243,6 +315,15 @@ class MemoryStorage:
         """Do nothing, because there are no files."""
 
     def compact(self, commit_ts: int) -> None:
+        """Do nothing, because there are no files."""
+
+    def trim(self, commit_ts: int, remembered: int) -> None:  # noqa: ARG002  # ids matter only after a restart
+        """Drop the transactions up to `commit_ts`.  Cost: linear in the number of the others."""
+        tail = Tail(commit_ts)
+        tail.add(self._tail.transactions[commit_ts - self.trimmed :])
+        self._tail, self.trimmed = tail, commit_ts
+
+    def probe(self, size: int) -> None:
         """Do nothing, because there are no files."""
 
     def close(self) -> None:

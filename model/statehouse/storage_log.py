@@ -3,17 +3,19 @@
 - `events/` is the log (see `wal.segmented`) since the last compaction.  Each transaction is one record, numbered by its `commit_ts`.
 - `events.end` names the newest segment of the log (see `wal.end_mark`).
 - `history/FIRST-LAST.events` are immutable archives, named after the transactions that they hold.
+- `history/LAST.trimmed` replaces the archives up to transaction LAST, if retention has removed them (see `trimmed`).
 
 **Compaction** moves transactions from the log, and so out of memory, to an archive.  First the archive becomes durable, then the log
 drops the segments that hold only archived transactions.  An event can therefore be in both places, and recovery uses the archived copy.
 Ten small archives are merged into one.  Each compaction removes the archives that are no longer in use.
+
+**Trimming** removes whole archives.  First their trim mark becomes durable, then they are removed in any order.
 
 Each rule is a small method, so that a planted bug can override it.
 """
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import islice
@@ -23,9 +25,23 @@ from ..wal import EndMark, SegmentedLog, WalCorruptionError
 from ..wal.ordinary import make_directory, read_file, replace_file_atomically, sync_directory
 from ..wal.reading import find_segments
 from .events import Archive, LargeArchive, decode_transactions, encode_archive, pack
+from .history_files import Span, list_history, name_archive, name_trim_mark, select_archives
 from .old_log import ADVICE, OldLog
 from .records import Agent, Operation, RecordKey, Transaction
-from .storage import BATCH_BYTES, END_MARK, DamageError, Tail, UnknownOutcomeError, check_committed, check_order, find_write
+from .storage import (
+    BATCH_BYTES,
+    END_MARK,
+    DamageError,
+    Tail,
+    UnknownOutcomeError,
+    check_committed,
+    check_order,
+    check_retained,
+    find_write,
+    is_shortage,
+    probe_directory,
+)
+from .trimmed import TrimmedIds
 
 __all__ = ["EventLog"]
 
@@ -34,11 +50,6 @@ LARGE = 4 * 2**20
 
 PORTION = 10_000
 """The most transactions to decode or convert at once during a start."""
-
-_NAME = re.compile(r"(\d{16,19})-(\d{16,19})\.events")
-
-Span = tuple[int, int]
-"""The first and the last event of an archive."""
 
 
 class EventLog:
@@ -51,6 +62,7 @@ class EventLog:
 
     def __init__(self, directory: Path, *, synced: bool = True) -> None:
         self.last = 0
+        self.trimmed = 0
         self.repairs: list[str] = []
         self.in_doubt = False
         self._synced = synced
@@ -70,14 +82,16 @@ class EventLog:
     def open(self, committed: int) -> None:
         """Open the archives and the log.  See `Storage.open`."""
         make_directory(self._history)
-        archives = _select_archives(self._list_archive_spans())
-        end = archives[-1][1] if archives else 0
+        files = list_history(self._history)
+        self.trimmed = files.trimmed
+        archives = select_archives(files.archives, self.trimmed)
+        end = archives[-1][1] if archives else self.trimmed
         old = self._directory.with_name("events.wal")
         if old.exists():
             self._convert_old_log(old, end, committed)
 
         def check_log(log: SegmentedLog) -> None:
-            if archives and not log.report.segments:
+            if end and not log.report.segments:
                 raise DamageError(f"{self._directory} is missing, but there are older events in {self._history}: {ADVICE}")
             self._load_log(log, end)
             check_committed(self._directory, self.last, committed)
@@ -87,15 +101,15 @@ class EventLog:
         except WalCorruptionError as error:
             raise DamageError(f"{error}; {ADVICE}") from error
         self._view = (archives, self._view[1])
-        if archives:
+        if end:
             sync_directory(self._history)  # after a process kill, the newest archive's name may be only in the page cache
+        for name in files.unfinished:
+            with suppress(OSError):  # a leftover only wastes space
+                (self._history / name).unlink()
         if self._view[1].base + len(self._view[1].transactions) < self.last:
             self._archive_long_log()
-        if archives:
+        if end:
             self.append_missing_transactions()
-
-    def _list_archive_spans(self) -> list[Span]:
-        return sorted((int(match[1]), int(match[2])) for path in self._history.iterdir() if (match := _NAME.fullmatch(path.name)))
 
     def _load_log(self, log: SegmentedLog, archived: int) -> None:
         """Check the whole log, and load its first batch of transactions after number `archived`.
@@ -244,12 +258,18 @@ class EventLog:
         damaged.
         """
         log, tail = self._open_log, self._view[1]
-        if log.next_sequence <= tail.base:
+        if self.trimmed < log.next_sequence <= tail.base:
             with suppress(DamageError):
                 for transactions in self._read_batches(log.next_sequence, tail.base, None):
                     log.append([pack(transaction) for transaction in transactions])
         log.truncate_before(tail.base + 1)
         log.append([pack(transaction) for transaction in tail.transactions[log.next_sequence - 1 - tail.base :]])
+
+    def probe(self, size: int) -> None:
+        """Repair the log, and check that a new segment for `size` bytes could be written.  See `Storage.probe`."""
+        if self._open_log.failed or self._open_log.next_sequence <= self.last:
+            self._repair_log()
+        probe_directory(self._directory, max(size, self.segment_size))
 
     @property
     def _open_log(self) -> SegmentedLog:
@@ -271,6 +291,7 @@ class EventLog:
         """Yield batches of `agent`'s transactions, or of all for None.  Locate each batch again, because a compaction may have moved it."""
         while start <= end:
             archives, tail = self._view
+            check_retained(start, self.trimmed)  # after reading the view, because `trim` changes them in the other order
             if start > tail.base:
                 yield tail.agent_transactions(agent, start, end) if agent else tail.transactions[start - tail.base - 1 : end - tail.base]
                 return
@@ -297,11 +318,18 @@ class EventLog:
             if (record.namespace, record.agent_id) in archive.head.agents:
                 matches = (find_write(batch, record, version) for batch in self._decode_archive(archive))
                 found = next(filter(None, matches), None)
+        if found is None:
+            check_retained(1, self.trimmed)
         return found
 
     def recent(self, number: int) -> Iterator[tuple[str, int]]:
         """Yield (id, `commit_ts`) from the log and from enough archives to cover the last `number` transactions."""
         archives, tail = self._view
+        try:
+            yield from self._read_trimmed_ids()
+        except ValueError as error:
+            path = self._history / name_trim_mark(self.trimmed)
+            self.repairs.append(f"{path} cannot be read: {error}; a retry of a trimmed commit is not recognized")
         for span in archives:
             if span[1] > self.last - number:
                 try:
@@ -312,7 +340,7 @@ class EventLog:
         yield from ((item.txn_id, item.commit_ts) for item in tail.transactions)
 
     def _read_archive(self, span: Span) -> Archive | None:
-        """Read an archive.  Return None if a merge has replaced it meanwhile."""
+        """Read an archive.  Return None if a merge or a trim has removed it meanwhile."""
         path = self._archive_path(span)
         try:
             if path.stat().st_size >= LARGE:
@@ -321,17 +349,22 @@ class EventLog:
         except (OSError, ValueError) as error:
             if span not in self._view[0]:
                 return None
+            if is_shortage(error):
+                raise
             raise DamageError(f"{path} cannot be read: {error}; restore it from a copy") from error
 
     def _decode_archive(self, archive: Archive) -> Iterator[list[Transaction]]:
         try:
             yield from archive.read_batches()
+        except FileNotFoundError:  # a large archive is opened again, and a trim may have removed it
+            check_retained(archive.head.last, self.trimmed)
+            raise
         except ValueError as error:
             path = self._archive_path((archive.head.first, archive.head.last))
             raise DamageError(f"{path} cannot be read: {error}; restore it from a copy") from error
 
     def _archive_path(self, span: Span) -> Path:
-        return self._history / f"{span[0]:016d}-{span[1]:016d}.events"
+        return self._history / name_archive(span)
 
     # ---- compaction
 
@@ -370,9 +403,17 @@ class EventLog:
         if len(small) >= self.merge_at:
             with suppress(DamageError, ValueError):  # leave a damaged archive alone, because reading it reports the damage
                 self._merge_newest(small)
-        for span in self._list_archive_spans():
-            if span not in self._view[0]:
+        self._remove_unused_files()
+
+    def _remove_unused_files(self) -> None:
+        files = list_history(self._history)
+        used = set(self._view[0])
+        for span in files.archives:
+            if span not in used:
                 self._archive_path(span).unlink()
+        for commit_ts in files.trim_marks:
+            if commit_ts < self.trimmed:
+                (self._history / name_trim_mark(commit_ts)).unlink()
 
     def _is_small(self, span: Span) -> bool:
         if span[1] <= self._unmergeable:
@@ -398,6 +439,45 @@ class EventLog:
             archives, tail = self._view
             self._view = ((*archives[: -len(chosen)], merged), tail)
 
+    # ---- trimming
+
+    def trim(self, commit_ts: int, remembered: int) -> None:
+        """Remove the archives that end at or before `commit_ts`.  See `Storage.trim`."""
+        archives, tail = self._view
+        reach = min(commit_ts, self._open_log.next_sequence - 1)
+        old = [span for span in archives if span[1] <= reach]
+        if not old:
+            return
+        self._open_log.sync()  # without fsync the log could lose these transactions, and only their archives can refill it
+        self.save_trim_mark(old[-1][1], self._collect_ids(old, self.last - remembered))
+        self.trimmed = old[-1][1]
+        self._view = (archives[len(old) :], tail)
+        self._remove_unused_files()
+
+    def save_trim_mark(self, commit_ts: int, ids: TrimmedIds) -> None:
+        """Record durably that the history begins after `commit_ts`.  No archive is removed before this returns."""
+        replace_file_atomically(self._history / name_trim_mark(commit_ts), ids.encode())
+
+    def _collect_ids(self, spans: Sequence[Span], forgotten: int) -> TrimmedIds:
+        """Return the ids after number `forgotten` in the trim mark and in these archives.  Damage loses ids, but must not fill the disk."""
+        ids = TrimmedIds()
+        with suppress(ValueError):
+            ids = self._read_trimmed_ids()
+        ids.forget_through(forgotten)
+        for span in spans:
+            if span[1] > forgotten:
+                with suppress(DamageError, ValueError):
+                    archive = self._read_archive(span)
+                    assert archive is not None, "no merge runs during a trim"
+                    first = max(span[0], forgotten + 1)
+                    ids.add(first, archive.ids()[first - span[0] :])
+        return ids
+
+    def _read_trimmed_ids(self) -> TrimmedIds:
+        if not self.trimmed:
+            return TrimmedIds()
+        return TrimmedIds.decode(read_file(self._history / name_trim_mark(self.trimmed)))
+
     def close(self) -> None:
         """Close the log.  A disk error is ignored, and leaves the log as a crash would."""
         if self._log is not None:
@@ -415,20 +495,6 @@ def _take_batch(records: Iterator[tuple[int, bytes]]) -> list[bytes]:
         if size >= BATCH_BYTES:
             break
     return batch
-
-
-def _select_archives(archives: Sequence[Span]) -> tuple[Span, ...]:
-    """Return the archives that cover consecutive events from 1 on.  If two start at the same event, use the longer one.
-
-    The other archives were merged into longer ones.
-    """
-    longest = dict(sorted(archives))
-    used: list[Span] = []
-    first = 1
-    while first in longest:
-        used.append((first, longest[first]))
-        first = longest[first] + 1
-    return tuple(used)
 
 
 def _changes_agent(transaction: Transaction, agent: Agent) -> bool:

@@ -7,6 +7,10 @@ SQLite has no page checksums, so each transaction row has its own.  Write rows n
 the transaction that a row points to must contain that write.
 
 SQLite treats damage in the middle of its WAL as the end of the WAL.  `CommitMark` detects the resulting loss.
+
+**Trimming** deletes the oldest rows in ordinary SQLite transactions.  The first one converts the database to version 2, which adds the
+table `trimmed` for the ids of the newest deleted transactions.  The row of each record's last trimmed write stays, so that a trimmed
+version can be distinguished from a lost row.
 """
 
 from __future__ import annotations
@@ -28,7 +32,7 @@ from ...sqlite import connect
 from ..wal.ordinary import sync_directory
 from .events import decode_operations, pack
 from .records import Agent, Operation, RecordKey, Transaction
-from .storage import BATCH_BYTES, DamageError, UnknownOutcomeError, check_committed, find_write
+from .storage import BATCH_BYTES, DamageError, UnknownOutcomeError, check_committed, check_retained, find_write, probe_directory
 
 __all__ = ["SqliteStorage"]
 
@@ -44,6 +48,12 @@ _TABLES = (
     "CREATE TABLE events (commit_ts integer primary key, txn_id text not null, operations blob not null, checksum integer not null)",
     "CREATE TABLE writes (namespace, agent_id, key, version, commit_ts, primary key (namespace, agent_id, key, version)) without rowid",
 )
+_TRIMMED_VERSION = 2
+_TRIMMED_TABLE = "CREATE TABLE trimmed (commit_ts integer primary key, txn_id text not null)"
+_SCHEMAS = {VERSION: _TABLES, _TRIMMED_VERSION: (*_TABLES, _TRIMMED_TABLE)}
+
+SLACK = 4 * BATCH_BYTES
+"""The database is rewritten if more than this many bytes, and three quarters of the file, are unused."""
 
 
 class SqliteStorage:
@@ -51,6 +61,7 @@ class SqliteStorage:
 
     def __init__(self, directory: Path, *, synced: bool = True) -> None:
         self.last = 0
+        self.trimmed = 0
         self.repairs: list[str] = []
         self._path = directory / "statehouse.db"
         self.in_doubt = False
@@ -73,7 +84,7 @@ class SqliteStorage:
                 check_committed(self._path, 0, committed)
                 with database:
                     database.execute(";".join((*_TABLES, f"pragma application_id={APPLICATION}", f"pragma user_version={VERSION}")))
-            self.last = database.execute("select ifnull(max(commit_ts), 0) from events").get
+            self.trimmed, self.last = _read_extent(database)
             check_committed(self._path, self.last, committed)
             database.config(apsw.SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 0)
             self.make_durable(database)
@@ -112,7 +123,7 @@ class SqliteStorage:
         tables = tuple(sql for (sql,) in database.execute("select sql from sqlite_schema where sql is not null order by rowid"))
         if not tables:
             return
-        if (database.pragma("application_id"), database.pragma("user_version"), tables) != (APPLICATION, VERSION, _TABLES):
+        if database.pragma("application_id") != APPLICATION or tables != _SCHEMAS.get(database.pragma("user_version")):
             raise DamageError(
                 f"{self._path} is damaged, or a database of another program or of a newer version: set STATEHOUSE_DATA_DIR to another "
                 "directory, or restore this one from a copy"
@@ -197,6 +208,7 @@ class SqliteStorage:
         wanted: dict[int, int] = {}
         while wanted := wanted or dict(islice(counts, PORTION)):
             portion = self._query_transactions(query, str(list(wanted)))
+            check_retained(min(wanted), self.trimmed)  # after the query, because `trim` sets the number before it deletes
             if not portion:
                 raise self._build_missing_error(f"transaction {min(wanted)}")
             for commit_ts, item in zip(list(wanted), portion, strict=False):
@@ -209,13 +221,17 @@ class SqliteStorage:
         """Yield each `commit_ts` from `start` to `end` with its number of writes to `agent`'s records.  Cost: 8 bytes for each write."""
         query = "select key, version, commit_ts from writes where namespace = ? and agent_id = ? order by key, version"
         commits_by_key: dict[str, array[int]] = {}
+        versions: dict[str, int] = {}
         rows: Any
         with self._borrow_reader() as database, closing(database.execute(query, agent)) as rows:
             for key, version, commit_ts in rows:
-                commits = commits_by_key.setdefault(key, array("q"))
-                if version != len(commits) + 1 or not isinstance(commit_ts, int):
-                    raise self._build_missing_error(f"version {len(commits) + 1} of {key!r}")
-                commits.append(commit_ts)
+                expected = versions.get(key, 0) + 1
+                is_valid = isinstance(commit_ts, int) and isinstance(version, int)
+                if not is_valid or (version != expected and not 0 < commit_ts <= self.trimmed):
+                    raise self._build_missing_error(f"version {expected} of {key!r}")
+                versions[key] = version
+                commits_by_key.setdefault(key, array("q")).append(commit_ts)
+        check_retained(max(start, 1), self.trimmed)
         for commit_ts, writes in groupby(merge(*commits_by_key.values())):
             if start <= commit_ts <= end:
                 yield commit_ts, len(list(writes))
@@ -226,21 +242,33 @@ class SqliteStorage:
     def find_write(self, record: RecordKey, version: int) -> tuple[Operation, int] | None:
         """Return the operation that wrote this version and its `commit_ts`, or None."""
         query = "select events.* from writes join events using (commit_ts) where namespace = ? and agent_id = ? and key = ? and version = ?"
-        return find_write(self._query_transactions(query, *record, version), record, version)
+        found = find_write(self._query_transactions(query, *record, version), record, version)
+        if found is None and self.trimmed:
+            query = (
+                "select commit_ts from writes where namespace = ? and agent_id = ? and key = ? and version >= ? order by version limit 1"
+            )
+            with self._borrow_reader() as database:
+                following = database.execute(query, (*record, version)).get
+            if isinstance(following, int):
+                check_retained(following, self.trimmed)
+        return found
 
     def recent(self, number: int) -> Iterator[tuple[str, int]]:
         """Yield (id, `commit_ts`) of the last `number` transactions."""
         with self._borrow_reader() as database:
-            yield from database.execute(
-                "select txn_id, commit_ts from events where commit_ts > ? order by commit_ts", (self.last - number,)
-            )
+            forgotten = (self.last - number,)
+            if self.trimmed:
+                yield from database.execute("select txn_id, commit_ts from trimmed where commit_ts > ? order by commit_ts", forgotten)
+            yield from database.execute("select txn_id, commit_ts from events where commit_ts > ? order by commit_ts", forgotten)
 
     def sync(self) -> None:
         """Make all commits durable."""
         if not self._synced:
             assert self._writer is not None
             with self._translate_errors():
-                self._writer.execute("pragma wal_checkpoint(full)")
+                busy, _, _ = self._writer.execute("pragma wal_checkpoint(full)").get
+            if busy:  # a backup is reading, so the checkpoint may have synced nothing
+                self._sync_wal()
 
     def archive(self, commit_ts: int) -> None:  # noqa: ARG002  # all transactions become durable
         """Sync the database.  Old transactions stay in place, because they are indexed by number."""
@@ -248,6 +276,55 @@ class SqliteStorage:
 
     def compact(self, commit_ts: int) -> None:
         """Do nothing.  Old transactions do not slow down recovery."""
+
+    def trim(self, commit_ts: int, remembered: int) -> None:
+        """Delete the transactions up to `commit_ts` in batches, and shrink a mostly unused file.  See `Storage.trim`."""
+        with self._maintain() as database:
+            while rows := self._query_rows("select * from events where commit_ts <= ? order by commit_ts limit ?", commit_ts, 20 * PORTION):
+                self.trimmed = max(self.trimmed, rows[-1][0])
+                with database:
+                    self._delete_rows(database, rows, self.last - remembered)
+            unused, pages = database.pragma("freelist_count"), database.pragma("page_count")
+            if unused * database.pragma("page_size") > SLACK and 4 * unused > 3 * pages:
+                database.execute(f"pragma journal_size_limit = {BATCH_BYTES}").fetchall()  # the new file passes through the WAL
+                database.execute("vacuum")
+                database.execute("pragma wal_checkpoint(passive)").fetchall()
+
+    def _delete_rows(self, database: apsw.Connection, rows: Sequence[Any], forgotten: int) -> None:
+        """Delete the oldest transactions, and keep their ids after number `forgotten`.  The last id stays, as the history's start."""
+        if database.pragma("user_version") == VERSION:
+            database.execute(f"{_TRIMMED_TABLE}; pragma user_version={_TRIMMED_VERSION}")
+        newest: dict[tuple[str, str, str], int] = {}
+        for row in rows:
+            with suppress(DamageError):  # the rows of its writes go with the next versions
+                for write in self._decode_transaction(*row).operations:
+                    newest[write.namespace, write.agent_id, write.key] = write.version
+        query = "delete from writes where namespace = ? and agent_id = ? and key = ? and version < ?"
+        database.executemany(query, [(*record, version) for record, version in newest.items()])
+        last = rows[-1][0]
+        forgotten = min(forgotten, last - 1)
+        database.execute("insert into trimmed select commit_ts, txn_id from events where commit_ts between ? and ?", (forgotten + 1, last))
+        database.execute("delete from trimmed where commit_ts <= ?", (forgotten,))
+        database.execute("delete from events where commit_ts <= ?", (last,))
+
+    def probe(self, size: int) -> None:
+        """Commit a change without effect, and check that the disk has room for `size` bytes.  See `Storage.probe`."""
+        with self._maintain() as database:
+            database.execute(f"pragma application_id={APPLICATION}")
+        probe_directory(self._path.parent, max(size, 2**20))
+
+    @contextmanager
+    def _maintain(self) -> Iterator[apsw.Connection]:
+        """Lend the writing connection for a change that is not a commit.  After a disk error, the WAL is reset before the next change."""
+        assert self._writer is not None
+        with self._translate_errors():
+            if self.in_doubt:
+                self.reset_wal(self._writer)
+            try:
+                yield self._writer
+            except apsw.IOError:
+                self.in_doubt = True
+                raise
 
     def close(self) -> None:
         """Close all connections."""
@@ -260,6 +337,9 @@ class SqliteStorage:
 
     def _query_transactions(self, query: str, *arguments: object) -> list[Transaction]:
         """Return the first transactions of a query's result, until they have `BATCH_BYTES`."""
+        return [self._decode_transaction(*row) for row in self._query_rows(query, *arguments)]
+
+    def _query_rows(self, query: str, *arguments: object) -> list[Any]:
         batch = []
         size = 0
         rows: Any
@@ -269,7 +349,7 @@ class SqliteStorage:
                 size += len(row[2])
                 if size >= BATCH_BYTES:
                     break
-        return [self._decode_transaction(*row) for row in batch]
+        return batch
 
     def _decode_transaction(self, commit_ts: int, txn_id: str, operations: bytes, checksum: int) -> Transaction:
         if checksum != _compute_checksum(commit_ts, txn_id, operations):
@@ -297,6 +377,14 @@ class SqliteStorage:
             raise OSError(errno.EACCES, str(error), str(self._path)) from error
         except apsw.Error as error:
             raise OSError(errno.EIO, str(error), str(self._path)) from error
+
+
+def _read_extent(database: apsw.Connection) -> tuple[int, int]:
+    """Return the last trimmed transaction and the last transaction, each 0 if there is none."""
+    last = database.execute("select ifnull(max(commit_ts), 0) from events").get
+    if database.pragma("user_version") == VERSION:
+        return 0, last
+    return database.execute("select ifnull(max(commit_ts), 0) from trimmed").get, last
 
 
 def _compute_checksum(commit_ts: int, txn_id: str, operations: bytes) -> int:
