@@ -2,7 +2,7 @@
 
 `live` is the daemon's body, and also runs in a simulated host.  `main` is the command.  It reads settings from the environment, logs to
 standard error, and shuts down cleanly on SIGTERM or SIGINT.  `--supervise` runs the daemon as a child process and restarts it whenever it
-exits.
+exits.  `--back-up` copies the data directory instead of serving it.
 
 Exit codes: 0 for a clean shutdown, 1 for a failure while running, 3 for unusable settings or an unusable directory.
 """
@@ -91,7 +91,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
         "STATEHOUSE_STORAGE (log, or sqlite), STATEHOUSE_RETAIN_COMMITS (0, which keeps the whole history).",
     )
     parser.add_argument("--version", action="version", version=__version__)
-    parser.add_argument("--supervise", action="store_true", help="restart the daemon whenever it exits")
+    mode = parser.add_mutually_exclusive_group()
+    mode.add_argument("--back-up", type=Path, metavar="FOLDER", help="copy the data directory to a new folder, even while a daemon uses it")
+    mode.add_argument("--supervise", action="store_true", help="restart the daemon whenever it exits")
     parser.add_argument(
         "--restart-sec", type=_parse_seconds, default=1.0, metavar="S", help="seconds to wait before a restart (default: 1)"
     )
@@ -113,12 +115,29 @@ def main(arguments: Sequence[str] | None = None) -> int:
         return BAD_INPUT
     if options.memory_max is not None and not options.supervise:
         _log("--memory-max has no effect without --supervise")
+    if options.back_up is not None:
+        return _back_up(settings, options.back_up)
     if options.supervise:
         from .supervisor import supervise_command  # noqa: PLC0415  # the daemon itself does not need it
 
         command = [sys.executable, "-m", __spec__.name, "--until-stdin-ends"]
         return trio.run(supervise_command, command, options.restart_sec, options.memory_max, _log)
     return trio.run(_run_daemon, settings, options.until_stdin_ends)
+
+
+def _back_up(settings: Settings, target: Path) -> int:
+    from .backup import back_up  # noqa: PLC0415  # the daemon itself does not need it
+
+    if settings.use_memory:
+        _log("STATEHOUSE_USE_MEMORY keeps nothing on disk, so there is nothing to back up: unset it")
+        return BAD_INPUT
+    try:
+        commit_ts = back_up(Path(settings.data_dir), target, log=_log, synced=settings.fsync_on_commit)
+    except (DirectoryError, DamageError) as error:
+        _log(str(error))
+        return BAD_INPUT
+    _log(f"backup written to {target}, commit_ts {commit_ts}")
+    return 0
 
 
 def _find_obstacle(*, limits_memory: bool) -> str:

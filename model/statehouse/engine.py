@@ -233,7 +233,7 @@ class Engine:
     def make_storage(self) -> Storage:
         """Create the storage that the settings select."""
         if self.settings.storage == "sqlite":
-            return _import_sqlite_storage()(self._directory, synced=self.settings.fsync_on_commit)
+            return import_sqlite_storage()(self._directory, synced=self.settings.fsync_on_commit)
         return self.log_type(self._directory, synced=self.settings.fsync_on_commit)
 
     async def close(self) -> None:
@@ -844,7 +844,7 @@ def _build_read_error(error: OSError) -> StorageError:
     return StorageError(f"the history cannot be read: {error}{advice}")
 
 
-def _import_sqlite_storage() -> type[SqliteStorage]:
+def import_sqlite_storage() -> type[SqliteStorage]:
     """Import the SQLite storage on first use, because it needs an optional dependency."""
     try:
         from .storage_sqlite import SqliteStorage  # noqa: PLC0415

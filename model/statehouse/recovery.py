@@ -144,7 +144,14 @@ class CommitMark:
     def read(self) -> int:
         """Open the file and return its number, or 0 if it holds no valid number."""
         self._descriptor = os.open(self.path, os.O_RDWR | os.O_CREAT, 0o600)
-        found = _MARK.fullmatch(read_file(self.path))
+        return self.peek()
+
+    def peek(self) -> int:
+        """Return the number like `read`, but neither create the file nor keep it open."""
+        try:
+            found = _MARK.fullmatch(read_file(self.path))
+        except FileNotFoundError:
+            return 0
         return int(found[1]) if found and int(found[2], 16) == crc32(found[1]) else 0
 
     def write(self, commit_ts: int) -> None:

@@ -120,18 +120,21 @@ class SqliteStorage:
 
     def _check_database(self, database: apsw.Connection) -> None:
         """Raise DamageError if the database is damaged, or belongs to another program or version."""
-        tables = tuple(sql for (sql,) in database.execute("select sql from sqlite_schema where sql is not null order by rowid"))
+        tables = _list_tables(database)
         if not tables:
             return
+        self._check_schema(database, tables)
+        if self._path.stat().st_size <= CHECKED:
+            problem = database.pragma("integrity_check")
+            if problem != "ok":
+                raise DamageError(f"{self._path} is damaged: {str(problem).splitlines()[0][:200]}; restore the directory from a copy")
+
+    def _check_schema(self, database: apsw.Connection, tables: tuple[str, ...]) -> None:
         if database.pragma("application_id") != APPLICATION or tables != _SCHEMAS.get(database.pragma("user_version")):
             raise DamageError(
                 f"{self._path} is damaged, or a database of another program or of a newer version: set STATEHOUSE_DATA_DIR to another "
                 "directory, or restore this one from a copy"
             )
-        if self._path.stat().st_size <= CHECKED:
-            problem = database.pragma("integrity_check")
-            if problem != "ok":
-                raise DamageError(f"{self._path} is damaged: {str(problem).splitlines()[0][:200]}; restore the directory from a copy")
 
     def append(self, transactions: Sequence[Transaction]) -> None:
         """Insert transactions in one SQLite transaction.  See `Storage.append`."""
@@ -326,6 +329,29 @@ class SqliteStorage:
                 self.in_doubt = True
                 raise
 
+    @classmethod
+    def copy(cls, source: Path, target: Path) -> tuple[int, int]:
+        """Copy a database that may be in use between two directories, and check the copy.  Return its `trimmed` and `last`.
+
+        Raises:
+            DamageError: The database is damaged.
+            OSError: A file cannot be read or written.
+        """
+        original = cls(source)
+        path = (target / original._path.name).absolute()
+        with closing(original), original._borrow_reader() as database:
+            database.set_busy_timeout(5000)
+            database.execute("vacuum into ?", (str(path),))  # one read transaction, so commits go on
+            with closing(connect(str(path), flags=apsw.SQLITE_OPEN_READONLY)) as copied:
+                original._check_schema(copied, _list_tables(copied))
+                trimmed, last = _read_extent(copied)
+                expected = trimmed + 1
+                for row in copied.execute("select * from events order by commit_ts"):
+                    if original._decode_transaction(*row).commit_ts != expected:
+                        raise original._build_missing_error(f"transaction {expected}")
+                    expected += 1
+        return trimmed, last
+
     def close(self) -> None:
         """Close all connections."""
         while self._readers:
@@ -377,6 +403,10 @@ class SqliteStorage:
             raise OSError(errno.EACCES, str(error), str(self._path)) from error
         except apsw.Error as error:
             raise OSError(errno.EIO, str(error), str(self._path)) from error
+
+
+def _list_tables(database: apsw.Connection) -> tuple[str, ...]:
+    return tuple(sql for (sql,) in database.execute("select sql from sqlite_schema where sql is not null order by rowid"))
 
 
 def _read_extent(database: apsw.Connection) -> tuple[int, int]:
