@@ -2,6 +2,7 @@
 
 killpoint explore examples/bundled/statehouse_daemon.py:Daemon --examples 50        # passes, like Sqlite
 killpoint explore examples/bundled/statehouse_daemon.py:Backups --examples 50       # passes, like SqliteBackups
+killpoint explore examples/bundled/statehouse_daemon.py:Trimmed --examples 50       # passes, like SqliteTrimmed
 killpoint explore examples/bundled/statehouse_daemon.py:Supervised --examples 10    # passes
 killpoint explore examples/bundled/statehouse_daemon.py:Unsynced --examples 50      # fails
 killpoint explore examples/bundled/statehouse_daemon.py:PartialBackups --examples 50    # fails
@@ -13,12 +14,14 @@ from contextlib import contextmanager
 import trio
 
 from killpoint import Client, Failed, Scenario, Unknown, any_key, app, faults, operation, set_up, unique
-from killpoint.model.statehouse.client import Statehouse, StatehouseError, TransactionError
+from killpoint.model.statehouse.client import ReplayEvent, Statehouse, StatehouseError, TransactionError
 from killpoint.properties import Durable, KeyValue, Linearizable, NoDuplicates, Operation, Progress
 
 STATEHOUSED = "killpoint.model.statehouse.daemon:main"
 LOG = {"STATEHOUSE_LISTEN_ADDR": "0.0.0.0:50051", "STATEHOUSE_DATA_DIR": "data", "STATEHOUSE_SNAPSHOT_INTERVAL": "5"}
 SQLITE = LOG | {"STATEHOUSE_STORAGE": "sqlite"}
+RETAINED = 2
+RETENTION = {"STATEHOUSE_RETAIN_COMMITS": str(RETAINED), "STATEHOUSE_SNAPSHOT_INTERVAL": "2"}
 AGENT = "agent"
 
 CRASHES = faults.kills() | faults.power_losses() | faults.graceful_stops()
@@ -74,8 +77,13 @@ async def read_commits(client: Client) -> list[tuple[str, int]]:
     """Return the key and value of every commit, in order."""
     with connect(client) as db:
         events = [event async for event in db.replay(AGENT)]
+    return check_commits(events, 1)
+
+
+def check_commits(events: list[ReplayEvent], start: int) -> list[tuple[str, int]]:
+    """Check that the events are whole commits from number `start` on, and return the key and value of each."""
     commits = []
-    for number, event in enumerate(events, 1):
+    for number, event in enumerate(events, start):
         values = [change.value for change in event.operations]
         assert event.commit_ts == number, f"commit {number} is missing"
         assert values == values[:1] * 2, f"a part of a transaction is stored: {values}"
@@ -85,6 +93,36 @@ async def read_commits(client: Client) -> list[tuple[str, int]]:
 
 class Sqlite(Daemon):
     hosts = {"db": app(STATEHOUSED, env=SQLITE)}
+
+
+class Trimmed(Daemon):
+    """Retention loses no current record and none of the last commits. A retried commit is applied once, even if it was trimmed."""
+
+    hosts = {"db": app(STATEHOUSED, env=LOG | RETENTION, restart="on-failure")}
+    faults = Daemon.faults | faults.fsync_errors()
+    properties = [Linearizable(KeyValue(), functions=frozenset({"put", "get"})), NoDuplicates("replay")]
+
+    @operation(final=True, timeout=5, weight=1)
+    async def replay(self, client: Client) -> list[tuple[str, int]]:
+        with connect(client) as db:
+            before = await find_last_commit(db)
+            start = max(before - RETAINED, 0) + 1
+            try:
+                events = [event async for event in db.replay(AGENT, start_ts=start)]
+            except StatehouseError as error:
+                if "trimmed" in str(error):
+                    assert await find_last_commit(db) > before, f"commit {start} is trimmed, though it is among the last {RETAINED}"
+                raise
+        assert start + len(events) > before, f"the history ends before commit {before}"
+        return check_commits(events, start)
+
+
+async def find_last_commit(db: Statehouse) -> int:
+    return max((record.commit_ts for record in await db.scan_prefix(AGENT, "")), default=0)
+
+
+class SqliteTrimmed(Trimmed):
+    hosts = {"db": app(STATEHOUSED, env=SQLITE | RETENTION, restart="on-failure")}
 
 
 class Supervised(Daemon):

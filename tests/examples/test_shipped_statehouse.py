@@ -22,12 +22,12 @@ def scenarios(monkeypatch):
     return vars(importlib.import_module("statehouse_daemon"))
 
 
-def explore(name, examples, folder):
-    return run_killpoint("explore", f"{FOLDER}/statehouse_daemon.py:{name}", f"--examples={examples}", "--jobs=1", f"--out={folder}")
+def explore(name, examples, folder, file="statehouse_daemon.py"):
+    return run_killpoint("explore", f"{FOLDER}/{file}:{name}", f"--examples={examples}", "--jobs=1", f"--out={folder}")
 
 
 @pytest.mark.smoke("Daemon")
-@pytest.mark.parametrize("name", ["Daemon", "Sqlite", "Backups", "SqliteBackups", "Supervised"])
+@pytest.mark.parametrize("name", ["Daemon", "Sqlite", "Backups", "SqliteBackups", "Supervised", "Trimmed", "SqliteTrimmed"])
 def test_a_short_search_passes(name, tmp_path):
     code, output = explore(name, 8, tmp_path)
     assert code == 0, output
@@ -38,6 +38,21 @@ def test_a_planted_loss_is_found(name, tmp_path):
     code, output = explore(name, 50, tmp_path)
     assert code == 1, output
     assert "properties failed: Durable" in output or "properties failed: Linearizable" in output, output
+
+
+@pytest.mark.parametrize("name", ["Monitored", "SqliteMonitored"])
+def test_the_health_check_follows_the_commits(name, tmp_path):
+    code, output = explore(name, 20, tmp_path, "statehouse_health.py")
+    assert code == 0, output
+    assert "warning" not in output, output
+
+
+@pytest.mark.smoke("AlwaysServing")
+@pytest.mark.parametrize("name", ["AlwaysServing", "NeverRecovers"])
+def test_a_planted_lie_of_the_health_check_is_found(name, tmp_path):
+    code, output = explore(name, 50, tmp_path, "statehouse_health.py")
+    assert code == 1, output
+    assert "properties failed: HealthFollowsCommits" in output, output
 
 
 @pytest.mark.smoke

@@ -257,6 +257,25 @@ def test_a_crash_at_any_point_of_a_trim_costs_nothing(storage, keep, monkeypatch
 
 
 @pytest.mark.slow
+def test_a_crash_while_sqlite_shrinks_its_file_costs_nothing(monkeypatch):
+    statements = []
+
+    class Shrinking(Small):
+        def _recover(self, log):
+            super()._recover(log)
+            database = self._storage._writer
+            if not self.commit_ts:  # leave the file mostly unused
+                database.execute("begin; create table filler as select zeroblob(120000); drop table filler; commit")
+            database.exec_trace = lambda _cursor, sql, _bindings: statements.append(sql) or True
+
+    monkeypatch.setattr("killpoint.model.statehouse.storage_sqlite.SLACK", 0)
+    monkeypatch.setattr("crashing_engines.look", look)
+    settings = with_settings(storage="sqlite", snapshot_interval=2, retain_commits=1)
+    assert crash_everywhere(Shrinking, settings, keep=(None, "none", "subset:{}"), commits=7) > 60
+    assert "vacuum" in statements
+
+
+@pytest.mark.slow
 def test_a_trim_that_removes_before_it_marks_is_caught(monkeypatch):
     class Hasty(Small):
         class log_type(Small.log_type):
