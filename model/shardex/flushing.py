@@ -57,7 +57,8 @@ class Flush:
             centers.append(center if part.removed is None else centroid(part.rows().vectors))
         table = np.array(centers, np.float32).reshape(len(centers), size)
         self._progress("place postings", 0, 1)
-        changed = arrange(table, lambda at: stay[at].rows(), loose, self._config.shard_size, touched)
+        old = tuple(stay)  # the placement loads them again while `stay` receives the new shards
+        changed = arrange(table, lambda at: old[at].rows(), loose, self._config.shard_size, touched)
         self._progress("place postings", 1, 1)
         for written, at in enumerate(sorted(changed)):
             self._progress("write shards", written, len(changed))

@@ -4,12 +4,13 @@ Each shard has a centroid, which is the direction of the sum of its vectors.  A 
 oversized shard is split in two by clustering.  After a split, postings that are nearer to another centroid move there.  That can overfill
 another shard, so the process repeats for a few rounds.  No shard ever ends above the size limit.
 
-Postings are moved by number and not copied, so placement needs little extra memory.
+Postings are moved by number and not copied, and existing shards are loaded one at a time, so placement needs little extra memory.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
 
 import numpy as np
 
@@ -75,8 +76,8 @@ def arrange(
 ) -> Mapping[int, Rows]:
     """Assign the `loose` postings to shards, and return the new content of each changed shard by its index.
 
-    Indexes from `len(centroids)` on are new shards.  `load` returns the current content of a shard.  The shards in `touched` are always
-    rewritten.  The returned mapping builds a shard's rows on each look-up.
+    Indexes from `len(centroids)` on are new shards.  `load` returns the current content of a shard, and may be called repeatedly.  The
+    shards in `touched` are always rewritten.  The returned mapping builds a shard's rows on each look-up.
     """
     placement = _ShardPlacement(centroids, load, size, touched)
     placement.place([loose] if isinstance(loose, Rows) else loose)
@@ -90,7 +91,10 @@ class _ShardPlacement(Mapping[int, Rows]):
         self._pool = PostingPool()
         self._load, self._size = load, size
         self._centers = list(centroids)
-        self._members = {number: self._pool.add(load(number)) for number in touched}
+        self._members = {number: self._add_shard(number) for number in touched}
+
+    def _add_shard(self, number: int) -> Numbers:
+        return self._pool.add_stored(partial(self._load, number))
 
     def __getitem__(self, number: int) -> Rows:
         return self._pool.take(self._members[number])
@@ -120,7 +124,7 @@ class _ShardPlacement(Mapping[int, Rows]):
 
     def _assign_to_shards(self, postings: Numbers, targets: Numbers) -> None:
         for number in np.unique(targets).tolist():
-            content = self._members[number] if number in self._members else self._pool.add(self._load(number))
+            content = self._members[number] if number in self._members else self._add_shard(number)
             self._members[number] = np.concatenate([content, postings[targets == number]])
 
     def _move_to_nearer_shards(self, fresh: Sequence[int]) -> None:
@@ -133,7 +137,8 @@ class _ShardPlacement(Mapping[int, Rows]):
             nearest = np.argmax(scores, axis=1)
             leaving = scores[np.arange(len(scores)), nearest] > scores[:, number] + 1e-6
             if leaving.any() and not leaving.all():
-                moves.append((members[leaving], nearest[leaving]))
+                # Otherwise each target would load every shard that it has postings from.
+                moves.append((self._pool.keep_in_memory(members[leaving]), nearest[leaving]))
                 self._members[number] = members[~leaving]
         for postings, targets in moves:
             self._assign_to_shards(postings, targets)

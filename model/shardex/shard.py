@@ -162,9 +162,15 @@ class Shard:
         return found  # type: ignore[return-value]
 
     def rows(self) -> Rows:
-        """Return all postings of the shard, including any that were removed later."""
+        """Return all postings of the shard, including any that were removed later.
+
+        Only a small shard caches them.  A flush may visit every shard, and would otherwise keep the whole index in memory.
+        """
         if not self._columns.keys() >= {"documents", "spans", "vectors", "names"}:
-            self._columns.update(self._load_sections()._columns)
+            loaded = self._load_sections()
+            if not self.is_small:
+                return loaded.rows()
+            self._columns.update(loaded._columns)
             self._cells = {}
         return Rows(self.documents, self.spans, self.vectors, self.names)
 
