@@ -7,9 +7,10 @@
 - `damaged/`: copies of the damaged files that a recovery dropped.
 - `lock`: the writer's lock.  See `lock.py`.
 
-**Writing.**  By default, a transaction is durable in the log before the call returns.  When enough postings are pending, `flush` moves them
-to the nearest shards.  It writes the new shards, then the manifest, and only then removes old shards and truncates the log.  A crash
-between any two steps leaves a consistent index, because recovery replays exactly the transactions after the manifest's last one.
+**Writing.**  By default, a transaction is durable in the log before the call returns.  When enough postings are pending or the log is long
+(see `backlog.py`), `flush` moves the postings to the nearest shards.  It writes the new shards, then the manifest, and only then removes
+old shards and truncates the log.  A crash between any two steps leaves a consistent index, because recovery replays exactly the
+transactions after the manifest's last one.
 
 **Reading** never waits for the writer.  Any number of threads may search while one writes.  A read-only process takes no lock.
 
@@ -35,6 +36,7 @@ from ..wal.examining import read_log
 from ..wal.report import DamageError as LogDamageError
 from ..wal.report import Report
 from ..wal.segmented import SegmentedLog
+from .backlog import Backlog
 from .changes import Changes
 from .creation import SHARD_FILE, write_new_index
 from .errors import DamageError, DirectoryError, InputError, ShardexError, StorageError, UnknownOutcomeError
@@ -105,6 +107,7 @@ class Shardex:
         self.replayed, self.skipped = replay.replayed, replay.skipped
         self.given_up = tuple(replay.given_up)
         self._number, self._lost, self._view = replay.number, tuple(replay.lost), replay.view
+        self._backlog = replay.backlog
         return self
 
     # ---- opening
@@ -360,17 +363,21 @@ class Shardex:
             self._write_shards(self._changes.mark_gone(self._view, removed, added), number, added)
             return number
         view = self._changes.apply(self._view, removed, added)
+        records = self.records(number, removed, added)
         try:
-            log.append(self.records(number, removed, added))
+            log.append(records)
         except OSError as error:
             full = error.errno in (errno.ENOSPC, errno.EDQUOT) and not log.failed  # an fsync of earlier records can also report a full disk
             raise self._handle_write_error(error, harmless=full) from error
         self._unsynced = True
-        if durable or view.pending_count >= self._flush_at:  # a flush needs the sync anyway, and the caller must see its failure
+        self._backlog.count_transaction(sum(map(len, records)), len(removed), self._view, view)
+        needs_flush = view.pending_count >= self._flush_at or self._backlog.is_due
+        if durable or needs_flush:  # a flush needs the sync anyway, and the caller must see its failure
             self.sync()
         self._number, self._view = number, view
-        if view.pending_count >= self._flush_at:
+        if needs_flush:
             self._flush_at = view.pending_count + self.config.pending // 4  # when to retry if this flush fails
+            self._backlog.postpone()
             with suppress(ShardexError):  # the transaction is safe in the log even if the flush fails
                 self.flush()
         return number
@@ -446,6 +453,7 @@ class Shardex:
         self.manifest, self._number, self._view = manifest, number, view
         self._changes = self.changes_type(self.config.vector_size)
         self._flush_at = self.config.pending
+        self._backlog = Backlog(self.config)
         self.clear()
 
     def publish(self, manifest: Manifest) -> None:

@@ -14,6 +14,7 @@ import numpy as np
 from ..wal.ordinary import make_directory, read_file, replace_file_atomically
 from ..wal.report import Report
 from ..wal.segmented import SegmentedLog
+from .backlog import Backlog
 from .changes import Changes
 from .errors import DamageError
 from .log_checks import LOG, build_refusal, find_damage, find_losses
@@ -39,6 +40,7 @@ class Replay:
     Attributes:
         view: The state so far.
         number: The last transaction in `view`.
+        backlog: The size of the replayed transactions.
         lost: All data dropped by this or earlier recoveries.
         given_up: The part of `lost` that this replay found.
     """
@@ -47,6 +49,7 @@ class Replay:
         self.number = manifest.applied
         self.lost = list(manifest.lost)
         self.given_up: list[Lost] = []
+        self.backlog = Backlog(manifest.config)
         self.replayed = 0
         self.skipped = 0
         self._log = directory / LOG
@@ -139,7 +142,9 @@ class Replay:
             except ValueError as error:
                 self._reject_record(sequence, f"has a valid checksum but cannot be decoded: {error}")
                 continue
-            self.view = self._changes.apply(self.view, transaction.removed_documents(), added)
+            before, removed = self.view, transaction.removed_documents()
+            self.view = self._changes.apply(before, removed, added)
+            self.backlog.count_transaction(len(record), len(removed), before, self.view)
             self.number = transaction.number
             self.replayed += 1
             if self.replayed % 64 == 0 or self.replayed == total:

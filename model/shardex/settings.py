@@ -25,7 +25,8 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
         vector_size: The number of elements in a vector.
         shard_size: The maximum number of postings in a shard.
         segment_size: The size of a log segment in bytes.
-        pending: The number of postings in the log that triggers a flush to shards.
+        pending: The number of postings in the log that triggers a flush to shards.  It also sets the limits on the log's changes and
+            bytes, which updates and removals reach.
         slop: The default search effort, in shards' worth of postings.
         filter_bits: Bloom filter bits per document.  With 10, about 1 look-up in 100 is a false positive.
 
