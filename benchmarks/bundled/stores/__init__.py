@@ -1,0 +1,1 @@
+"""The bundled systems as real processes behind one interface, for `benchmarks.bundled.growth`."""
