@@ -33,6 +33,7 @@ SYSTEMS = {
     "shardex": ("shardex:ShardexStore", ("numpy",)),
     "civictrust": ("civictrust:CivicTrustStore", ()),
     "statehouse": ("statehouse:StatehouseStore", ("hpack", "google")),
+    "statehouse-trimmed": ("statehouse:TrimmedStatehouseStore", ("hpack", "google")),
 }
 """The class of each system in `stores`, and the optional packages that it needs."""
 

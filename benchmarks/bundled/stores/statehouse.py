@@ -18,6 +18,7 @@ from killpoint.model.statehouse.client import Statehouse
 AGENT = "agent"
 PER_COMMIT = 10
 CLIENTS = 10
+RETAINED_COMMITS = 1000
 PATIENCE = 120.0
 """Seconds to wait for a response."""
 
@@ -76,3 +77,10 @@ class StatehouseStore(Store):
     async def _has_key(self, key: int) -> bool:
         async with self._create_client() as client:
             return (await client.get_state(AGENT, f"key-{key}")).exists
+
+
+class TrimmedStatehouseStore(StatehouseStore):
+    """A daemon that trims its history."""
+
+    description = f"as statehouse, with STATEHOUSE_RETAIN_COMMITS={RETAINED_COMMITS}"
+    settings: ClassVar[Mapping[str, str]] = {"STATEHOUSE_RETAIN_COMMITS": str(RETAINED_COMMITS)}

@@ -19,7 +19,7 @@ class Store(ABC):
     writes: ClassVar[int]
     """The number of writes at size 1."""
     description: ClassVar[str]
-    """What a write is, and how the system is configured."""
+    """The meaning of a write and the system's settings, for the output."""
     can_delete: ClassVar[bool] = True
 
     def __init__(self, folder: Path) -> None:
