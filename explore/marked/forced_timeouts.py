@@ -3,7 +3,7 @@
 The class of the error does not matter.  An error reports a timeout in these cases:
 
 - It is `TimeoutError` or trio's `TooSlowError`.  It then belongs to the latest timeout that a frame of its traceback has set.
-- It is raised `from` such an error, or it is all that a handler does about one.
+- It is raised `from` such an error, or it is a handler's only answer to one.
 - It replaces the cancellation of a task by the program's own timer, or that timer's callback has delivered it.
 - It is raised directly after a timeout that does not raise, and depends only on that timeout's result.
 
@@ -21,7 +21,7 @@ from types import TracebackType
 import trio
 
 from ...sim.base.frames import is_installed, is_program
-from ...sim.engines import ExpiryLog, identify_origin
+from ...sim.engines import Deadline, ExpiryLog, identify_origin, name_definition
 from .raise_sites import RaiseSite
 
 __all__ = ["reports_forced_timeout"]
@@ -43,7 +43,8 @@ def reports_forced_timeout(error: BaseException, log: ExpiryLog, time: float) ->
     frames = {id(entry.tb_frame) for each in chain for entry in _list_entries(each)}
     first, site = chain[-1], _find_site(chain[-1])
     if len(chain) > 1 and isinstance(first, asyncio.CancelledError):
-        return log.is_latest_forced(lambda timeout: timeout.cancelled in frames)
+        answer = _find_site(chain[-2])
+        return log.is_latest_forced(lambda timeout: timeout.cancelled in frames and _answers_cancellation(answer, timeout))
     if site is None:
         return False
     if site.is_await:
@@ -85,8 +86,8 @@ def _translates(error: BaseException, earlier: BaseException) -> bool:
     site = _find_site(error)
     if site is None or not (site.is_raise or _is_raised_by_helper(error)):
         return False
-    if error.__cause__ is earlier:
-        return True
+    if error.__cause__ is earlier:  # unless the program has stored the cause, and still fails because of it in a later call
+        return error.__context__ is earlier or _has_passed(earlier, site)
     if not _has_received(site, earlier):
         return False
     if site.is_whole_answer_of_handler:
@@ -101,7 +102,18 @@ def _has_received(site: RaiseSite, earlier: BaseException) -> bool:
     """Return True if the function of a site has caught an error, or is the exit of a context manager."""
     if site.frame.f_code.co_name in ("__exit__", "__aexit__"):
         return True
-    return any(entry.tb_frame is site.frame for entry in _list_entries(earlier)) and site.is_in_handler
+    return _has_passed(earlier, site) and site.is_in_handler
+
+
+def _has_passed(error: BaseException, site: RaiseSite) -> bool:
+    return any(entry.tb_frame is site.frame for entry in _list_entries(error))
+
+
+def _answers_cancellation(site: RaiseSite | None, timeout: Deadline) -> bool:
+    """Return True if a site always replaces a cancellation, or belongs to the timer.  Other code may be reporting a broken state."""
+    if site is None:
+        return False
+    return site.is_whole_answer_of_handler or name_definition(site.frame) == timeout.setter
 
 
 def _list_entries(error: BaseException) -> list[TracebackType]:

@@ -1,4 +1,4 @@
-"""Let the threads that outlive a marked test finish, as they would while pytest goes on to the next test.
+"""Let the threads that outlive a marked test finish, as they would while pytest runs the next test.
 
 A thread that was told to stop may still have to sign off, for example from a registry that later tests wait for.  The run has been judged
 by then, so nothing that these threads do can fail it.  `unfinished.py` warns about that.

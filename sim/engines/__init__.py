@@ -14,7 +14,7 @@ from ..base.platform import require_platform
 require_platform()
 
 # ruff: noqa: E402  # these modules import only on a supported platform
-from .deadlines import identify_origin, locate_caller
+from .deadlines import Deadline, identify_origin, locate_caller, name_definition
 from .expiries import ExpiryLog
 from .host_errors import NO_REFUSAL, is_among, locate
 from .host_threads import HostThread
@@ -23,4 +23,4 @@ from .refused_calls import note_refusal
 from .waits import Wait
 
 __all__ = ["NO_REFUSAL", "HostThread", "Wait", "is_among", "locate", "locate_caller"]
-__all__ += ["ExpiryLog", "Identity", "identify_origin", "note_refusal", "state_of"]
+__all__ += ["Deadline", "ExpiryLog", "Identity", "identify_origin", "name_definition", "note_refusal", "state_of"]

@@ -15,6 +15,7 @@ from typing import Literal, NamedTuple
 from ..base.frames import is_installed, is_program, strip_site_packages
 
 __all__ = ["MAX_PENDING", "Deadline", "Kind", "Origin", "describe_deadline", "identify_origin", "list_forcible", "locate_caller"]
+__all__ += ["name_definition"]
 
 Kind = Literal["timeout", "sleep", "timer"]
 
@@ -44,6 +45,7 @@ class Deadline(NamedTuple):
         iteration: How many iterations the host's loops had made when it was set.
         origin: For a timeout, the frame through which its error will pass, if that is known.
         cancelled: For a timeout with the program's own callback, the address of the outermost frame of the asyncio task that it ends.
+        setter: For such a timeout, the `name_definition` of the code that set it.
     """
 
     kind: Kind
@@ -55,6 +57,7 @@ class Deadline(NamedTuple):
     iteration: int
     origin: Origin | None = None
     cancelled: int | None = None
+    setter: str = ""
 
     @property
     def line(self) -> int:
@@ -86,6 +89,15 @@ def identify_origin(frame: FrameType, line: int) -> Origin | None:
     if is_program(code.co_filename) and not is_installed(code.co_filename):
         return id(frame), line
     return None
+
+
+def name_definition(frame: FrameType | None) -> str:
+    """Return the file and the top-level function or class of the program's innermost frame, or ""."""
+    while frame is not None and not is_program(frame.f_code.co_filename):
+        frame = frame.f_back
+    if frame is None:
+        return ""
+    return f"{frame.f_code.co_filename}:{frame.f_code.co_qualname.partition('.')[0]}"
 
 
 def _find_origin(frame: FrameType | None) -> Origin | None:

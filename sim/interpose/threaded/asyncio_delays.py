@@ -10,7 +10,7 @@ from functools import partial
 from itertools import islice
 from typing import Any
 
-from ...engines.deadlines import MAX_PENDING, Deadline, Kind, describe_deadline
+from ...engines.deadlines import MAX_PENDING, Deadline, Kind, describe_deadline, name_definition
 from ...engines.delays import DelaySource
 from ...threaded.task_waits import is_main_task
 from ...threaded.thread import SimThread
@@ -29,7 +29,7 @@ def describe_timer(thread: SimThread, delays: DelaySource, when: float, callback
     timer = describe_deadline(kind, now, when, sys._getframe(2), in_main=_in_main_task(thread), iteration=delays.iterations)
     if kind != "timeout" or delays.expiries is None:
         return timer
-    return timer._replace(cancelled=_find_cancelled(callback))
+    return timer._replace(cancelled=_find_cancelled(callback), setter=name_definition(sys._getframe(2)))
 
 
 def _find_cancelled(callback: object) -> int | None:

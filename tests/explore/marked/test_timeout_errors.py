@@ -180,8 +180,40 @@ async def shared_task_is_cancelled():
     await other
 
 
+async def connection_stays_broken():
+    errors = []
+
+    async def call(seconds):
+        if errors:
+            raise SlowError from errors[0]
+        try:
+            await asyncio.wait_for(asyncio.sleep(0.01), seconds)
+        except TimeoutError as error:
+            errors.append(error)
+
+    await call(0.5)
+    await call(60)
+
+
+class Lease:
+    is_ready = False
+
+    async def __aenter__(self):
+        return self
+
+    async def __aexit__(self, *_):
+        if not self.is_ready:
+            raise RuntimeError("released twice")
+
+
+async def exit_fails_under_an_own_guard():
+    with limit():
+        async with Lease() as lease:
+            lease.is_ready = await asyncio.sleep(0.01, True)
+
+
 BUGS = [hang_under_an_own_guard, assertion_in_the_handler, check_in_the_handler, check_after_the_scope_on_trio, bug_in_the_cleanup]
-BUGS += [shared_task_is_cancelled]
+BUGS += [shared_task_is_cancelled, connection_stays_broken, exit_fails_under_an_own_guard]
 
 
 @pytest.mark.parametrize("test", BUGS)
