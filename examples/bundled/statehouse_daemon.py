@@ -96,7 +96,7 @@ class Sqlite(Daemon):
 
 
 class Trimmed(Daemon):
-    """Retention loses no current record and none of the last commits. A retried commit is applied once, even if it was trimmed."""
+    """Retention loses no current record and none of the last commits."""
 
     hosts = {"db": app(STATEHOUSED, env=LOG | RETENTION, restart="on-failure")}
     faults = Daemon.faults | faults.fsync_errors()

@@ -55,12 +55,12 @@ def _decode_whole_members(text: bytes, opening: bytes, decode: Callable[[bytes],
     if not end:
         return 0, None
     try:
-        return end, decode(b"{%b}" % memoryview(text)[:end])
+        return end, decode(b"{%b}" % text[:end])
     except msgspec.DecodeError:
         end = _find_last_separator(text)
     if not end:
         return 0, None
-    return end, decode(b"{%b}" % memoryview(text)[:end])
+    return end, decode(b"{%b}" % text[:end])
 
 
 def _find_last_separator(text: bytes) -> int:
