@@ -37,6 +37,8 @@ jobs:
     timeout-minutes: ${{ matrix.part && 180 || 60 }}
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # a test upgrades a cluster of an earlier release
       - uses: actions/setup-python@v5
         with:
           python-version: |

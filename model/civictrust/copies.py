@@ -15,7 +15,7 @@ from ...sim.host import Host
 __all__ = ["Copies", "Copy"]
 
 TIMEOUT = 0.2
-"""Seconds that a peer has to store one batch."""
+"""The default seconds that a peer has to store one batch."""
 
 LARGE = 1 << 16
 """The size in bytes from which a transfer's duration matters.  A batch gets another `TIMEOUT` for each multiple of it."""
@@ -64,9 +64,10 @@ class _PeerQueue:
 
 
 class Copies:
-    """The send queues of one node."""
+    """The send queues of one node.  `timeout` is the seconds that a peer has to store one batch."""
 
     def __init__(self, host: Host) -> None:
+        self.timeout = TIMEOUT
         self._host = host
         self._peers: dict[str, _PeerQueue] = {}
         self._nursery: trio.Nursery | None = None
@@ -100,7 +101,7 @@ class Copies:
             await peer.filled.wait()
             copies = self._take_batch(peer)
             size = sum(len(copy.content) for copy in copies)
-            timeout = TIMEOUT * (1 + size // LARGE)
+            timeout = self.timeout * (1 + size // LARGE)
             began = trio.current_time()
             try:
                 answer = await self._host.request(peer.name, ("store", *(copy.content for copy in copies)), timeout=timeout)
@@ -109,7 +110,7 @@ class Copies:
                 kept = False
             for copy in copies:
                 copy.record_peer_result(kept=kept)
-            if size >= LARGE and trio.current_time() - began > TIMEOUT:
+            if size >= LARGE and trio.current_time() - began > self.timeout:
                 # A backlog on a slow link would delay Raft's messages.  The peer fetches these documents in pieces instead.
                 peer.queue = [copy for copy in peer.queue if not copy.is_dispensable()]
                 if not peer.queue:

@@ -5,6 +5,7 @@ mode          meaning
 ============  ===================================================================================================
 `normal`      Everything works.
 `minority`    The node cannot reach a majority.  It refuses requests that need the log at once.
+`outdated`    A restore has replaced the node's data.  It refuses all requests until an operator removes that data.
 `read-only`   The node's log is corrupt.  It serves stored documents until it is replaced.
 `disk-error`  The disk is full or failing.  The node refuses requests until the disk works again.
 `overloaded`  The memory limit is reached.  The node refuses new documents.
@@ -38,6 +39,7 @@ DOCUMENT_BYTES = 1024
 class Mode(StrEnum):
     """The modes in the module docstring's table, most serious first.  A node reports the first that applies."""
 
+    OUTDATED = "outdated"
     DISK_ERROR = "disk-error"
     READ_ONLY = "read-only"
     MINORITY = "minority"

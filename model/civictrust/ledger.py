@@ -53,13 +53,16 @@ from .document import DocumentVerdict, Signed
 from .keys import KeyRing, verify
 from .timeline import Key, Timeline
 
-__all__ = ["COMMANDS_VERSION", "NEWEST_COMMANDS", "Entry", "KeyUse", "Ledger"]
+__all__ = ["COMMANDS_VERSION", "NEWEST_COMMANDS", "RESERVED", "Entry", "KeyUse", "Ledger"]
 
 COMMANDS_VERSION = 2
 """The version of commands that every node must understand."""
 
 NEWEST_COMMANDS = 3
 """The newest version of commands that this ledger understands.  Version 3 is used only after every member has confirmed it."""
+
+RESERVED = "\0"
+"""The first character of the request names that nodes abort to log a fact of their own.  Clients must use printable names."""
 
 MAGIC = b"KLS"
 VERSION = 1
@@ -154,6 +157,11 @@ class Ledger:
     def revocations(self) -> Mapping[str, int]:
         """Log indices of revocations by key id."""
         return self._revoked
+
+    @property
+    def aborted(self) -> Mapping[str, int]:
+        """Log indices of aborts by request name, in log order."""
+        return self._aborted
 
     def find(self, request: str) -> Entry | None:
         """Return the entry for a request name, or None."""

@@ -31,6 +31,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
+from itertools import zip_longest
 
 import trio
 
@@ -48,7 +49,7 @@ from .document import Document, Signed, digest_of, issue_document, parse_signed
 from .health import Health, RefusedError, wall_clock
 from .intents import IntentLog
 from .keys import KeyRing, verify
-from .ledger import COMMANDS_VERSION, NEWEST_COMMANDS, Entry, Ledger
+from .ledger import COMMANDS_VERSION, NEWEST_COMMANDS, RESERVED, Entry, Ledger
 from .recovery import issue_command, recover_partial_issuances, session_of
 from .store import ContentStore
 from .verification import make_bundle
@@ -420,15 +421,42 @@ class CivicTrustNode:
         if why := document.check_name():
             return "rejected", why
         outcome: tuple[str, Value] = "rejected", f"unknown issuer {document.issuer}"
-        while (key := await self._active_key(document.issuer)) is not None:
-            outcome = await self._issue_with_key(key, document.with_signing_key(key))
-            if outcome[0] != "rejected" or key == self.ledger.active_key(document.issuer):
-                break  # otherwise the key was replaced meanwhile, so retry with the new one
-        if key is None and self.ledger.timeline(document.issuer):
-            outcome = "rejected", f"the key of {document.issuer} is revoked"
+        while True:
+            key = await self._active_key(document.issuer)
+            may_be_keyless = key is None or bool(self.ledger.revocations)  # This spares most requests the search.
+            if may_be_keyless and self._was_turned_away(document):
+                return await self._reject_keyless(document)
+            if key is not None:
+                outcome = await self._issue_with_key(key, document.with_signing_key(key))
+                if outcome[0] != "rejected" or key == self.ledger.active_key(document.issuer):
+                    break  # otherwise the key was replaced meanwhile, so retry with the new one
+            elif keys := self.ledger.timeline(document.issuer):
+                await self.raft.propose(("abort", _name_attempt(document, keys[-1].key), ""))
+            else:
+                break
         if outcome[0] == "rejected":
             outcome = await self._abort_and_reject(document.request, outcome)
         return await self.confirm(document, outcome)
+
+    def _was_turned_away(self, document: Document) -> bool:
+        """Return True if this attempt was aborted while its issuer had no active key.
+
+        Only the attempt is aborted, so that the client can use the name again once there is a new key.  A duplicate of the attempt that is
+        still in flight is not issued with that key, because the client may already have its rejection.
+        """
+        keys = self.ledger.timeline(document.issuer)
+        for key, successor in zip_longest(keys, keys[1:]):
+            index = self.ledger.aborted.get(_name_attempt(document, key.key))
+            if index is not None and (successor is None or index < successor.introduced):
+                return True
+        return False
+
+    async def _reject_keyless(self, document: Document) -> tuple[str, Value]:
+        """Reject an attempt that was turned away, unless its request was issued meanwhile."""
+        entry = self.ledger.find(document.request)
+        if entry is not None:
+            return await self.confirm(document, ("issued", entry.index))
+        return "rejected", f"the key of {document.issuer} is revoked"
 
     async def confirm(self, document: Document, outcome: tuple[str, Value]) -> tuple[str, Value]:
         """Return `outcome`, or a rejection if it acknowledges a document other than the requested one.
@@ -560,6 +588,11 @@ class CivicTrustNode:
     def _mark_issuing(self, digest: str) -> _IssuingTaskCounter:
         """Return a context manager that marks a document as being issued, so that recovery skips it."""
         return _IssuingTaskCounter(self._issuing, digest)
+
+
+def _name_attempt(document: Document, key: str) -> str:
+    """Return the name under which one attempt is aborted.  Duplicates share the client's time.  `key` is the issuer's newest key."""
+    return f"{RESERVED}attempt {key!r} {document.issued_at!r} {document.request}"
 
 
 class _IssuingTaskCounter:

@@ -296,6 +296,9 @@ class CivicTrust(Scenario):
         assert isinstance(reply, tuple)
         if await ask_cluster(client, client.servers, ("lookup", request), client.memory) is None:
             return Claim(request, reply[0] == "issued", (issuer, owner), None)
+        if reply == ("rejected", f"the key of {issuer} is revoked"):  # The name stayed free, so another call may have taken it since.
+            reply = await ask_cluster(client, client.servers, ("issue", request, issuer, owner, trio.current_time()), client.memory)
+            assert isinstance(reply, tuple)
         match await ask_cluster(client, client.servers, ("document", request), client.memory):
             case ("document", bytes(content)):
                 stored = parse_signed(content).document

@@ -20,16 +20,17 @@ import trio
 
 from ....properties.history import Value
 from ....real.service.disk import ServiceDisk
-from ....real.service.host import ServiceHost
 from ....sim.host import Host
 from ...wal.segment import FIRST_FRAME, FRAME_SIZE
 from ..damaged import LOG, MARK, SNAPSHOT, DamagedNode
 from ..health import Mode
-from ..node import SWEEP, CivicTrustNode
 from ..store import ContentStore
+from .installation import EPOCH
 
 EMPTY = FIRST_FRAME + FRAME_SIZE
 """The largest size in bytes of a log without records."""
+
+STORE = "store"
 
 TIMEOUT, PAUSE = 0.5, 0.05
 """Seconds to wait for a peer's status, and between two rounds of requests."""
@@ -50,7 +51,12 @@ def has_log(data: Path) -> bool:
 
 def had_log(data: Path, disk: ServiceDisk) -> bool:
     """Return True if the node's other files show that its cluster is not new."""
-    return disk.read_synced_size(LOG) > EMPTY or any((data / name).exists() for name in (MARK, SNAPSHOT, "store"))
+    return disk.read_synced_size(LOG) > EMPTY or any((data / name).exists() for name in (MARK, SNAPSHOT, EPOCH, STORE))
+
+
+def is_empty(data: Path) -> bool:
+    """Return True if the data folder has neither a log nor a document, so that it can enter any epoch."""
+    return not has_log(data) and not any((data / STORE).glob("*"))
 
 
 class EmptyNode(DamagedNode):
@@ -96,7 +102,7 @@ class EmptyNode(DamagedNode):
         reports = {}
 
         async def collect(peer: str) -> None:
-            reports[peer] = await _request_status(self._host, peer)
+            reports[peer] = await request_status(self._host, peer)
 
         async with trio.open_nursery() as nursery:
             for peer in self._host.peers:
@@ -119,7 +125,7 @@ class EmptyNode(DamagedNode):
         for peer, facts in reports.items():
             if facts.get("role") != "leader":
                 continue
-            if _leads_member(facts, host.name):
+            if leads_member(facts, host.name):
                 host.observe(damaged=(LOG, "it has no log, so it leaves the cluster and rejoins"))
                 await self._quarantine_log()  # Its marker makes the node ask to be added, even after a crash.
             with suppress(trio.TooSlowError):
@@ -129,47 +135,7 @@ class EmptyNode(DamagedNode):
         return False
 
 
-class ServedNode(CivicTrustNode):
-    """A node in a cluster whose members an operator changes."""
-
-    async def _run_maintenance(self) -> None:
-        """Also keep removed nodes out of the host's peers, from which it fetches documents and with which it compares its clock."""
-        host = self.host
-        assert isinstance(host, ServiceHost)
-        configured = host.peers
-        try:
-            async with trio.open_nursery() as nursery:
-                nursery.start_soon(super()._run_maintenance)
-                while True:
-                    await trio.sleep(SWEEP)
-                    host.peers = tuple(name for name in configured if name in self.raft.members) or configured
-        finally:
-            host.peers = configured
-
-    async def _join_cluster(self) -> None:
-        """Ask to be added.  Then delete the marker, so that a restart does not undo a later `members remove`."""
-        host = self.host
-
-        async def request_addition(peer: str) -> None:
-            while True:
-                with suppress(trio.TooSlowError):
-                    await host.request(peer, ("add-member", host.name), timeout=2.0)
-                facts = await _request_status(host, peer)
-                if _leads_member(facts, host.name) and self._is_committed_member():
-                    nursery.cancel_scope.cancel()
-                await trio.sleep(SWEEP)
-
-        async with trio.open_nursery() as nursery:
-            for peer in (host.name, *host.peers):
-                nursery.start_soon(request_addition, peer)
-        await host.disk.remove(MARK)
-        await host.disk.fsync_directory()
-
-    def _is_committed_member(self) -> bool:
-        return self.host.name in self.raft.members and not self.raft.core.change_is_under_way()
-
-
-async def _request_status(host: Host, peer: str) -> dict[str, Value]:
+async def request_status(host: Host, peer: str) -> dict[str, Value]:
     """Return a node's status, which is empty if it does not answer."""
     with suppress(trio.TooSlowError):
         status = await host.request(peer, ("status",), timeout=TIMEOUT)
@@ -178,7 +144,8 @@ async def _request_status(host: Host, peer: str) -> dict[str, Value]:
     return {}
 
 
-def _leads_member(facts: dict[str, Value], name: str) -> bool:
+def leads_member(facts: dict[str, Value], name: str) -> bool:
+    """Return True if `facts` is the status of a leader that lists the node."""
     match facts:
         case {"role": "leader", "members": tuple(members)}:
             return name in members

@@ -9,9 +9,12 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NoReturn
 
-__all__ = ["BAD_INPUT", "FAILED", "GOOD", "INTERRUPTED", "UNKNOWN", "parse"]
+__all__ = ["BAD_INPUT", "ELECTION_TIMEOUT", "FAILED", "GOOD", "INTERRUPTED", "UNKNOWN", "parse"]
 
 GOOD, FAILED, UNKNOWN, BAD_INPUT, INTERRUPTED = 0, 1, 2, 3, 130
+
+ELECTION_TIMEOUT = 0.3
+"""The default and least value of `serve --election-timeout`, in seconds."""
 
 _CODES = "exit codes: 0 success, 1 a check failed, 2 no answer in time, 3 bad input or usage, 130 interrupted"
 _ENVIRONMENT = "CIVICTRUST_CLUSTER"
@@ -62,7 +65,7 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
         "changes", nargs="*", metavar="NAME=HOST:PORT", help="a process and its address; a new name creates a folder for a new node"
     )
     _add_keys_arguments(add("keys", "list, register, rotate or revoke issuers' keys"))
-    _add_secrets_arguments(add("secrets", "replace every secret that a stolen node folder holds", "rotation"))
+    _add_secrets_arguments(add("secrets", "replace every secret that a stolen node folder or backup holds", "rotation"))
     documents = add("documents", "list documents with their time, subject and verdict")
     documents.add_argument("--signed-by", type=_parse_text, metavar="KEY", default="", help="list only documents signed with KEY")
     _add_reissue_arguments(add("reissue", "issue suspect documents again, with the issuer's active key"))
@@ -106,6 +109,12 @@ def _add_serve_arguments(command: argparse.ArgumentParser) -> None:
     command.add_argument("process", metavar="PROCESS", help=_PROCESS)
     command.add_argument(
         "--memory", type=_parse_megabytes, metavar="MB", help="refuse new documents above this memory use (default: no limit)"
+    )
+    command.add_argument(
+        "--election-timeout",
+        type=_parse_election_timeout,
+        metavar="S",
+        help=f"replace a silent leader within S seconds; a slow disk needs about 8 syncs (default {ELECTION_TIMEOUT})",
     )
     command.add_argument("--detach", action="store_true", help="run in the background and log to output.txt in its folder")
 
@@ -200,7 +209,8 @@ def _add_secrets_arguments(command: argparse.ArgumentParser) -> None:
     actions = command.add_subparsers(dest="action", metavar="ACTION", required=True, parser_class=_ArgumentParser)
     shared = _ArgumentParser(add_help=False)
     _add_common_options(shared, asks=True, again=True)
-    new = actions.add_parser("new", help="create new secrets, and update cluster.json", parents=[shared], epilog=_CODES)
+    new = actions.add_parser("new", help="create new secrets, and update cluster.json and operator.key", parents=[shared], epilog=_CODES)
+    _add_key_option(new)
     new.add_argument("folder", type=Path, metavar="DIR", help="a new folder for the secrets")
     new.add_argument("--since", required=True, metavar="TIME", help="the earliest possible theft: 2h, or 2026-03-01T02:15Z")
     install = actions.add_parser("install", help="give a stopped process the new secrets", parents=[shared], epilog=_CODES)
@@ -267,6 +277,12 @@ def _parse_duration(text: str) -> float:
         if text == "0" or (unit and 0 <= float(text[:-1]) < 1e6):
             return float(text[:-1] or 0) * (unit or 0)
     raise argparse.ArgumentTypeError(f"{text!r} is not a duration: write 0, 15m, 24h or 3d")
+
+
+def _parse_election_timeout(text: str) -> float:
+    if _parse_seconds(text) >= ELECTION_TIMEOUT:
+        return float(text)
+    raise argparse.ArgumentTypeError(f"an election timeout must be at least {ELECTION_TIMEOUT} seconds, not {text}")
 
 
 def _parse_seconds(text: str) -> float:

@@ -16,6 +16,8 @@ import msgspec
 from ....properties.history import Value
 from ....real.service.auth import Signer
 from ....real.service.client import NoAnswerError, RefusedError, ServiceConnection, UnreachableError
+from ....real.service.host import SERVICE
+from .epochs import describe_remedy, read_required_epoch
 from .errors import UnknownOutcomeError
 from .installation import CLUSTER, LOG, OPERATOR, Cluster, Operator, parse_address, read
 from .output import rows_of
@@ -44,6 +46,8 @@ class Client:
     def __init__(self, options: Namespace) -> None:
         self._options = options
         self.cluster = read(options.cluster / CLUSTER, Cluster)
+        self.epoch = read_required_epoch(options.cluster)
+        """The epoch of the last restore from this folder, or 0."""
         self._timeout = options.timeout
         self._signer: Signer | None = None
 
@@ -91,6 +95,7 @@ class Client:
             name = names[turn % len(names)]
             try:
                 with self._create_connection(name, signer, min(LOCAL, left)) as connection:
+                    self._refuse_earlier_epoch(connection, name, min(attempt, left))
                     reply = connection.ask(body, timeout=min(attempt, left))
             except (UnreachableError, NoAnswerError) as error:
                 if name in failures and monotonic() >= until:
@@ -111,6 +116,14 @@ class Client:
                 sleep(PAUSE)
         details = "; ".join(f"{name}: {why}" for name, why in failures.items())
         raise UnknownOutcomeError(f"the cluster gave no final answer within {self._timeout:g} s ({details}); see civictrust status")
+
+    def _refuse_earlier_epoch(self, connection: ServiceConnection, name: str, timeout: float) -> None:
+        """Raise `UnreachableError` if the node's data is from before the last restore.  Such nodes may still have a leader."""
+        if not self.epoch:
+            return
+        report = connection.ask(SERVICE, timeout=timeout)
+        if not isinstance(report, tuple) or dict(report).get("epoch", 0) < self.epoch:
+            raise UnreachableError(f"it is not part of the restored cluster; if it has old data, {describe_remedy(name)}")
 
     def request_rows(self, body: tuple[Value, ...], fields: Sequence[str]) -> list[dict[str, Value]]:
         """Send a request and return the rows of the reply as dictionaries with the keys `fields`.
@@ -190,12 +203,12 @@ class Client:
 
 
 def find_members(statuses: Asked) -> tuple[str, ...]:
-    """Return the members according to the leader of the highest term, or () if no node leads."""
+    """Return the members according to the leader of the highest epoch and term, or () if no node leads."""
     reports = [dict(status) for status in statuses.values() if isinstance(status, tuple)]
     leaders = [facts for facts in reports if facts.get("role") == "leader"]
     if not leaders:
         return ()
-    return tuple(max(leaders, key=lambda facts: facts.get("term", 0))["members"])
+    return tuple(max(leaders, key=lambda facts: (facts.get("epoch", 0), facts.get("term", 0)))["members"])
 
 
 _REASONS = {"redirect": "knows no leader", "retry": "does not know the outcome", "PARTITION_MINORITY": "is cut off from the majority"}

@@ -6,8 +6,9 @@
     DIR/operator.key     the operator's secret key, which must be kept away from the nodes
     DIR/revocations.json the revocations that were made from this folder
     DIR/endorsed.json    the documents whose bundles outlast a rotation of the secrets
+    DIR/restore.json     the last restore that was made from this folder
     DIR/n1/node.json     one process's configuration and secrets (the folder can be moved to another machine)
-    DIR/n1/data/         that process's data
+    DIR/n1/data/         that process's data, with `epoch.json` after a restore
 
 Each file is a JSON object with a versioned `format` and a `checksum` of the other fields.  A file with a wrong checksum is refused, because
 one flipped bit in an address or key could make a node diverge.
@@ -37,15 +38,19 @@ __all__ = [
     "CLUSTER",
     "DATA",
     "ENDORSED",
+    "EPOCH",
     "LOCK",
     "LOG",
     "NODE",
     "OPERATOR",
+    "RESTORE",
     "REVOCATIONS",
     "Cluster",
     "Endorsed",
+    "Epoch",
     "Node",
     "Operator",
+    "Restore",
     "Revocation",
     "Revocations",
     "Rotation",
@@ -58,7 +63,7 @@ __all__ = [
 ]
 
 CLUSTER, NODE, OPERATOR, REVOCATIONS = "cluster.json", "node.json", "operator.key", "revocations.json"
-ENDORSED = "endorsed.json"
+ENDORSED, EPOCH, RESTORE = "endorsed.json", "epoch.json", "restore.json"
 
 DATA, LOCK = "data", "lock"
 """The names of the data directory and the lock file in a process's folder."""
@@ -69,6 +74,9 @@ LOG = "log"
 VERSION = 1
 ROTATED_VERSION = 2
 """The version of `node.json` after a rotation.  An earlier release must refuse it, because it would derive wrong initial keys."""
+
+OPERATORS_VERSION = 3
+"""The version of secrets that replace the operator's key.  Release 0.8.0 must refuse them, because it would keep the stolen key."""
 
 LONGEST = 1 << 20
 
@@ -138,13 +146,14 @@ class Node(msgspec.Struct, frozen=True, tag="node", tag_field="kind"):
 
 
 class Secrets(msgspec.Struct, frozen=True, tag="secrets", tag_field="kind"):
-    """The fields of `Node` that a rotation replaces."""
+    """The fields of `Node` that a rotation replaces.  The files of release 0.8.0 lack `operators`."""
 
     cluster: str
     secret: str
     seal: str
     generation: int
     first_keys: Mapping[str, str]
+    operators: Mapping[str, str] = {}
 
 
 class Endorsed(msgspec.Struct, frozen=True, tag="endorsed", tag_field="kind"):
@@ -175,16 +184,32 @@ class Revocations(msgspec.Struct, frozen=True, tag="revocations", tag_field="kin
     revocations: tuple[Revocation, ...]
 
 
-Kind = TypeVar("Kind", Cluster, Node, Operator, Revocations, Secrets, Endorsed)
+class Epoch(msgspec.Struct, frozen=True, tag="epoch", tag_field="kind"):
+    """The epoch of a node's data, and whether a later epoch has replaced it; see `epochs.py`."""
+
+    number: int
+    outdated: bool = False
+
+
+class Restore(msgspec.Struct, frozen=True, tag="restore", tag_field="kind"):
+    """A restore: its epoch, its checkpoint's Unix time in milliseconds, the restored nodes and whether they are a majority."""
+
+    epoch: int
+    checkpoint: int
+    nodes: tuple[str, ...]
+    majority: bool
+
+
+Kind = TypeVar("Kind", Cluster, Node, Operator, Revocations, Secrets, Endorsed, Epoch, Restore)
 
 PRIVATE = (Node, Operator, Secrets)
 """The kinds of file that contain secrets."""
 
 
-def write(path: Path, content: Cluster | Node | Operator | Revocations | Secrets | Endorsed) -> None:
+def write(path: Path, content: Cluster | Node | Operator | Revocations | Secrets | Endorsed | Epoch | Restore) -> None:
     """Write a configuration file atomically.  Only the owner can read files that contain secrets."""
     fields = msgspec.to_builtins(content)
-    version = ROTATED_VERSION if fields.get("generation") else VERSION
+    version = _choose_version(str(fields["kind"]), fields)
     whole = {"format": f"civictrust.{fields.pop('kind')}/{version}", **fields}
     whole["checksum"] = _compute_checksum(whole)
     usual = os.umask(0o077 if isinstance(content, PRIVATE) else 0o022)
@@ -225,7 +250,7 @@ def read(path: Path, kind: type[Kind]) -> Kind:
         raise BadInputError(f"{path} is damaged or was edited: its checksum is wrong; {advice}")
     if family != f"civictrust.{what}":
         raise BadInputError(f"{path} is not a civictrust {what} file: its format is {form[:40]!r}")
-    newest = ROTATED_VERSION if whole.get("generation") else VERSION
+    newest = _choose_version(what, whole)
     if version != str(newest):
         raise BadInputError(f"{path} was written by a newer civictrust (format {version[:10]}, this one reads {newest}): upgrade")
     if kind in PRIVATE:
@@ -235,6 +260,13 @@ def read(path: Path, kind: type[Kind]) -> Kind:
         return msgspec.convert({"kind": what, **whole}, kind)
     except msgspec.ValidationError as error:
         raise BadInputError(f"{path} has invalid contents: {error}") from None
+
+
+def _choose_version(kind: str, fields: Mapping[str, object]) -> int:
+    """Return the lowest version whose readers understand these fields."""
+    if kind == "secrets" and fields.get("operators"):
+        return OPERATORS_VERSION
+    return ROTATED_VERSION if fields.get("generation") else VERSION
 
 
 def _warn_if_exposed(path: Path, mode: int) -> None:

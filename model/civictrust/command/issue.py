@@ -38,6 +38,9 @@ def run(options: Namespace) -> int:
             return GOOD
         case (_, "the request was aborted"):
             raise BadInputError(f"{request} was not issued: an earlier request of that name was aborted; choose another name")
+        case (_, why) if why == f"the key of {options.issuer} is revoked":
+            advice = f"run civictrust keys register {shlex.quote(options.issuer)}, then repeat the command"
+            raise BadInputError(f"{request} was not issued: {why}; {advice}")
         case (_, why):
             raise BadInputError(f"{request} was not issued: {why}")
     raise UnknownOutcomeError(f"this version does not understand the cluster's reply: {reply}")

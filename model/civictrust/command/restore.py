@@ -4,6 +4,8 @@ Before it writes anything, the command checks that the state matches the checkpo
 missing.  It rebuilds the transparency log if that has no data, and otherwise checks that it has every anchored document.  The operator must
 then check that the running cluster issues and anchors a new document.
 
+The restored nodes begin a new epoch, and so refuse a node that returns with its old data (`epochs.py`).
+
 Everything after the checkpoint is lost, including revocations.  The command warns about this and lists the recorded revocations to repeat.
 """
 
@@ -19,7 +21,7 @@ import msgspec
 import trio
 
 from ....real.service import background
-from ....real.service.clock import format_utc_time
+from ....real.service.clock import format_utc_time, now
 from ....real.service.disk import MARKS, FreshDisk
 from ...raft import RaftStorage, Snapshot
 from ...wal import WalCorruptionError
@@ -31,8 +33,9 @@ from ..store import ContentStore
 from .arguments import FAILED, GOOD
 from .checkpoint import fetch_ledger
 from .cluster import Client
+from .epochs import plan_restore
 from .errors import BadInputError
-from .installation import CLUSTER, DATA, LOCK, LOG, NODE, REVOCATIONS, Cluster, Node, read, refuse_retired
+from .installation import CLUSTER, DATA, EPOCH, LOCK, LOG, NODE, RESTORE, REVOCATIONS, Cluster, Epoch, Node, read, refuse_retired, write
 from .log_backup import fetch_leaves, find_missing_leaves, read_leaves, write_log
 from .members import choose_restored_members
 from .output import count, show
@@ -74,13 +77,18 @@ def run(options: Namespace) -> int:
             if leaves is not None and (missing := find_missing_leaves(leaves, ledger)):
                 problem = problem or f"the transparency log lacks {count(len(missing), 'anchored document')}: {REBUILD}"
             if not problem and not standing.problem:
-                members = choose_restored_members(options.cluster, snapshot.members, [node.name for node in nodes])
+                names = [node.name for node in nodes]
+                members = choose_restored_members(options.cluster, snapshot.members, names)
+                plan = plan_restore(options.cluster, checkpoint, names, members, now())
                 if rebuild:
                     notes = _rebuild_log(log, checkpoint.leaves, ledger)
                     notes.append("leaves after the checkpoint are lost: their bundles still verify, but the log will reuse their numbers")
                 for folder in folders:
                     _, documents = read_checkpoint(file)
-                    trio.run(_write_data, folder, msgspec.structs.replace(snapshot, members=members), documents)
+                    trio.run(_write_data, folder, msgspec.structs.replace(snapshot, members=members), documents, plan.epoch)
+                write(options.cluster / RESTORE, plan)
+                if absent := [name for name in members if name not in plan.nodes]:
+                    notes.append(f"not restored here: {', '.join(absent)}; a node that returns with its old data is refused, see OLD NODE")
     except ValueError as error:
         raise BadInputError(f"{options.file}: {error}") from None
     problem = problem or standing.problem
@@ -206,8 +214,8 @@ def _rebuild_log(folder: Path, saved: Sequence[bytes], ledger: Ledger) -> list[s
     return lines
 
 
-async def _write_data(folder: Path, snapshot: Snapshot, documents: Iterator[bytes]) -> None:
-    with _create_data(folder) as disk:
+async def _write_data(folder: Path, snapshot: Snapshot, documents: Iterator[bytes], epoch: int) -> None:
+    with _create_data(folder, epoch) as disk:
         store = ContentStore(disk)
         for content in documents:
             await store.put(parse_signed(content))
@@ -215,12 +223,14 @@ async def _write_data(folder: Path, snapshot: Snapshot, documents: Iterator[byte
 
 
 @contextmanager
-def _create_data(folder: Path) -> Iterator[FreshDisk]:
-    """Yield a disk under a new temporary name, then rename it to the process's data folder."""
+def _create_data(folder: Path, epoch: int = 0) -> Iterator[FreshDisk]:
+    """Yield a disk under a new temporary name, then rename it to the process's data folder.  The transparency log has no epoch."""
     data = (folder / DATA).resolve()  # It may be a link to another disk.
     with TemporaryDirectory(prefix=f"{DATA}.restoring-", dir=data.parent) as temporary:
         draft = Path(temporary, DATA)
         draft.mkdir()
+        if epoch:
+            write(draft / EPOCH, Epoch(epoch))
         disk = FreshDisk(draft)
         yield disk
         disk.finish()

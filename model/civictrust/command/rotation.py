@@ -1,9 +1,9 @@
-"""`civictrust secrets`: replace every secret that a copy of a node's folder holds.
+"""`civictrust secrets`: replace every secret that a copy of a node's folder holds, and the operator's key, which a backup holds.
 
 The new secrets travel in files, because the thief can read whatever the old ones protect.  Each action is safe to repeat:
 
 1. `new` writes them to a folder, and then the new registrar to `cluster.json`.  The cluster also gets a new name, so that commands do not
-   use a process that still has the old secrets.
+   use a process that still has the old secrets.  The operator's new key stays out of that folder, which travels to the nodes.
 2. `install` replaces them in one `node.json`.  The process's data stays as it is.
 3. `finish` revokes the earlier keys, and then logs a marker.  Nodes sign nothing while their ledger lacks that marker.
 """
@@ -18,7 +18,7 @@ from pathlib import Path
 
 from msgspec.structs import asdict, replace
 
-from ....real.service.auth import new_secret
+from ....real.service.auth import new_secret, public_key
 from ....real.service.clock import format_utc_time, now
 from ....real.service.lifecycle import locked
 from ..keys import KeyRing, rotation_marker
@@ -33,9 +33,11 @@ from .installation import (
     LOCK,
     LOG,
     NODE,
+    OPERATOR,
     Cluster,
     Endorsed,
     Node,
+    Operator,
     Revocation,
     Rotation,
     Secrets,
@@ -50,6 +52,8 @@ from .serve import folder_of
 from .suspects import find_suspects
 
 NODE_SECRETS, LOG_SECRETS = "node.key", "log.key"
+
+KEPT = "WARNING: these secrets are from an earlier release and keep the operator's key; if it may be stolen, start again in a new folder"
 
 AGAIN = "repeat the command"
 
@@ -67,7 +71,15 @@ def _create_secrets(options: Namespace) -> None:
     if since > now():
         raise BadInputError(f"nothing was changed: --since {options.since} is in the future, it is now {format_utc_time(now())}")
     for_nodes, for_log = options.folder / NODE_SECRETS, options.folder / LOG_SECRETS
-    secrets = read(for_nodes, Secrets) if os.path.lexists(for_nodes) else _generate_secrets(cluster)
+    key_file = options.key or options.cluster / OPERATOR
+    draft = key_file.with_name(f"{key_file.name}.new")
+    keys = {path: read(path, Operator) for path in (key_file, draft) if os.path.lexists(path)}
+    if os.path.lexists(for_nodes):
+        secrets = read(for_nodes, Secrets)
+        operator = next((key for key in keys.values() if _describe_operator(key) == secrets.operators), None)
+    else:
+        operator = Operator(f"operator-{len(cluster.rotations) + 1}", new_secret().hex())
+        secrets = _generate_secrets(cluster, operator)
     repeated = secrets.cluster == cluster.name
     if repeated:
         # Secrets that have been in service may be the stolen ones.
@@ -79,6 +91,10 @@ def _create_secrets(options: Namespace) -> None:
         usable = False
     if not usable:
         raise BadInputError(f"nothing was changed: {options.folder} holds the secrets of another rotation; choose a new folder")
+    if secrets.operators and operator is None:
+        raise BadInputError(f"nothing was changed: {key_file} is not the key for {options.folder}; give --key, or choose a new folder")
+    if operator is not None:
+        write(draft, operator)  # first, because the secrets are useless without it
     write(for_nodes, secrets)
     write(for_log, unsealed)
     rotations = [*cluster.rotations]
@@ -87,16 +103,34 @@ def _create_secrets(options: Namespace) -> None:
     last = rotations[-1] = replace(rotations[-1], since=min(since, rotations[-1].since))
     write(options.cluster / CLUSTER, replace(cluster, name=secrets.cluster, registrar=last.registrar, rotations=tuple(rotations)))
     lines = [f"{options.folder} has the new secrets; the theft is dated {format_utc_time(last.since)}"]
+    if operator is None:
+        lines.append(KEPT)
+    else:
+        _replace_operator_key(key_file, keys.get(key_file), operator, secrets.generation)
+        draft.unlink()
+        lines.append(f"{key_file} has the operator's new key: back it up, and give it to the other operators")
     if repeated:
         lines.append("an earlier run created them; if they may be stolen too, choose a new folder")
     lines.append(f"next, for the log and each node: civictrust secrets install PROCESS {shlex.quote(str(options.folder))}")
     show(options, {"done": True, "generation": secrets.generation, "repeated": repeated}, lines)
 
 
-def _generate_secrets(cluster: Cluster) -> Secrets:
+def _replace_operator_key(path: Path, old: Operator | None, new: Operator, generation: int) -> None:
+    """Write the new key.  Keep the old one beside it, in case `--key` named the key of another cluster."""
+    if old is not None and old != new:
+        write(path.with_name(f"{path.name}.before-{generation}"), old)
+    write(path, new)
+
+
+def _describe_operator(operator: Operator) -> dict[str, str]:
+    """Return the value of `Node.operators` that admits only this operator."""
+    return {operator.name: public_key(bytes.fromhex(operator.secret)).hex()}
+
+
+def _generate_secrets(cluster: Cluster, operator: Operator) -> Secrets:
     generation = len(cluster.rotations) + 1
     name = f"{_get_original_name(cluster.name)}.{generation}.{new_secret().hex()[:8]}"
-    return Secrets(name, new_secret().hex(), new_secret().hex(), generation, cluster.issuers)
+    return Secrets(name, new_secret().hex(), new_secret().hex(), generation, cluster.issuers, _describe_operator(operator))
 
 
 def _get_original_name(cluster: str) -> str:
@@ -118,8 +152,11 @@ def _install_secrets(options: Namespace) -> None:
             raise BadInputError(f"nothing was changed: {path} is older than the secrets of {node.name}; use the newest folder")
         if bool(secrets.seal) == (node.name == LOG):
             raise BadInputError(f"nothing was changed: {path} was renamed; nodes need {NODE_SECRETS}, and the log needs {LOG_SECRETS}")
-        write(folder / NODE, replace(node, **asdict(secrets)))
-    show(options, {"done": True, "name": node.name, "generation": secrets.generation}, [f"{node.name} has the new secrets"])
+        write(folder / NODE, replace(node, **asdict(secrets) | {"operators": secrets.operators or node.operators}))
+    lines = [f"{node.name} has the new secrets"]
+    if not secrets.operators:
+        lines.append(KEPT)
+    show(options, {"done": True, "name": node.name, "generation": secrets.generation}, lines)
 
 
 def _finish_rotation(options: Namespace) -> None:

@@ -6,17 +6,15 @@ import signal
 import sys
 import time
 from argparse import Namespace
-from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 import trio
 
 from ....properties._support.atomic_write import write_atomically
-from ....properties.history import Value
 from ....real.service import background
 from ....real.service.client import NoAnswerError, ServiceConnection, UnreachableError
-from ....real.service.disk import ServiceDisk
-from ....real.service.host import ServiceConfig, ServiceHost, UnknownMember
+from ....real.service.host import ServiceConfig
 from ....real.service.lifecycle import locked, run_service
 from ....real.service.peers import ClusterConfig
 from ....real.service.status_log import StatusLog
@@ -28,28 +26,21 @@ from ..anchoring import GuardedLog
 from ..damaged import DamagedNode
 from ..node import program
 from ..store import ContentStore
-from .admission import EmptyNode, ServedNode, had_log, has_log
-from .arguments import GOOD, INTERRUPTED
+from .admission import EmptyNode, had_log, has_log, is_empty
+from .arguments import ELECTION_TIMEOUT, GOOD, INTERRUPTED
 from .errors import BadInputError, UnhealthyError
 from .installation import DATA, LOCK, LOG, NODE, Node, parse_address, read, refuse_retired
 from .output import show
-from .requests import Dialect, Rules
+from .served_node import ServedNode
+from .symptoms import WatchedHost
 
 INCARNATION, OUTPUT = "incarnation", "output.txt"
 
 RAFT = "raft"
 """The stem of a node's Raft log files: `raft.wal` and its later segments."""
 
-JOURNAL = ("role", "term", "leader", "mode", "members", "revoked", "snapshot", "damaged", "partial")
+JOURNAL = ("role", "term", "leader", "mode", "members", "revoked", "snapshot", "damaged", "partial", "waits")
 """The observations that are written to the process's output when they change."""
-
-
-class _Host(ServiceHost):
-    """A host that treats a member without an address as unreachable.  The Raft log may name nodes that `node.json` lacks."""
-
-    def transmit(self, to: str, body: Value, form: int, request: int) -> None:
-        with suppress(UnknownMember):
-            super().transmit(to, body, form, request)
 
 
 def run(options: Namespace) -> int:
@@ -74,15 +65,16 @@ def _start_in_background(node: Node, folder: Path, options: Namespace) -> None:
         UnhealthyError: The process was already running but is hung or has just exited.
     """
     process = background.find_lock_holder(folder / LOCK)
+    settings = {"--memory": options.memory, "--election-timeout": options.election_timeout}
+    given = [flag for flag, value in settings.items() if value]
     if process is None:
         if is_serving(node):
             raise BadInputError(f"{node.name} serves at {node.listen} already, from another folder or machine; stop that process first")
         command = [sys.executable, "-m", f"{__package__}", "serve", str(folder.absolute())]
-        if options.memory:
-            command += ["--memory", str(options.memory)]
+        command += [f"{flag}={settings[flag]}" for flag in given]
         process = background.start(command, folder / OUTPUT, lambda: is_serving(node), options.timeout)
-    elif options.memory:
-        raise BadInputError(f"{node.name} runs already as process {process}, so --memory would have no effect; stop it first")
+    elif given:
+        raise BadInputError(f"{node.name} runs already as process {process}, so {given[0]} would have no effect; stop it first")
     else:
         until = time.monotonic() + options.timeout
         while not is_serving(node):
@@ -128,21 +120,22 @@ async def _serve(node: Node, folder: Path, options: Namespace) -> signal.Signals
         incarnation=_increment_incarnation(folder / INCARNATION),
         memory_limit=options.memory and options.memory * 1_000_000,
     )
-    host = _Host(identity, Rules(), StatusLog(node.name, sys.stderr, JOURNAL), Dialect())
+    host = WatchedHost(identity, StatusLog(node.name, sys.stderr, JOURNAL), options.election_timeout or ELECTION_TIMEOUT)
 
     def announce_ready() -> None:
         show(options, {"name": node.name, "address": node.listen}, f"{node.name} serves at {node.listen}")
         sys.stdout.flush()
 
-    return await run_service(_choose_program(node, host.disk, folder / DATA), host, parse_address(node.listen), announce_ready)
+    return await run_service(_choose_program(node, host, folder / DATA), host, parse_address(node.listen), announce_ready)
 
 
-def _choose_program(node: Node, disk: ServiceDisk, data: Path) -> Program:
+def _choose_program(node: Node, service: WatchedHost, data: Path) -> Program:
     """Return the program to run, after checking whether any log file has shrunk.
 
     A node whose Raft log shrank is treated as damaged and is replaced.  A transparency log that shrank refuses to start, because it would
     contradict its own signed checkpoints.
     """
+    disk = service.disk
     lost = disk.describe_shrunken_logs()
     if node.name == LOG:
         if lost:
@@ -163,7 +156,7 @@ def _choose_program(node: Node, disk: ServiceDisk, data: Path) -> Program:
             await DamagedNode(host, damage, ContentStore(host.disk)).serve_until_replaced()
         await program(ServedNode, keys, bytes.fromhex(node.log_key), founders=node.founders, admit=admit)(host)
 
-    return run_node
+    return service.confine(run_node, partial(is_empty, data))
 
 
 def _refuse_newer(data: Path) -> None:

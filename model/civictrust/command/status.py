@@ -14,14 +14,16 @@ from ....properties.history import Value
 from ....real.service.client import NoAnswerError, SilentError
 from ....real.service.host import SERVICE
 from ..administration import UNFINISHED
+from ..health import Mode
 from ..keys import rotation_marker
 from ..ledger import COMMANDS_VERSION, KeyUse
 from .arguments import FAILED, GOOD, UNKNOWN
 from .audit import LOG_LOST, find_missing_documents, find_unverifiable_documents
 from .clocks import find_clock_problems, read_clocks
 from .cluster import LOCAL, Client
+from .epochs import describe_remedy
 from .errors import BadInputError
-from .installation import LOG
+from .installation import LOG, Cluster
 from .output import count, show, table
 from .revocations import find_lost, find_unknown, format_revoke_command, read_revocations
 
@@ -58,6 +60,7 @@ def run(options: Namespace) -> int:
 def _collect_status(options: Namespace) -> tuple[list[str], dict[str, object], int]:
     """Query every process once.  Return the output lines, the JSON document and the exit code."""
     client = Client(options)
+    configured = client.cluster
     skipped = client.skip_non_members(keep_running=True)
     processes = client.request_from_each(SERVICE, log=True)
     nodes = {**client.request_from_each(("status",)), LOG: processes[LOG]}
@@ -78,7 +81,10 @@ def _collect_status(options: Namespace) -> tuple[list[str], dict[str, object], i
             facts["mode"] = "starting"  # the process answers and its program does not yet
         elif status is not None:
             facts.update(_parse_status(status))
-    problems = [*_find_cluster_problems(reports), *_find_data_problems(reports), *_find_transparency_log_problems(client, reports)]
+    missing = _list_missing_members(configured, reports)
+    skipped = [name for name in skipped if name not in missing]
+    problems = [*_find_cluster_problems(reports), *map(_describe_missing_member, missing), *_find_other_epochs(reports, client.epoch)]
+    problems += [*_find_data_problems(reports), *_find_transparency_log_problems(client, reports)]
     problems += find_clock_problems(read_clocks(client))
     problems += _find_unfinished_rotation(client, reports)
     problems += _find_lost_revocations(client, reports, options.cluster)
@@ -110,9 +116,9 @@ def _get_number(facts: Facts, name: str) -> float:
 
 
 def _find_leader(reports: dict[str, Facts]) -> str | None:
-    """Return the node that leads in the highest term."""
+    """Return the node that leads in the highest epoch and term."""
     leaders = [name for name, facts in reports.items() if facts.get("role") == "leader"]
-    return max(leaders, key=lambda name: _get_number(reports[name], "term"), default=None)
+    return max(leaders, key=lambda name: (_get_number(reports[name], "epoch"), _get_number(reports[name], "term")), default=None)
 
 
 def _format_cell(facts: Facts, name: str) -> str:
@@ -134,10 +140,15 @@ def _find_cluster_problems(reports: dict[str, Facts]) -> list[str]:
             problems.append(f"{name} is {'hung' if facts['hung'] else 'down'}: {facts['why']}")
             continue
         mode = facts.get("mode", "normal")
-        if mode != "normal":
+        if mode == Mode.OUTDATED:
+            problems.append(f"{name} is in mode {mode}: {facts['damage']}")
+        elif mode != "normal":
             damage, trouble = facts.get("damage"), facts.get("trouble")
             until = f", until the others have replaced it: {damage}" if damage else f", until its disk works: {trouble}" if trouble else ""
             problems.append(f"{name} is in mode {mode}{until}")
+        symptoms = facts.get("symptoms")
+        if isinstance(symptoms, tuple):
+            problems += [f"{name} {symptom}" for symptom in symptoms]
         heard = _list_responsive_peers(facts)
         unheard = [other for other in reports if other != name and reports[other]["serves"] and other not in heard]
         if unheard:
@@ -154,6 +165,38 @@ def _find_cluster_problems(reports: dict[str, Facts]) -> list[str]:
     return problems
 
 
+def _list_missing_members(cluster: Cluster, reports: dict[str, Facts]) -> list[str]:
+    """Return the nodes that the operators chose and the leader does not list.  The ledger's choices override `cluster.json`."""
+    leader = _find_leader(reports)
+    if leader is None:
+        return []
+    chosen: Facts = {name: name not in cluster.spares for name in cluster.nodes}
+    chosen.update(cluster.member_changes)
+    chosen.update(_parse_status(reports[leader].get("choices")))
+    members = reports[leader].get("members")
+    assert isinstance(members, tuple)
+    return [name for name, belongs in chosen.items() if belongs and name not in members]
+
+
+def _describe_missing_member(name: str) -> str:
+    remedy = f"start it, and run civictrust members add {name} unless it rejoins; to give it up, run civictrust members remove {name}"
+    return f"{name} is missing from the members, and no operator has removed it: {remedy}"
+
+
+def _find_other_epochs(reports: dict[str, Facts], required: int) -> Iterator[str]:
+    """Yield a sentence for each node that a restore separates from the cluster, and that has not found out yet."""
+    epochs = {name: _get_number(facts, "epoch") for name, facts in reports.items() if _get_number(facts, "log")}
+    leader = _find_leader(reports)
+    current = max(required, max(epochs.values(), default=0) if leader is None else _get_number(reports[leader], "epoch"))
+    for name, epoch in epochs.items():
+        if "epoch" not in reports[name] and current:
+            yield f"{name} runs an earlier release, which a restored cluster refuses: upgrade it"
+        elif epoch < current:
+            yield f"{name} has data from before a restore, so it is refused; {describe_remedy(name)}"
+        elif epoch > current:
+            yield f"{name} was restored without the leader {leader}: restore all nodes together, or {describe_remedy(name)}"
+
+
 def _find_data_problems(reports: dict[str, Facts]) -> Iterator[str]:
     """Yield a sentence for each node that lacks documents or disagrees with another."""
     first: dict[Value, str] = {}
@@ -161,7 +204,7 @@ def _find_data_problems(reports: dict[str, Facts]) -> Iterator[str]:
         if absent := int(_get_number(facts, "absent")):
             yield f"{name} lacks {count(absent, 'document')}, which it fetches if another node has a copy"
         if "state_hash" in facts:
-            other = first.setdefault(facts["applied"], name)
+            other = first.setdefault((_get_number(facts, "epoch"), facts["applied"]), name)
             if reports[other]["state_hash"] != facts["state_hash"]:
                 yield f"{other} and {name} differ at index {facts['applied']}: stop issuing, and keep all data for an investigation"
 

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import resource
 import shutil
+import subprocess
+import sys
 from argparse import Namespace
 from contextlib import suppress
+from functools import partial
 
 import pytest
-from clusters import cluster, until
+from clusters import RealCluster, cluster, until
 from test_runbook import Operator, issue
 
 from killpoint.model.civictrust.command.cluster import Client
@@ -91,6 +94,54 @@ def test_a_node_is_replaced_and_an_older_checkpoint_does_not_bring_it_back(made,
     made.start()
     made.until_well()
     assert members(made) == [*others, "n4"]
+
+
+@pytest.mark.real_time
+@pytest.mark.smoke("n3")
+@pytest.mark.parametrize("name", ["n3", "n4"])
+def test_a_repaired_machine_is_added_at_its_own_address(made, tmp_path, name):
+    address = made.run("address", "--json").json["addresses"]["n3"]
+    assert made.run("address", f"n4={address}").code == 3
+    Operator(made, tmp_path, NODE="n3", PLACE=str(tmp_path / "retired")).follow("REMOVE NODE")
+    Operator(made, tmp_path, NODE="log n1 n2", NEW=name, ADDRESS=address).follow("ADD NODE")
+    assert members(made) == ["n1", "n2", name]
+
+
+@pytest.mark.real_time
+@pytest.mark.smoke
+def test_a_node_that_left_for_a_repair_is_missed_until_an_operator_removes_it(made, tmp_path):
+    monitor = RealCluster(tmp_path / "monitor")
+    monitor.folder.mkdir()
+    shutil.copy(made.folder / "cluster.json", monitor.folder)
+    assert made.run("issue", "--issuer", "registry", "--subject", "x", "--request", "x" * 5000).code == 0
+    made.kill("n3")
+    (made.folder / "n3/data/raft.wal").unlink()
+    command = [sys.executable, "-m", "killpoint.model.civictrust.command", "serve", made.folder / "n3"]
+    limit = partial(resource.setrlimit, resource.RLIMIT_FSIZE, (4096, 4096))  # It ends when it receives the log.
+    subprocess.run(command, preexec_fn=limit, capture_output=True, timeout=30, check=False)
+    assert members(made) == ["n1", "n2"]
+    for folder in (made, monitor):
+        until(lambda folder=folder: "n3 is missing from the members" in folder.run("status").output, "status misses n3")
+        assert folder.run("status").code == 1
+    assert made.run("members", "remove", "n3").code == 0
+    assert made.run("members", "remove", "n3").code == 1
+    monitor.until_well()
+    made.start("n3")
+    until(lambda: "joins only after: civictrust members add n3" in made.output("n3"), "n3 is turned away")
+    assert members(made) == ["n1", "n2"]
+    until(lambda: made.run("members", "add", "n3").code == 0, "n3 is added")
+    made.until_well()
+
+
+@pytest.mark.real_time
+def test_a_removed_node_with_a_damaged_log_does_not_rejoin(made):
+    assert made.run("members", "remove", "n3").code == 0
+    made.kill("n3")
+    log = made.folder / "n3/data/raft.wal"
+    log.write_bytes(b"?" * 20 + log.read_bytes()[20:])
+    made.start("n3")
+    until(lambda: "joins only after: civictrust members add n3" in made.output("n3"), "n3 is turned away")
+    assert members(made) == ["n1", "n2"]
 
 
 @pytest.mark.smoke

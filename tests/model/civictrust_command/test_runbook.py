@@ -33,6 +33,7 @@ pytestmark = pytest.mark.slow
 
 RUNBOOK = Path(__file__).parents[3] / "docs" / "recovery-runbook.txt"
 CASES = ("CRASH", "PARTITION", "KEY COMPROMISE", "HANG", "RESTORE", "STOLEN FOLDER", "LOST LOG", "DEAD DISK", "REMOVE NODE", "ADD NODE")
+CASES += ("OLD NODE", "SLOW DISK")
 PAGE = 66
 """The number of lines on a printed page."""
 
@@ -200,11 +201,21 @@ def test_key_compromise(running, tmp_path):
     issue(running, "wanted", "mint")
     issue(running, "forged", "mint")
     words = {"KEY": "mint-2", "OLDER": "mint", "ISSUER": "mint", "TIME": "1h", "FILE": str(tmp_path / "checkpoint")}
-    Operator(running, tmp_path, **words).follow("KEY COMPROMISE")
+    between = ("issue", "--issuer", "mint", "--subject", "x", "--request", "between")
+
+    class Busy(Operator):
+        def look(self, command: str, said: str) -> None:
+            super().look(command, said)
+            if command.startswith("civictrust keys revoke"):
+                assert "keys register mint, then repeat the command" in running.run(*between).complaint
+            if command.startswith("civictrust keys register"):
+                assert running.run(*between).code == 0
+
+    Busy(running, tmp_path, **words).follow("KEY COMPROMISE")
     assert verdicts(running, "mint") == {"forged with the older key": "SUSPECT"}
     assert verdicts(running, "mint-2") == {"wanted": "SUSPECT", "forged": "SUSPECT"}
     assert "the key of mint is revoked" in submit(running, signed_by_thief(running))
-    assert [*verdicts(running, "mint-3").values()] == ["VALID", "VALID"]  # one successor, one test of the new key
+    assert [*verdicts(running, "mint-3").values()] == ["VALID"] * 3  # the repeated request, one successor, one test of the new key
 
 
 @pytest.mark.real_time

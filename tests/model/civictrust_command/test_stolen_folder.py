@@ -18,11 +18,12 @@ from test_runbook import steps
 from killpoint.model.civictrust.command import rotation
 from killpoint.model.civictrust.command.cluster import Client
 from killpoint.model.civictrust.command.errors import UnknownOutcomeError
-from killpoint.model.civictrust.command.installation import CLUSTER, NODE, Cluster, Node, Rotation, read, write
+from killpoint.model.civictrust.command.installation import CLUSTER, NODE, Cluster, Node, Operator, Rotation, Secrets, read, write
 from killpoint.model.civictrust.document import Document, content_of, issue_document
 from killpoint.model.civictrust.keys import rotation_marker
 from killpoint.model.civictrust.ledger import Ledger
 from killpoint.model.raft import Snapshot
+from killpoint.real.service.auth import public_key
 
 
 def succeed(made, *arguments):
@@ -86,10 +87,13 @@ def test_the_runbook_leaves_the_copy_no_secret_that_admits_or_signs(tmp_path):
         machines.kill("n3")
         shutil.copytree(machines.folder / "n3", thief.folder / "n3")
         stolen = read(thief.folder / "n3" / NODE, Node)
+        stolen_key = shutil.copy(operator.folder / "operator.key", thief.folder)
 
         follow_runbook(operator, machines, DIR=tmp_path / "new", TIME=theft, ISSUER="registry", REQUEST="after", FILE=tmp_path / "backup")
 
         assert verify(operator, "first", "second", "forged") == ["VALID", "VALID", "SUSPECT"]
+        refused = operator.run("issue", "--key", stolen_key, "--issuer", "registry", "--subject", "unwanted")
+        assert (refused.code, "no operator of this cluster" in refused.complaint) == (3, True), refused
         bundles = [f"--bundle={tmp_path / name}.bundle" for name in ("first", "second", "forged")]
         assert verify(operator, *bundles) == ["VALID", "VALID", "INVALID_SIGNATURE"]
         assert submit(operator, stolen.make_key_ring()) == ("rejected", "the key of court is revoked")
@@ -155,7 +159,7 @@ def stopped(tmp_path):
         yield made
 
 
-@pytest.mark.parametrize("file", ["node.key", "log.key", CLUSTER])
+@pytest.mark.parametrize("file", ["operator.key.new", "node.key", "log.key", CLUSTER, "operator.key.before-1", "operator.key"])
 def test_creating_secrets_resumes_after_each_write(stopped, tmp_path, monkeypatch, file):
     command = ("secrets", "new", tmp_path / "new", "--since", "1h")
     with monkeypatch.context() as patch:
@@ -165,6 +169,11 @@ def test_creating_secrets_resumes_after_each_write(stopped, tmp_path, monkeypatc
     for name in ("n1", "log"):
         succeed(stopped, "secrets", "install", name, tmp_path / "new")
     node, log = (read(stopped.folder / name / NODE, Node) for name in ("n1", "log"))
+    operator = read(stopped.folder / "operator.key", Operator)
+    assert node.operators == log.operators == {"operator-1": public_key(bytes.fromhex(operator.secret)).hex()}
+    assert sorted(path.name for path in stopped.folder.glob("operator.*")) == ["operator.key", "operator.key.before-1"]
+    assert not any(operator.secret in path.read_text() for path in (tmp_path / "new").iterdir())
+    assert json.loads((tmp_path / "new" / "node.key").read_bytes())["format"] == "civictrust.secrets/3"
     assert (log.secret, log.seal) == (node.secret, "")
     assert read(stopped.folder / CLUSTER, Cluster).registrar == node.make_key_ring().registrar_public.hex()
     assert json.loads((stopped.folder / "n1" / NODE).read_bytes())["format"] == "civictrust.node/2"
@@ -187,6 +196,23 @@ def test_creating_secrets_overwrites_no_other_file(stopped, tmp_path, file):
     (tmp_path / file).write_text("mine")
     assert stopped.run("secrets", "new", tmp_path, "--since", "1h").code == 3
     assert (tmp_path / file).read_text() == "mine"
+
+
+def test_secrets_without_an_operator_keep_the_key_and_warn(stopped, tmp_path):
+    before = read(stopped.folder / "n1" / NODE, Node).operators
+    succeed(stopped, "secrets", "new", tmp_path / "new", "--since", "1h")
+    file = tmp_path / "new" / "node.key"
+    write(file, replace(read(file, Secrets), operators={}))
+    assert json.loads(file.read_bytes())["format"] == "civictrust.secrets/2"
+    assert "keep the operator's key" in succeed(stopped, "secrets", "install", "n1", tmp_path / "new")
+    assert read(stopped.folder / "n1" / NODE, Node).operators == before
+
+
+def test_the_operators_key_is_replaced_where_it_is_kept(stopped, tmp_path):
+    key = (stopped.folder / "operator.key").rename(tmp_path / "mine.key")
+    succeed(stopped, "secrets", "new", tmp_path / "new", "--since", "1h", "--key", key)
+    assert (read(key, Operator).name, (stopped.folder / "operator.key").exists()) == ("operator-1", False)
+    assert "give --key" in stopped.run("secrets", "new", tmp_path / "new", "--since", "1h").complaint
 
 
 def test_a_finished_rotation_does_not_date_the_next_theft():

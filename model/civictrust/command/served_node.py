@@ -1,0 +1,117 @@
+"""The node that `civictrust serve` runs."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+import msgspec
+import trio
+
+from ....properties.history import Value
+from ....sim.host import Host, Message
+from ...raft import Config
+from ..damaged import MARK
+from ..disk_errors import describe_disk_error
+from ..keys import KeyRing
+from ..node import SWEEP, CivicTrustNode
+from .admission import leads_member, request_status
+from .roster import RosterAdministration, read_choices
+from .symptoms import WatchedHost
+
+__all__ = ["ServedNode"]
+
+
+class ServedNode(CivicTrustNode):
+    """A node in a cluster that an operator changes, restores and monitors."""
+
+    def __init__(self, host: Host, keys: KeyRing, log_key: bytes | None = None, *, joining: bool = False, replaced: bool = False) -> None:
+        assert isinstance(host, WatchedHost)
+        self._service = host
+        super().__init__(host, keys, log_key, joining=joining, replaced=replaced)
+        self.administration = RosterAdministration(self, host.epoch)
+        self.archive.copies.timeout *= host.slowness
+
+    def raft_config(self) -> Config:
+        """Build the Raft configuration, with the election timeout of `serve`."""
+        config = super().raft_config()
+        low, high = config.election_timeout
+        return msgspec.structs.replace(config, election_timeout=(low * self._service.slowness, high * self._service.slowness))
+
+    def status(self) -> tuple[tuple[str, Value], ...]:
+        """Return this node's status, with its epoch and the operators' choices of members."""
+        epoch = self._service.epoch
+        return (*super().status(), ("epoch", epoch), ("choices", tuple(read_choices(self.ledger, epoch).items())))
+
+    async def run(self) -> None:
+        """Recover, then serve until killed.  Record a disk error as a symptom."""
+        try:
+            await super().run()
+        except (OSError, ExceptionGroup) as error:
+            if trouble := describe_disk_error(error):
+                self._service.symptoms.record_disk_error(trouble)
+            raise
+
+    async def _answer_request(self, message: Message) -> None:
+        match message.body:
+            case ("issue" | "submit" | "reissue", *_):
+                await self._answer_write(message)
+            case ("add-member", name) if name == message.sender:
+                message.reply(await self.serve(("rejoin", name)))
+            case body:
+                message.reply(await self.serve(body))
+
+    async def _answer_write(self, message: Message) -> None:
+        symptoms = self._service.symptoms
+        symptoms.begin_write(message)
+        reply: Value = ("retry", "the node restarted meanwhile")
+        try:
+            reply = await self.serve(message.body)
+        finally:
+            assert isinstance(reply, tuple)
+            symptoms.record_documents(len(self.ledger.entries))
+            symptoms.end_write(message, str(reply[1]) if reply[0] == "retry" else "")
+        message.reply(reply)
+
+    async def _run_maintenance(self) -> None:
+        """Also announce the epoch, log symptoms, and keep removed nodes out of the host's peers.
+
+        The node fetches documents from its peers, and compares its clock with theirs.
+        """
+        host = self._service
+        configured = host.peers
+        try:
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(super()._run_maintenance)
+                while True:
+                    await trio.sleep(SWEEP)
+                    host.peers = tuple(name for name in configured if name in self.raft.members) or configured
+                    if self.is_leader():
+                        host.announce_epoch()
+                    host.symptoms.record_documents(len(self.ledger.entries))
+                    host.log_symptoms()
+        finally:
+            host.peers = configured
+
+    async def _join_cluster(self) -> None:
+        """Ask to be added, which the leader grants only after a repair.  Delete the marker once this node is a member."""
+        host = self.host
+
+        async def request_addition(peer: str) -> None:
+            while True:
+                with suppress(trio.TooSlowError):
+                    match await host.request(peer, ("add-member", host.name), timeout=2.0):
+                        case ("removed", why):
+                            host.observe(waits=why)
+                facts = await request_status(host, peer)
+                if leads_member(facts, host.name) and self._is_committed_member():
+                    nursery.cancel_scope.cancel()
+                await trio.sleep(SWEEP)
+
+        async with trio.open_nursery() as nursery:
+            for peer in (host.name, *host.peers):
+                nursery.start_soon(request_addition, peer)
+        await host.disk.remove(MARK)
+        await host.disk.fsync_directory()
+
+    def _is_committed_member(self) -> bool:
+        return self.host.name in self.raft.members and not self.raft.core.change_is_under_way()

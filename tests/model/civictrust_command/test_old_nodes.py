@@ -1,0 +1,98 @@
+"""Data from before a restore has no authority over the restored cluster."""
+
+from __future__ import annotations
+
+import shutil
+
+import pytest
+from clusters import cluster, until
+from test_runbook import Operator, issue
+
+from killpoint.model.civictrust.checkpoint import Checkpoint
+from killpoint.model.civictrust.command.epochs import plan_restore, read_epoch, read_required_epoch
+from killpoint.model.civictrust.command.errors import BadInputError
+from killpoint.model.civictrust.command.installation import EPOCH, RESTORE, Epoch, write
+
+MEMBERS = ("n1", "n2", "n3")
+
+
+def restore(home, nodes, *, taken=100.0, now=200.0):
+    home.mkdir(exist_ok=True)
+    plan = plan_restore(home, Checkpoint(1, taken, "", {}, b""), nodes, MEMBERS, now)
+    write(home / RESTORE, plan)
+    return plan.epoch
+
+
+def test_machines_that_restore_separately_agree_on_the_epoch(tmp_path):
+    apart = {restore(tmp_path / name, [name], now=200.0 + number) for number, name in enumerate(MEMBERS)}
+    in_turn = {restore(tmp_path, [name], now=300.0 + number) for number, name in enumerate(MEMBERS)}
+    assert len(apart | in_turn) == 1
+    assert (read_required_epoch(tmp_path / "n1"), {read_required_epoch(tmp_path)}) == (0, in_turn)
+
+
+def test_a_node_that_was_left_out_is_restored_into_the_same_epoch_only_from_the_same_checkpoint(tmp_path):
+    assert restore(tmp_path / "a", ["n1", "n2"]) == restore(tmp_path / "a", ["n3"], now=300.0)
+    assert restore(tmp_path / "b", ["n1", "n2"]) != restore(tmp_path / "b", ["n3"], taken=50.0)
+
+
+@pytest.mark.parametrize("nodes", [["n1"], MEMBERS])
+def test_a_second_restore_of_a_checkpoint_has_a_later_epoch_although_the_clock_went_back(tmp_path, nodes):
+    assert 0 < restore(tmp_path, nodes) < restore(tmp_path, nodes, now=150.0)
+
+
+def test_a_restored_majority_needs_no_record_of_the_last_restore(tmp_path):
+    assert restore(tmp_path / "lost", MEMBERS) < restore(tmp_path / "new", ["n1", "n2"], now=201.0)
+
+
+def test_earlier_data_has_epoch_0_and_a_damaged_epoch_is_refused(tmp_path):
+    assert read_epoch(tmp_path, "n1") == Epoch(0)
+    write(tmp_path / EPOCH, Epoch(7))
+    (tmp_path / EPOCH).write_text((tmp_path / EPOCH).read_text().replace(": 7", ": 6"))
+    with pytest.raises(BadInputError, match=r"checksum is wrong.*rename n1/data"):
+        read_epoch(tmp_path, "n1")
+
+
+@pytest.mark.slow
+@pytest.mark.real_time
+@pytest.mark.smoke
+def test_old_node(tmp_path):
+    with cluster(tmp_path / "cluster") as made:
+        issue(made, "first")
+        assert made.run("checkpoint", tmp_path / "backup").code == 0
+        issue(made, "lost")
+        assert made.run("verify", "first", "lost", "--save", tmp_path).code == 0
+        assert made.run("state-hash").code == 0
+        for name in MEMBERS:
+            made.kill(name)
+        (made.folder / "n3").rename(tmp_path / "away")
+        for name in ("n1", "n2"):
+            shutil.rmtree(made.folder / name / "data")
+        assert "not restored here: n3" in made.run("restore", tmp_path / "backup").output
+        made.start()
+        issue(made, "after")
+        (tmp_path / "away").rename(made.folder / "n3")
+        made.start("n3")
+        until(lambda: "n3 is in mode outdated" in made.run("status").output, "n3 stops serving")
+        Operator(made, tmp_path, NODE="n3").follow("OLD NODE")
+        assert [row["request"] for row in made.run("documents", "--json").json["documents"]] == ["first", "after"]
+        for name in ("first", "lost"):
+            assert made.run("verify", "--bundle", tmp_path / f"{name}.bundle").code == 0
+
+
+@pytest.mark.slow
+@pytest.mark.real_time
+@pytest.mark.smoke
+def test_commands_do_not_use_an_old_leader_that_no_restored_node_reaches(tmp_path):
+    with cluster(tmp_path / "cluster", "--nodes", 1) as made:
+        assert made.run("checkpoint", tmp_path / "backup").code == 0
+        made.kill("n1")
+        data = made.folder / "n1" / "data"
+        data.rename(tmp_path / "old")
+        assert made.run("restore", tmp_path / "backup").code == 0
+        shutil.rmtree(data)
+        (tmp_path / "old").rename(data)
+        made.start()
+        made.leader()
+        refused = made.run("issue", "--issuer", "registry", "--subject", "x", "--timeout", 0.5)
+        assert (refused.code, "not part of the restored cluster" in refused.complaint) == (2, True), refused
+        assert "n1 has data from before a restore" in made.run("status").output
