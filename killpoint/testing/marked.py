@@ -39,6 +39,7 @@ from ..sim.base.frames import is_program
 from ..sim.base.user_errors import SimulatorError
 from ..sim.engines import NO_REFUSAL, locate
 from ..sim.engines.debugging import ignoring_breakpoints
+from ..sim.engines.error_log import HostWarning
 from ..sim.engines.watchdog import watchdog
 from ..sim.processes import prepare_process_hosts
 from ..sim.record import Handling, Record
@@ -47,6 +48,7 @@ from ..sim.session import Session
 from .doubts import list_failing, make_doubt_error, note_doubts, save_doubts
 from .errors import NotDeterministicError, PropertyFailedError, warn_without_failing
 from .guard_warnings import warn_about_guards
+from .host_warnings import repeat_warnings
 from .leaks import finding_leaks
 from .reports import Reporter
 
@@ -123,6 +125,7 @@ class MarkedSearch:
         owe_checks(self._tally.checks, scenario)
         self._gaps = GapFinder(scenario, options.seed)
         self._leaks: list[str] = []
+        self._warnings: list[HostWarning] = []
         self._concurrent = True
         self._has_raised = False
         self._started = time.monotonic()
@@ -148,10 +151,12 @@ class MarkedSearch:
             raise NotExploredError.for_unsupported(str(error)) from error
 
     def _run_and_catch(self, schedule: Schedule) -> Record:
-        """Execute a schedule, and keep the test's exception in `error`."""
+        """Execute a schedule, and keep the test's warnings, and its exception in `error`."""
         errors: list[BaseException] = []
+        self._warnings = []
         with closing(Session.under(schedule, self._scenario)) as session:
             session.world.errors.call_on_report(errors.append)
+            session.world.errors.on_warning = self._warnings.append
             for action in schedule.actions:
                 session.apply(action)
             record = session.finish()
@@ -184,6 +189,7 @@ class MarkedSearch:
             self._refuse_unmarked(record)
             self._reporter.notes += self._suspect_simulation()
             return self._reporter.report_unshrunk(record, f"It {_classify(record)}", evidence=self.error is None)
+        repeat_warnings(self._warnings)
         self._leaks = leaks
         self._require_independent_runs()
         self._concurrent = record.statistics.conditions.get(CONCURRENT, True)
@@ -287,7 +293,8 @@ class MarkedSearch:
         if saved.record.failure is None:
             self._tally.given_doubts += saved.doubts
             return None
-        if saved.record.schedule.noise == Noise() and not saved.record.schedule.overrides:
+        schedule = saved.record.schedule
+        if schedule.noise == Noise() and not schedule.overrides and not schedule.actions:
             self._reporter.notes += self._suspect_simulation()
         if saved.shrunk:
             return self._reporter.report_saved(saved, evidence=self.error is None)

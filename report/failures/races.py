@@ -197,7 +197,8 @@ def build_text(interleaving: Interleaving, python: str) -> str:
         return f"This may need a free-threaded build: with the GIL, CPython {python} does not switch threads at exactly that place."
     first, last = map(_locate, interleaving.indivisible)
     where = f"within {first}" if first == last else f"between {first} and {last}"
-    return f"This needs a free-threaded build: with the GIL, CPython {python} does not switch threads {where}."
+    needed = f"This needs a free-threaded build: with the GIL, CPython {python} does not switch threads {where}."
+    return f"{needed}  Another interleaving may fail with the GIL too."
 
 
 def closing_lines(report: RaceReport) -> list[str]:

@@ -16,11 +16,13 @@ import logging
 import sys
 import traceback
 import warnings
+from itertools import takewhile
 from types import CoroutineType, FrameType
 from typing import TYPE_CHECKING, Any, TextIO
 
 from ..base.frames import defined_at, is_installed, is_program
 from ..cpython.opcodes import is_discarding
+from ..engines.error_log import HostWarning
 from ..interpose import current as running
 from ..threaded.context import here
 from ..trio_engine.engine import TrioEngine
@@ -152,7 +154,8 @@ class HostWarnings:
         self._unawaited_elsewhere = getattr(warnings, _UNAWAITED)
         self._catching = warnings.catch_warnings()
         self._catching.__enter__()
-        warnings.simplefilter("always")
+        warnings.filterwarnings("always", message=".*")  # the pattern distinguishes it from a host's own filter
+        self._catch_all = warnings.filters[0]
         warnings.showwarning = self._show  # type: ignore[assignment]  # a file to write to is never given
         setattr(warnings, _UNAWAITED, self._unawaited)
 
@@ -172,6 +175,8 @@ class HostWarnings:
         if place not in self._seen:
             self._seen.add(place)
             self._world.event_log.log("warning", f"{category.__name__}: {text} ({filename}:{lineno})")
+            own_filters = tuple(takewhile(self._catch_all.__ne__, warnings.filters))
+            self._world.errors.on_warning(HostWarning(message, category, filename, lineno, own_filters))
 
     def _unawaited(self, coroutine: CoroutineType[object, object, object]) -> None:
         """Handle a coroutine that was freed without having started."""

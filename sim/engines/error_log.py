@@ -10,7 +10,7 @@ import errno
 import traceback
 from collections import Counter
 from collections.abc import Callable, Collection
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from ...properties.verdict import Status, Verdict
 from ..base.frames import ADVICE, FOREIGN, is_program, is_simulator
@@ -24,7 +24,7 @@ from .host_errors import NO_REFUSAL, REFUSAL_MARK, Crash, locate, unwrap_group
 if TYPE_CHECKING:
     from .engine import EngineHost
 
-__all__ = ["ErrorLog", "describe_crash", "read_message"]
+__all__ = ["ErrorLog", "HostWarning", "describe_crash", "read_message"]
 
 _OPTIONAL = (errno.ENOSYS, errno.ENOPROTOOPT)
 """The errors with which real kernels refuse a call or an option that they lack.  A program must cope with them."""
@@ -35,6 +35,16 @@ _ACCIDENTS = (AttributeError, IndexError, KeyError, NameError, ZeroDivisionError
 _NO_ASYNCIO = 'this code runs on trio or in a plain thread; set `loop = "asyncio"` in the scenario, or call asyncio.run from a plain `def`'
 
 
+class HostWarning(NamedTuple):
+    """A warning that a host has issued.  `own_filters` are the entries that the host has added to `warnings.filters`."""
+
+    message: Warning | str
+    category: type[Warning]
+    filename: str
+    line: int
+    own_filters: tuple[object, ...]
+
+
 class ErrorLog:
     """The exceptions of one run that did not end a program.
 
@@ -42,6 +52,7 @@ class ErrorLog:
         counts: How often each (handling, exception, source line) occurred.
         messages: The last message of each counted exception.
         tails: The writes that left the old end of a file.
+        on_warning: Is called with each distinct warning of a host.
         tolerated: The types, or names of types, that may end a thread, or reach an event loop's exception handler or a log.
         tolerated_refusals: The refused calls that are neither counted nor cast doubt on a failure.
         has_died_of_refusal: Whether a refusal has ended a program, so that the crash explains itself.
@@ -53,6 +64,7 @@ class ErrorLog:
         self.counts: Counter[tuple[Handling, str, str]] = Counter()
         self.messages: dict[tuple[Handling, str, str], str] = {}
         self.tails = TailLog()
+        self.on_warning: Callable[[HostWarning], None] = lambda _warning: None
         self.tolerated = tolerated
         self.tolerated_refusals = tolerated_refusals
         self._refused: tuple[str, str] | None = None

@@ -70,6 +70,7 @@ def test_a_race_is_shown_as_an_assertion_and_is_shrunk_saved_replayed_drawn_and_
 
     replayed = pytester.runpytest_subprocess("test_it.py::test_deposit[False]", f"--killpoint-replay={path}")
     replayed.stdout.fnmatch_lines(["E * assert 1 == 2", "Replayed: *"])
+    assert "usual order" not in replayed.stdout.str()
     wrong = pytester.runpytest_subprocess("test_it.py::test_deposit[True]", f"--killpoint-replay={path}")
     wrong.stdout.fnmatch_lines(["*is a schedule of test_it.py::test_deposit?False?, and not of*"])
     pytester.runpytest_subprocess("--killpoint-examples=1").stdout.fnmatch_lines(["Has failed before: *"])
@@ -483,3 +484,45 @@ def test_each_run_gets_the_original_content_of_its_parameters(run_tests):
             assert expected["replies"].pop() == 2
     """)
     result.assert_outcomes(passed=1, warnings=0)
+
+
+@pytest.mark.smoke
+@pytest.mark.slow
+def test_warning_filters_apply_as_in_a_plain_run(run_tests):
+    source = """
+        import warnings
+        pytestmark = pytest.mark.killpoint(examples=2, waive=["no-overlap"])
+
+        def warn():
+            time.sleep(0.01)
+            warnings.warn("old", DeprecationWarning)
+
+        def test_error():
+            warn()
+
+        @pytest.mark.filterwarnings("ignore::DeprecationWarning:test_it")
+        def test_ignored_module():
+            warn()
+
+        def test_expected():
+            with pytest.warns(DeprecationWarning):
+                warn()
+
+        @pytest.mark.parametrize("action", ["always", "ignore"])
+        def test_own_filter(action):
+            with warnings.catch_warnings():
+                warnings.simplefilter(action)
+                warn()
+
+        def test_lasting_filter():
+            warnings.simplefilter("default")
+            warn()
+
+        def test_other_filter():
+            with warnings.catch_warnings(action="ignore", category=UserWarning):
+                warn()
+    """
+    for options in ((), ("--killpoint-plain",)):
+        result = run_tests(source, *options)
+        result.assert_outcomes(failed=2, passed=5)
+        result.stdout.fnmatch_lines(["FAILED *test_error - DeprecationWarning*", "FAILED *test_other_filter - DeprecationWarning*"])

@@ -28,7 +28,10 @@ def test_a_race_inside_a_line_is_a_table():
         "       ... 2 lines not shown",
         "    B  a.py:3  n += 1  <- reads and writes n",
         "    A  a.py:3  n += 1  <- writes n",
-        "This needs a free-threaded build: with the GIL, CPython 3.12 does not switch threads within a.py:3.",
+        (
+            "This needs a free-threaded build: with the GIL, CPython 3.12 does not switch threads within a.py:3.  "
+            "Another interleaving may fail with the GIL too."
+        ),
         "Not shown: 1 more preemption (a decision can apply each time that its line runs).",
     ]
 
