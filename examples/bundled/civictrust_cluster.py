@@ -6,6 +6,8 @@ killpoint explore examples/bundled/civictrust_cluster.py:Operated --examples 20
 import json
 import os
 import time
+from collections.abc import Callable
+from contextlib import suppress
 from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 
@@ -48,16 +50,17 @@ def install(content: bytes) -> None:
     os.sync()
 
 
-def boot(host: Host) -> object:
+def boot(host: Host, serve: Callable[[Host], object] = SERVE) -> object:
     """Copy the current configuration from the workstation if it answers, and serve.
 
     These are also the runbook's steps after a dead disk: put back only `node.json`, and start the node.
     """
     while True:
         if content := fetch_configuration(host.name):
-            install(content)
+            with suppress(OSError):  # The disk may be full.
+                install(content)
         if CONFIGURATION.exists():
-            return SERVE(host)
+            return serve(host)
         time.sleep(0.1)
 
 

@@ -5,13 +5,21 @@ killpoint explore examples/bundled/civictrust_monitoring.py:Monitored --examples
 
 from civictrust_cluster import ENV, ROLES, attempt, boot, demand, run
 
-from killpoint import Client, Scenario, Unknown, app, faults, operation, set_up, unique
+from killpoint import Client, Host, Scenario, Unknown, app, faults, operation, set_up, unique
 from killpoint.properties import Durable
 
 NODES = ("n1", "n2", "n3")
 
 ROUNDS = 3
 """A write keeps failing if this many attempts time out.  Fewer could each meet another fault, with a healthy cluster in between."""
+
+
+SUPERVISED = app("killpoint.model.civictrust.command:main", args=["serve", "/node"], env=ENV, roles=ROLES, restart="on-failure")
+"""A node under a service manager.  It refuses to start on a full disk, so it needs another attempt."""
+
+
+def boot_supervised(host: Host) -> object:
+    return boot(host, SUPERVISED)
 
 
 def read_healthy_status(client: Client) -> dict | None:
@@ -32,7 +40,7 @@ def list_serving_members(report: dict) -> list[str]:
 class Monitored(Scenario):
     """`status` passes only if writes work and every chosen member serves.  A node that the operator removed stays out."""
 
-    hosts = dict.fromkeys(NODES, boot)
+    hosts = dict.fromkeys(NODES, boot_supervised)
     outsiders = {"log": boot, "workstation": app("civictrust_workstation.py", args=["registry"], env=ENV)}
     roles = tuple(ROLES)
     faults = faults.kills() | faults.partitions() | faults.disk_losses(hosts=["n2"]) | faults.full_disks() | faults.slow_disks()

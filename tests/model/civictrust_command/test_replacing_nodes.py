@@ -97,7 +97,6 @@ def test_a_node_is_replaced_and_an_older_checkpoint_does_not_bring_it_back(made,
 
 
 @pytest.mark.real_time
-@pytest.mark.smoke("n3")
 @pytest.mark.parametrize("name", ["n3", "n4"])
 def test_a_repaired_machine_is_added_at_its_own_address(made, tmp_path, name):
     address = made.run("address", "--json").json["addresses"]["n3"]
