@@ -346,6 +346,7 @@ ALLOWED = {
     ("model/statehouse/storage.py", "threading"): "a lock, which is the host's own in a simulation",
     ("model/shardex/scenario.py", "time"): "when a client sent a request, on the hosts' own clocks",
     ("model/shardex/recovery.py", "time"): "reports the duration of recovery, by the host's own clock",
+    ("explore/marked/winding_down.py", "threading"): "recognizes the timers among simulated threads, and starts none",
     ("explore/marked/scenario.py", "time"): "sleeps inside a host, in virtual time",
     ("explore/support/workers.py", "threading"): "listens for a stop request while a batch runs",
     ("explore/campaign/sampling_timer.py", "threading"): "leaves other threads alone",
