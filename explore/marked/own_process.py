@@ -1,6 +1,7 @@
 """Let the host of a marked test be the process that has imported the test.
 
-A module may have stored the working folder, `os.getpid()` or a `psutil.Process` at import.  Those values must stay true in the host.
+A module may have stored the working folder, `os.getpid()` or a `psutil.Process` at import.  Those values must stay usable in the host.
+The real process id differs between runs of one schedule, so the host accepts it as an alias, but `os.getpid()` never returns it.
 """
 
 from __future__ import annotations
@@ -24,13 +25,13 @@ _START_FIELD = 19
 
 
 class OwnProcess(NamedTuple):
-    """The working folder and the ids of the real process."""
+    """The working folder and the identity of the real process."""
 
     folder: str
     identity: Identity
 
     def adopt(self, machine: Machine, test_file: Path) -> None:
-        """Give the calling host this folder and these ids, and show it the projects of the folder and of the test."""
+        """Give the calling host this folder and this alias, and show it the projects of the folder and of the test."""
         project = files_of(machine).show_project()
         project.add_working(self.folder)
         project.add(str(test_file.parent))
@@ -42,7 +43,7 @@ class OwnProcess(NamedTuple):
 
 def read_own_process() -> OwnProcess:
     """Describe the calling process.  Call this outside hosts."""
-    return OwnProcess(str(Path.cwd()), Identity(os.getpid(), os.getppid(), _read_start()))
+    return OwnProcess(str(Path.cwd()), Identity(os.getpid(), _read_start()))
 
 
 def _read_start() -> int | None:

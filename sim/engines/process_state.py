@@ -34,10 +34,9 @@ class Ids(NamedTuple):
 
 
 class Identity(NamedTuple):
-    """The ids of a real process and of its parent, and its start in clock ticks since the boot, if that is known."""
+    """The id of a real process, and its start in clock ticks since the boot, if that is known."""
 
     pid: int
-    parent: int
     started: int | None
 
 
@@ -94,8 +93,12 @@ class ProcessState:
     previous: ProcessState | None = None
 
     def stand_for(self, identity: Identity) -> None:
-        """Take the ids of a real process."""
+        """Accept the id of a real process as a second name.  The host keeps its own id, because the real one differs between runs."""
         self.identity = identity
+
+    def has_alias(self, pid: int) -> bool:
+        """Return True if `pid` is the id of the real process that the host stands for."""
+        return self.identity is not None and pid == self.identity.pid
 
     def bind(self, function: FunctionType, initial: Mapping[str, Any]) -> FunctionType:
         """Return a copy of `function` that uses the process's own globals.  They start as the module's, updated with `initial`."""

@@ -38,18 +38,22 @@ class GeneratedFile(Node):
 
 
 class GeneratedDirectory(Directory):
-    """A directory whose entries are those that `list_entries` returns at the time of each lookup."""
+    """A directory whose entries are those that `list_entries` returns at the time of each lookup.
+
+    A lookup also finds the entries of `list_hidden`, and prefers them.  A listing leaves them out.
+    """
 
     generated = True
 
-    def __init__(self, parent: Directory, name: str, list_entries: Callable[[], Tree]) -> None:
+    def __init__(self, parent: Directory, name: str, list_entries: Callable[[], Tree], list_hidden: Callable[[], Tree] = dict) -> None:
         super().__init__(_number_path(parent.path(name)), 0o555)
         self.parent, self.name = parent, name
         self._list_entries = list_entries
+        self._list_hidden = list_hidden
 
     def find(self, name: str) -> Node | None:
         """Return a new node for the entry `name`, or None."""
-        entry = self._list_entries().get(name)
+        entry = {**self._list_entries(), **self._list_hidden()}.get(name)
         if entry is None:
             return None
         if isinstance(entry, str):

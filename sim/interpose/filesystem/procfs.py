@@ -46,10 +46,17 @@ def create_proc(machine: Machine) -> GeneratedDirectory:
     """Return the directory `/proc` of the running incarnation."""
     running_for = machine.clock.wall() - machine.began
     started = max(round((machine.clock.monotonic() - running_for) * _TICKS), 0)  # psutil identifies a process by this, so it is fixed
+    return GeneratedDirectory(machine.disk.root, "proc", partial(_list_machine, machine, started), partial(_list_alias, machine, started))
+
+
+def _list_alias(machine: Machine, started: int) -> Tree:
+    """Return the entry of the real process that the host stands for.  A `psutil.Process` from import time looks for it."""
     identity = state_of(machine).identity
-    if identity is not None and identity.started is not None:
+    if identity is None:
+        return {}
+    if identity.started is not None:
         started = identity.started
-    return GeneratedDirectory(machine.disk.root, "proc", partial(_list_machine, machine, started))
+    return {str(identity.pid): _list_process(machine, identity.pid, started)}
 
 
 def _list_machine(machine: Machine, started: int) -> Tree:
@@ -64,11 +71,11 @@ def _list_machine(machine: Machine, started: int) -> Tree:
         "stat": partial(_describe_kernel, machine),
         "uptime": lambda: f"{machine.clock.monotonic():.2f} 0.00\n",
         "vmstat": lambda: "pswpin 0\npswpout 0\n",
-        pid: _list_process(machine, started),
+        pid: _list_process(machine, os.getpid(), started),
     }
 
 
-def _list_process(machine: Machine, started: int) -> Tree:
+def _list_process(machine: Machine, pid: int, started: int) -> Tree:
     files = machine.files
     descriptors = {str(number): "/dev/null" for number in range(3)}
     if machine.stack is not None:
@@ -83,9 +90,9 @@ def _list_process(machine: Machine, started: int) -> Tree:
         "fdinfo": {str(number): partial("pos:\t{0.position}\nflags:\t0{0.flags:o}\n".format, file) for number, file in files.open.items()},
         "io": lambda: "".join(f"{name}: 0\n" for name in _IO_COUNTERS),
         "smaps_rollup": lambda: "[rollup]\n" + _format_sizes(dict.fromkeys(("Rss", "Pss", "Private_Dirty"), _RESIDENT_KIB)),
-        "stat": partial(_describe_process, machine, started),
+        "stat": partial(_describe_process, machine, pid, started),
         "statm": lambda: f"{_VIRTUAL_KIB // _PAGE_KIB} {_RESIDENT_KIB // _PAGE_KIB} 0 0 0 0 0\n",
-        "status": partial(_describe_status, machine),
+        "status": partial(_describe_status, machine, pid),
     }
 
 
@@ -118,17 +125,17 @@ def _describe_kernel(machine: Machine) -> str:
     return "".join(f"{name}{' 0' * 10}\n" for name in names) + f"intr 0\nctxt 0\nbtime {booted}\nsoftirq 0\n"
 
 
-def _describe_process(machine: Machine, started: int) -> str:
+def _describe_process(machine: Machine, pid: int, started: int) -> str:
     state = state_of(machine)
-    fields = {1: os.getpid(), 2: f"({_NAME})", 3: "R", 4: os.getppid(), 5: state.process_group, 6: state.session}
+    fields = {1: pid, 2: f"({_NAME})", 3: "R", 4: os.getppid(), 5: state.process_group, 6: state.session}
     fields |= {18: 20 + state.niceness, 19: state.niceness, 20: _count_threads(), 22: started}
     fields |= {23: _VIRTUAL_KIB * 1024, 24: _RESIDENT_KIB // _PAGE_KIB}
     return " ".join(str(fields.get(number, 0)) for number in range(1, _STAT_FIELDS + 1)) + "\n"
 
 
-def _describe_status(machine: Machine) -> str:
+def _describe_status(machine: Machine, pid: int) -> str:
     state = state_of(machine)
-    fields = {"Name": _NAME, "State": "R (running)", "Tgid": os.getpid(), "Pid": os.getpid(), "PPid": os.getppid()}
+    fields = {"Name": _NAME, "State": "R (running)", "Tgid": pid, "Pid": pid, "PPid": os.getppid()}
     for name, ids in (("Uid", state.user), ("Gid", state.group)):
         fields[name] = "\t".join(map(str, (*ids, ids.effective)))
     fields |= {"Threads": _count_threads(), "voluntary_ctxt_switches": 0, "nonvoluntary_ctxt_switches": 0}

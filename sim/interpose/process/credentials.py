@@ -94,16 +94,16 @@ def _initgroups(machine: Incarnation, real: Real, username: str, gid: int) -> No
     _setgroups(machine, real, {gid, *(group.gr_gid for group in grp.getgrall() if username in group.gr_mem)})
 
 
+def is_own_process(machine: Incarnation, pid: int) -> bool:
+    """Return True if `pid` is 0, the id of the calling host's process, or an alias of that id."""
+    return pid in (0, os.getpid()) or state_of(machine).has_alias(pid)
+
+
 def _find_process(machine: Incarnation, pid: int) -> ProcessState:
     """Return the state of the process `pid`.  A host has only one, which 0 also stands for."""
-    if index(pid) not in (0, os.getpid()):
+    if not is_own_process(machine, index(pid)):
         fail(errno.ESRCH)
     return state_of(machine)
-
-
-def _getppid(machine: Incarnation, _real: Real) -> int:
-    identity = state_of(machine).identity
-    return 1 if identity is None else identity.parent
 
 
 def _setsid(machine: Incarnation, _real: Real) -> None:
@@ -117,6 +117,8 @@ def _setpgid(machine: Incarnation, _real: Real, pid: int = 0, group: int = 0) ->
     if index(group) < 0:
         fail(errno.EINVAL)
     state = _find_process(machine, pid)
+    if state.has_alias(group):
+        group = os.getpid()
     if state.session == os.getpid() or group not in (0, os.getpid(), state.session):
         fail(errno.EPERM)
     state.process_group = group or os.getpid()
@@ -140,6 +142,8 @@ def _find_by_priority_target(machine: Incarnation, which: int, who: int) -> Proc
     own = {os.PRIO_PROCESS: os.getpid(), os.PRIO_PGRP: state.process_group, os.PRIO_USER: state.user.real}
     if index(which) not in own:
         fail(errno.EINVAL)
+    if which == os.PRIO_PROCESS:
+        return _find_process(machine, who)
     if index(who) not in (0, own[which]):
         fail(errno.ESRCH)
     return state
@@ -175,7 +179,7 @@ _FUNCTIONS = {
     "getgroups": lambda machine, real: list(state_of(machine).groups),
     "setgroups": _setgroups,
     "initgroups": _initgroups,
-    "getppid": _getppid,
+    "getppid": lambda machine, real: 1,
     "getsid": lambda machine, real, pid: _find_process(machine, pid).session,
     "setsid": _setsid,
     "getpgid": lambda machine, real, pid: _find_process(machine, pid).process_group,

@@ -21,6 +21,7 @@ from ...engines.patches import Patch, for_hosts, patch_each
 from ...threaded import blocking as threads
 from ...threaded.context import here, stop_if_halted
 from ..native import in_place
+from .credentials import is_own_process
 
 if TYPE_CHECKING:
     from ...machine import Machine
@@ -200,7 +201,7 @@ def die(machine: Machine, why: str, status: int) -> NoReturn:
 
 def _kill(machine: Machine, pid: int, number: int) -> None:
     """Simulate `os.kill`.  The host's own process is the only one."""
-    if pid not in (0, os.getpid()):
+    if not is_own_process(machine, pid):
         raise ProcessLookupError(errno.ESRCH, os.strerror(errno.ESRCH))
     if number:
         _raise(machine, number)

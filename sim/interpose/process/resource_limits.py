@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import resource
 from collections.abc import Callable, Iterable
 from errno import EPERM, ESRCH
@@ -12,6 +11,7 @@ from typing import Any
 from ...engines.patches import for_hosts, patch_each
 from ...kernel.errors import raise_errno, refuse
 from ...kernel.stack import NetworkStack
+from .credentials import is_own_process
 
 __all__ = ["PATCHES"]
 
@@ -61,7 +61,7 @@ def _setrlimit(stack: NetworkStack, which: int, limits: Iterable[int]) -> None:
 
 def _prlimit(stack: NetworkStack, pid: int, which: int, limits: Iterable[int] | None = None) -> tuple[int, int]:
     before = _get_limits(stack, which)
-    if index(pid) not in (0, os.getpid()):
+    if not is_own_process(stack.machine, index(pid)):
         raise_errno(ESRCH)
     if limits is not None:
         _set_limits(stack, which, limits)

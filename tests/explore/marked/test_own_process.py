@@ -21,7 +21,7 @@ from killpoint.explore.generate import generate
 from killpoint.explore.marked import scenario as scenarios
 from killpoint.explore.marked.own_process import read_own_process
 from killpoint.report.failures.notes import note_lines
-from killpoint.sim.engines import NO_REFUSAL
+from killpoint.sim.engines import NO_REFUSAL, Identity
 from killpoint.sim.session import run
 
 
@@ -46,8 +46,8 @@ def test_it_starts_in_the_working_folder_and_changes_only_copies(tmp_path, monke
 
 def test_its_digest_depends_neither_on_the_folder_nor_on_the_process_id(tmp_path, monkeypatch):
     def test():
-        Path(f"lock.{os.getpid()}").write_text(f"{os.getpid()} {Path('lock').absolute()}")
-        Path(f"lock.{os.getpid()}").rename(Path.cwd() / "lock")
+        Path(f"lock.{pid}").write_text(f"{os.getpid()} {pid} {Path('lock').absolute()}")
+        Path(f"lock.{pid}").rename(Path.cwd() / "lock")
         assert "lock" in os.listdir()  # noqa: PTH208
 
     records = []
@@ -62,15 +62,30 @@ def test_its_digest_depends_neither_on_the_folder_nor_on_the_process_id(tmp_path
     assert records[0].digest == records[1].digest
 
 
-def test_it_has_the_ids_of_the_process():
+def test_its_ids_do_not_depend_on_the_real_process(monkeypatch):
+    def test():
+        seen.append((os.getpid(), os.getppid(), Path("/proc/self/stat").read_text(), sorted(Path("/proc").iterdir())))
+
+    seen = []
+    for pid in (4321, 654322):
+        process = read_own_process()._replace(identity=Identity(pid, started=pid))
+        monkeypatch.setattr(scenarios, "read_own_process", lambda process=process: process)
+        assert run_once(test).failure is None
+    assert seen[0] == seen[1]
+    assert seen[0][1] == 1
+
+
+def test_the_real_process_id_is_an_alias():
     psutil = pytest.importorskip("psutil")
-    process, ids = psutil.Process(), (os.getpid(), os.getppid())
+    process = psutil.Process()
 
     def test():
-        assert (os.getpid(), os.getppid()) == ids
-        assert process == psutil.Process()
         assert process.is_running()
+        assert psutil.pid_exists(process.pid)
         assert process.num_threads() == 1
+        process.nice(5)
+        assert psutil.Process().nice() == 5
+        assert process.rlimit(psutil.RLIMIT_NOFILE) == psutil.Process().rlimit(psutil.RLIMIT_NOFILE)
 
     assert run_once(test).failure is None
     assert process.is_running()
