@@ -71,6 +71,6 @@ def _find_events(record: Record, alone: Counts, scenario: type[Scenario]) -> Ite
     yield from find_event_doubts(alone)
     if ".py::" not in record.schedule.scenario:
         return
-    from ..marked.gaps import find_unfinished_work  # noqa: PLC0415  # only marked tests need that package
+    from ..marked.gaps import find_run_gaps  # noqa: PLC0415  # only marked tests need that package
 
-    yield from find_unfinished_work(record, scenario)
+    yield from find_run_gaps(record, scenario)

@@ -3,11 +3,12 @@
 The class of the error does not matter.  An error reports a timeout in these cases:
 
 - It is `TimeoutError` or trio's `TooSlowError`.  It then belongs to the latest timeout that a frame of its traceback has set.
-- It is raised `from` such an error, or it is a handler's only answer to one.
+- It is a handler's only answer to such an error.  `from` proves nothing, because a check of the state may use it too.
 - It replaces the cancellation of a task by the program's own timer, or that timer's callback has delivered it.
 - It is raised directly after a timeout that does not raise, and depends only on that timeout's result.
 
-Any other error is a finding, such as a failed assertion or a bug in the code that cleans up after a timeout.
+Any other error is a finding, such as a failed assertion or a bug in the code that cleans up after a timeout.  So is an error
+whose source is missing or has an unknown form.  If the form fits but code elsewhere may have decided, the answer is `PROBABLY`.
 """
 
 from __future__ import annotations
@@ -16,43 +17,118 @@ import asyncio
 import traceback
 from builtins import id  # noqa: A004  # the replacement for hosts returns other numbers
 from collections.abc import Iterator
+from enum import IntEnum
 from types import TracebackType
 
 import trio
 
 from ...sim.base.frames import is_installed, is_program
 from ...sim.engines import Deadline, ExpiryLog, identify_origin, name_definition
-from .raise_sites import RaiseSite
+from .raise_sites import RaiseSite, is_delivered_by_timer
 
-__all__ = ["reports_forced_timeout"]
+__all__ = ["Answer", "reports_forced_timeout"]
 
 _TIMEOUTS = (TimeoutError, trio.TooSlowError)
 _FAILING_HELPERS = ("_pytest.outcomes", "unittest.case")
 """The modules of `pytest.fail` and `TestCase.fail`, whose calls stand for a `raise`."""
 
 
-def reports_forced_timeout(error: BaseException, log: ExpiryLog, time: float) -> bool:
-    """Return True if an error, or every error of a group, reports a forced timeout.  `time` is the world's."""
+class Answer(IntEnum):
+    """Whether an error only reports a forced timeout.  A run that ends with `PROBABLY` must be reported as not judged."""
+
+    NO = 0
+    PROBABLY = 1
+    YES = 2
+
+
+def reports_forced_timeout(error: BaseException, log: ExpiryLog, time: float) -> Answer:
+    """Return whether an error, or every error of a group, reports a forced timeout.  `time` is the world's."""
     if isinstance(error, BaseExceptionGroup):
-        return all(reports_forced_timeout(member, log, time) for member in error.exceptions)
+        return min(reports_forced_timeout(member, log, time) for member in error.exceptions)
     if not log.has_delays:
-        return False
+        return Answer.NO
     chain = list(_list_translations(error))
-    if any(isinstance(each, _TIMEOUTS) for each in chain):
-        return _was_forced([each for each in chain if isinstance(each, _TIMEOUTS)], log, time)
-    frames = {id(entry.tb_frame) for each in chain for entry in _list_entries(each)}
+    answer = _judge_chain(chain, log, time)
+    if any(_may_hide_a_check(each) for each in chain):
+        return min(answer, Answer.PROBABLY)
+    return answer
+
+
+def _judge_chain(chain: list[BaseException], log: ExpiryLog, time: float) -> Answer:
+    """Judge the first error of a chain of translations, which is the last of the list."""
+    if timeouts := [each for each in chain if isinstance(each, _TIMEOUTS)]:
+        if len(timeouts) < len(chain) and not _is_named_like_timeout(chain[0]) and all(map(_is_raised_by_own_code, timeouts)):
+            return min(_answer(_was_forced(timeouts, log, time)), Answer.PROBABLY)  # only the time links it to the delay
+        return _answer(_was_forced(timeouts, log, time))
     first, site = chain[-1], _find_site(chain[-1])
-    if len(chain) > 1 and isinstance(first, asyncio.CancelledError):
-        answer = _find_site(chain[-2])
-        return log.is_latest_forced(lambda timeout: timeout.cancelled in frames and _answers_cancellation(answer, timeout))
+    frames = {id(entry.tb_frame) for each in chain for entry in _list_entries(each)}
+    if isinstance(first, asyncio.CancelledError):
+        return _judge_cancellation(chain, frames, log, time)
     if site is None:
-        return False
+        return Answer.NO
     if site.is_await:
-        return log.is_latest_forced(lambda timeout: timeout.cancelled is not None and timeout.set_in(frames))
-    if not (site.is_raise or _is_raised_by_helper(first)):
-        return False
+        is_forced = log.is_latest_forced(lambda timeout: timeout.set_in(frames) and _delivers(timeout, first))
+        return _answer(is_forced and log.follows_delay(time))
+    if not _is_explicit(first, site):
+        return Answer.NO
     own_frame = {id(site.frame)}
-    return log.is_latest_forced(lambda timeout: timeout.set_in(own_frame) and site.follows_only_from(timeout.line))
+    return _answer(log.is_latest_forced(lambda timeout: timeout.set_in(own_frame) and site.follows_only_from(timeout.line)))
+
+
+def _judge_cancellation(chain: list[BaseException], frames: set[int], log: ExpiryLog, time: float) -> Answer:
+    """Judge a chain that begins with a cancellation.  Other code than a timer can cause one, such as an `await` of a cancelled task."""
+    if len(chain) == 1:
+        for entry in _list_entries(chain[0]):
+            if _has_forced_timer(entry, frames, log) and not RaiseSite(entry).can_catch and log.follows_delay(time):
+                return Answer.PROBABLY
+        return Answer.NO
+    site = _find_site(chain[-2])
+    if site is None:
+        return Answer.NO
+    definition = name_definition(site.frame)
+    if not log.is_latest_forced(lambda timeout: timeout.cancelled in frames and timeout.setter == definition):
+        return Answer.NO
+    if site.tests_only_the_timer:
+        return Answer.YES
+    if log.follows_delay(time) and _is_first_delivery(chain[-1]):
+        return Answer.YES
+    return Answer.PROBABLY
+
+
+def _is_first_delivery(cancellation: BaseException) -> bool:
+    """Return True unless an `await` of a task or a future that was cancelled earlier may have raised a cancellation."""
+    site = _find_site(cancellation)
+    return site is not None and not site.awaits_a_variable
+
+
+def _has_forced_timer(entry: TracebackType, frames: set[int], log: ExpiryLog) -> bool:
+    return log.is_latest_forced(lambda timeout: timeout.cancelled in frames and timeout.set_in({id(entry.tb_frame)}))
+
+
+def _delivers(timeout: Deadline, error: BaseException) -> bool:
+    return timeout.cancelled is not None and is_delivered_by_timer(type(error), timeout.setter.rpartition(":")[0])
+
+
+def _answer(is_forced: bool) -> Answer:
+    return Answer.YES if is_forced else Answer.NO
+
+
+def _may_hide_a_check(error: BaseException) -> bool:
+    if _is_named_like_timeout(error):
+        return False
+    site = _find_site(error)
+    return site is not None and _is_explicit(error, site) and site.follows_a_call
+
+
+def _is_named_like_timeout(error: BaseException) -> bool:
+    """Return True for a timeout's own error, or for one such as `redis.TimeoutError` that a package raises."""
+    if isinstance(error, _TIMEOUTS):
+        return True
+    return "Timeout" in type(error).__name__ and not _is_raised_by_own_code(error)
+
+
+def _is_explicit(error: BaseException, site: RaiseSite) -> bool:
+    return site.raises_class(type(error)) or _is_raised_by_helper(error)
 
 
 def _was_forced(errors: list[BaseException], log: ExpiryLog, time: float) -> bool:
@@ -79,41 +155,20 @@ def _list_translations(error: BaseException) -> Iterator[BaseException]:
 
 
 def _translates(error: BaseException, earlier: BaseException) -> bool:
-    if isinstance(earlier, _TIMEOUTS) and isinstance(error, _TIMEOUTS):
-        return True
-    if isinstance(earlier, _TIMEOUTS) and "Timeout" in type(error).__name__ and not _is_raised_by_own_code(error):
+    if isinstance(earlier, _TIMEOUTS) and _is_named_like_timeout(error):
         return True  # a package may translate it in a helper, or may have no source
     site = _find_site(error)
-    if site is None or not (site.is_raise or _is_raised_by_helper(error)):
+    if site is None or not _is_explicit(error, site):
         return False
-    if error.__cause__ is earlier:  # unless the program has stored the cause, and still fails because of it in a later call
-        return error.__context__ is earlier or _has_passed(earlier, site)
-    if not _has_received(site, earlier):
+    if error.__context__ is not earlier:  # the program has stored the cause, and still fails because of it
         return False
-    if site.is_whole_answer_of_handler:
+    if isinstance(earlier, asyncio.CancelledError) and site.tests_only_the_timer:
         return True
-    if isinstance(error, AssertionError) or _is_raised_by_helper(error):
-        return False
-    # Code that gets a cancellation must first test whether its own timer has caused it.
-    return error.__suppress_context__ or isinstance(earlier, asyncio.CancelledError)
-
-
-def _has_received(site: RaiseSite, earlier: BaseException) -> bool:
-    """Return True if the function of a site has caught an error, or is the exit of a context manager."""
-    if site.frame.f_code.co_name in ("__exit__", "__aexit__"):
-        return True
-    return _has_passed(earlier, site) and site.is_in_handler
+    return site.is_whole_answer_of_handler and _has_passed(earlier, site)
 
 
 def _has_passed(error: BaseException, site: RaiseSite) -> bool:
     return any(entry.tb_frame is site.frame for entry in _list_entries(error))
-
-
-def _answers_cancellation(site: RaiseSite | None, timeout: Deadline) -> bool:
-    """Return True if a site always replaces a cancellation, or belongs to the timer.  Other code may be reporting a broken state."""
-    if site is None:
-        return False
-    return site.is_whole_answer_of_handler or name_definition(site.frame) == timeout.setter
 
 
 def _list_entries(error: BaseException) -> list[TracebackType]:

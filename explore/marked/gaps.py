@@ -13,9 +13,9 @@ from ...sim.schedule import CollectionNoise, DelayNoise, Schedule
 from ...sim.servers import FAILOVER, ServerProgram
 from ...sim.session import run
 from .overlap import OverlapWatch
-from .scenario import CONCURRENT, TIMED_OUT, MarkedTest
+from .scenario import CONCURRENT, TIMED_OUT, UNJUDGED, MarkedTest
 
-__all__ = ["GapFinder", "find_unfinished_work"]
+__all__ = ["GapFinder", "find_run_gaps"]
 
 _SHOWN = 3
 
@@ -34,6 +34,7 @@ class GapFinder:
         self._runs = self._watched = self.timed_out = 0
         self._is_concurrent = self._has_forced = self._has_collected = False
         self._unfinished: Counter[str] = Counter()
+        self._unjudged: Counter[str] = Counter()  # by the class of the error
 
     def run(self, schedule: Schedule) -> Record:
         """Execute a schedule, and add it."""
@@ -53,7 +54,11 @@ class GapFinder:
         self._is_concurrent |= conditions.pop(CONCURRENT, True)
         self.timed_out += conditions.pop(TIMED_OUT, False)
         conditions.pop(FAILOVER, None)  # a server reports it, so it is not work of the test
-        self._unfinished.update(conditions.keys())
+        for name in conditions:
+            if name.startswith(UNJUDGED):
+                self._unjudged[name.removeprefix(UNJUDGED)] += 1
+            else:
+                self._unfinished[name] += 1
         self._has_forced |= any(isinstance(each, DelayNoise) and each.what == "timeout" for each in record.noise)
         self._has_collected |= any(isinstance(each, CollectionNoise) for each in record.noise)
 
@@ -63,6 +68,7 @@ class GapFinder:
         if message := self._describe_overlap():
             doubts.append(Doubt("no-overlap", Severity.WARNING, message, "Let two threads or tasks run at once, in several runs."))
         doubts += self.list_unfinished()
+        doubts += self.list_unjudged()
         if not self._has_collected and self._scenario.find_schedules(self._seed).leaves_garbage:
             message = "It leaves garbage with finalizers, but no run could start a garbage collection."
             doubts.append(Doubt("garbage-not-collected", Severity.WARNING, message, "Call gc.collect() where a finalizer could do harm."))
@@ -92,17 +98,26 @@ class GapFinder:
         message = f"Still unfinished when the test returned: {', '.join(phrases)}."
         return [Doubt("unfinished-work", Severity.WARNING, message, "Join or await them, or their errors are missed.")]
 
+    def list_unjudged(self) -> list[Doubt]:
+        """Return a warning if runs have ended with an error that may or may not just report a forced timeout."""
+        if not self._unjudged:
+            return []
+        errors = ", ".join(name + self._describe_share(runs) for name, runs in sorted(self._unjudged.items()))
+        message = f"Not judged, because the error may only report a timeout that was made to expire: {errors}."
+        remedy = "Catch the error in the test and assert on the state, or make the timeout longer than a second."
+        return [Doubt("not-judged", Severity.WARNING, message, remedy)]
+
     def _describe_share(self, runs: int) -> str:
         return "" if runs == self._runs else f" in {runs:,} of {format_count(self._runs, 'run')}"
 
 
-def find_unfinished_work(record: Record, scenario: type[Scenario]) -> list[Doubt]:
-    """Return the doubt `unfinished-work` of one run, if it is the run of a marked test."""
+def find_run_gaps(record: Record, scenario: type[Scenario]) -> list[Doubt]:
+    """Return the doubts `unfinished-work` and `not-judged` of one run, if it is the run of a marked test."""
     if not issubclass(scenario, MarkedTest):
         return []
     gaps = GapFinder(scenario, record.schedule.seed)
     gaps.add(record)
-    return gaps.list_unfinished()
+    return gaps.list_unfinished() + gaps.list_unjudged()
 
 
 def _has_active_servers(scenario: type[MarkedTest]) -> bool:

@@ -22,7 +22,7 @@ from ...sim.schedule import Schedule
 from ...sim.threaded import calling_thread
 from ..support.errors import NemesisRefusedError
 from .body import Body, BodyRun, is_async
-from .forced_timeouts import reports_forced_timeout
+from .forced_timeouts import Answer, reports_forced_timeout
 from .leftovers import Leftovers
 from .mocks import suspending_mocks
 from .overlap import OverlapWatch, TrioTurns
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from ...sim.machine import SimHost
     from ...sim.world import World
 
-__all__ = ["CONCURRENT", "HOST", "TIMED_OUT", "MarkedTest", "make_scenario"]
+__all__ = ["CONCURRENT", "HOST", "TIMED_OUT", "UNJUDGED", "MarkedTest", "make_scenario"]
 
 __tracebackhide__ = True  # pytest shows the user's frames only
 
@@ -48,7 +48,9 @@ _CLEAN_UP_EVENTS = 500
 
 CONCURRENT = "the test starts a thread or an event loop"
 TIMED_OUT = "a timeout that was made to expire ends the test"
-"""The names of two conditions in a run's statistics.  The name of any other condition describes an unfinished thread or task."""
+UNJUDGED = "an error that may only report such a timeout ends the test: "
+"""The names of conditions in a run's statistics.  The class of the error follows `UNJUDGED`.
+The name of any other condition describes an unfinished thread or task."""
 
 
 class MarkedTest(Scenario):
@@ -227,7 +229,12 @@ def _report(host: SimHost, error: BaseException) -> None:
     if host.fenced or isinstance(error, KeyboardInterrupt | NeverYieldsError):
         raise error
     world, delays = host.world, host._machine.delays
-    if delays is not None and delays.expiries is not None and reports_forced_timeout(error, delays.expiries, world.now):
+    answer = Answer.NO
+    if delays is not None and delays.expiries is not None:
+        answer = reports_forced_timeout(error, delays.expiries, world.now)
+    if answer is Answer.PROBABLY:
+        host.sometimes(UNJUDGED + type(error).__name__)
+    if answer is not Answer.NO:
         host.sometimes(TIMED_OUT)
     elif world.event_log.verdict is None:
         world.errors.report(world.machines[HOST], error)

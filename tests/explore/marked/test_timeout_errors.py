@@ -114,6 +114,7 @@ def test_a_forced_timeout_is_excused_whatever_its_error(test):
     failed, gaps = search(mark_on_its_loop(test, seconds=0.01), 40)
     assert failed is None, failed.failure
     assert gaps.timed_out
+    assert bool(gaps.list_unjudged()) == (test is bare_cancellation)
 
 
 async def use(slots):

@@ -1,0 +1,241 @@
+"""A check of the state that fails after a forced timeout is a finding, however much it looks like a report of that timeout."""
+
+import asyncio
+from contextlib import contextmanager, nullcontext, suppress
+
+import pytest
+import trio
+from marked_search import find_failure, mark, search
+
+
+class LeakError(Exception):
+    pass
+
+
+class SlowError(Exception):
+    pass
+
+
+class Pool:
+    busy = 0
+
+    async def use(self, sleep=asyncio.sleep):
+        self.busy += 1
+        await sleep(0.01)
+        self.busy -= 1
+
+    async def use_briefly(self):
+        await asyncio.wait_for(self.use(), 0.5)
+
+    def check(self, cause):
+        if self.busy:
+            raise LeakError from cause
+
+    def choose_error(self):
+        return LeakError() if self.busy else SlowError()
+
+    def raise_if_idle(self):
+        if not self.busy:
+            raise SlowError
+
+
+@contextmanager
+def limit(seconds=0.5):
+    timer = asyncio.get_running_loop().call_later(seconds, asyncio.current_task().cancel)
+    try:
+        yield
+    except asyncio.CancelledError:
+        raise SlowError from None
+    finally:
+        timer.cancel()
+
+
+async def check_with_a_cause(pool):
+    try:
+        await pool.use_briefly()
+    except TimeoutError as error:
+        if pool.busy:
+            raise LeakError from error
+
+
+async def check_without_a_cause(pool):
+    try:
+        await pool.use_briefly()
+    except TimeoutError:
+        if pool.busy:
+            raise LeakError from None
+
+
+async def check_in_a_helper(pool):
+    try:
+        await pool.use_briefly()
+    except TimeoutError as error:
+        pool.check(error)
+
+
+async def check_after_the_handler(pool):
+    cause = None
+    try:
+        await pool.use_briefly()
+    except TimeoutError as error:
+        cause = error
+    if pool.busy:
+        raise LeakError from cause
+
+
+async def sound_state_raises_first(pool):
+    with suppress(TimeoutError):
+        try:
+            await pool.use_briefly()
+        except TimeoutError:
+            if not pool.busy:
+                raise
+            raise LeakError from None
+
+
+async def expression_chooses_the_error(pool):
+    with suppress(SlowError):
+        try:
+            await pool.use_briefly()
+        except TimeoutError:
+            raise (LeakError if pool.busy else SlowError) from None
+
+
+async def factory_chooses_the_error(pool):
+    with suppress(SlowError):
+        try:
+            await pool.use_briefly()
+        except TimeoutError:
+            raise pool.choose_error() from None
+
+
+async def block_swallows_the_sound_case(pool):
+    try:
+        await pool.use_briefly()
+    except TimeoutError:
+        with suppress(SlowError):
+            pool.raise_if_idle()
+            raise LeakError from None
+
+
+async def check_beside_an_own_timer(pool):
+    timer = asyncio.get_running_loop().call_later(0.5, asyncio.current_task().cancel)
+    try:
+        await pool.use()
+    except asyncio.CancelledError:
+        if pool.busy:
+            raise LeakError from None
+    timer.cancel()
+
+
+class CheckingLimit:
+    def __init__(self, pool):
+        self.pool, self.expired = pool, False
+
+    def __enter__(self):
+        self.task = asyncio.current_task()
+        self.timer = asyncio.get_running_loop().call_later(0.5, self.on_timeout)
+
+    def on_timeout(self):
+        self.expired = True
+        self.task.cancel()
+
+    def __exit__(self, *_):
+        self.timer.cancel()
+        if self.expired and self.pool.busy:
+            raise LeakError
+        return self.expired
+
+
+async def check_in_the_exit_of_a_timer(pool):
+    with CheckingLimit(pool):
+        await pool.use()
+
+
+async def cancellation_becomes_an_error(pool):
+    with suppress(SlowError), limit():
+        await use_without_cancellation(pool)
+
+
+async def use_without_cancellation(pool):
+    try:
+        await pool.use()
+    except asyncio.CancelledError:
+        raise LeakError from None
+
+
+async def future_fails_after_an_own_timer(pool):
+    loop = asyncio.get_running_loop()
+    timer = loop.call_later(0.5, asyncio.current_task().cancel)
+    with suppress(asyncio.CancelledError):
+        await pool.use()
+    timer.cancel()
+    if pool.busy:
+        closed = loop.create_future()
+        closed.set_exception(LeakError())
+        await closed
+
+
+async def cancelled_task_is_awaited_again(pool):
+    shared = asyncio.create_task(pool.use())
+    timer = asyncio.get_running_loop().call_later(0.5, asyncio.current_task().cancel)
+    with suppress(asyncio.CancelledError):
+        await shared
+    timer.cancel()
+    await shared
+
+
+async def check_of_a_second_item_on_trio(pool):
+    with trio.move_on_after(0.5), nullcontext(pool) as lease:
+        await lease.use(trio.sleep)
+    if lease.busy:
+        raise LeakError
+
+
+async def check_of_a_result(pool):
+    _, lease = await asyncio.wait([asyncio.create_task(pool.use())], timeout=0.5), pool
+    if lease.busy:
+        raise LeakError
+
+
+BUGS = [check_with_a_cause, check_without_a_cause, check_in_a_helper, check_after_the_handler, sound_state_raises_first]
+BUGS += [expression_chooses_the_error, factory_chooses_the_error, block_swallows_the_sound_case, check_beside_an_own_timer]
+BUGS += [check_in_the_exit_of_a_timer, cancellation_becomes_an_error, future_fails_after_an_own_timer, cancelled_task_is_awaited_again]
+BUGS += [check_of_a_second_item_on_trio, check_of_a_result]
+
+
+def mark_with_a_pool(test):
+    async def run():
+        await test(Pool())
+
+    return mark(run, loop="trio" if test.__name__.endswith("trio") else "asyncio")
+
+
+@pytest.mark.parametrize("test", BUGS)
+def test_the_check_is_a_finding(test):
+    assert find_failure(mark_with_a_pool(test), 100) is not None
+
+
+async def helper_raises_in_the_sound_case(pool):
+    with suppress(SlowError):
+        try:
+            await pool.use_briefly()
+        except TimeoutError:
+            pool.raise_if_idle()
+            raise LeakError from None
+
+
+async def cancelled_task_is_awaited_under_a_guard(pool):
+    shared = asyncio.create_task(pool.use())
+    with suppress(SlowError), limit():
+        await shared
+    with limit(30):
+        await shared
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("test", [helper_raises_in_the_sound_case, cancelled_task_is_awaited_under_a_guard])
+def test_an_unclear_error_is_reported_as_not_judged(test):
+    failed, gaps = search(mark_with_a_pool(test), 40)
+    assert failed is None
+    assert "not-judged" in [doubt.code for doubt in gaps.list_doubts()]
