@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from ...sim.base.thread_observer import ThreadObserver, observe_threads
 from ...sim.cpython.line_accesses import LinePart, split_line
-from ...sim.cpython.switch_points import Switch, find_switch_points
+from ...sim.cpython.switch_points import Switch, find_point_after, find_switch_points
 from ...sim.engines.debugging import ignoring_breakpoints
 from ...sim.record import Record
 from ...sim.scenario import Scenario
@@ -108,6 +108,7 @@ class _Line:
     time: float
     visits: list[int] = field(default_factory=list)
     preceding: list[tuple[_Line, ...]] = field(default_factory=list)  # at the first two visits, because loops differ in the second
+    call: Place | None = None  # the place after the call, if the preceding line has called this line's function
 
 
 class _ThreadLog:
@@ -201,7 +202,7 @@ class Survey(ThreadObserver):
             position = self._position = self._position + 1
             self._start = min(self._start, now)
             self.seconds = now - self._start
-        return _Line(frame.f_code, frame.f_lasti, frame.f_lineno, log.length, position, now)
+        return _Line(frame.f_code, frame.f_lasti, frame.f_lineno, log.length, position, now, call=_find_call(frame, log))
 
     def list_threads(self, *, assume_gil: bool) -> list[SurveyedThread]:
         """Return the threads with their sites.  With `assume_gil`, packages have sites only where the GIL can switch threads."""
@@ -221,6 +222,17 @@ class Survey(ThreadObserver):
             used = changed.union(*(part.reads for part in accesses))
             threads.append(SurveyedThread(host, number, _place_of(lines[0], None), sites, used, changed))
         return threads
+
+
+def _find_call(frame: FrameType, log: _ThreadLog) -> Place | None:
+    """Return the place after the call of a frame, if the thread's latest line has made that call."""
+    caller = frame.f_back
+    if caller is None or not log.recent or log.recent[-1].code is not caller.f_code:
+        return None
+    point = find_point_after(caller.f_code, caller.f_lasti)
+    if point is None:
+        return None
+    return Place(classify(caller.f_code.co_filename).name, point.line, point.call)
 
 
 class _Parts:
@@ -250,12 +262,21 @@ def _list_sites(lines: list[_Line], parts: _Parts, *, assume_gil: bool) -> list[
             # The thread must be preempted earlier to delay these accesses.
             candidates = (sites[each][-1] for each in (line, *reversed(line.preceding[0])) if sites.get(each))
             if (previous := next(candidates, None)) is not None:
-                previous.reads |= site.reads
-                previous.writes |= site.writes
-                previous.locks |= site.locks
-                previous.pending |= site.writes
+                _add_accesses(previous, site)
+        if assume_gil and kept and line.call is not None and line.call.is_in_package:
+            # The GIL does not switch when a Python function returns, so only a preemption inside it delays the rest of the caller's line.
+            for site in sites.get(line.preceding[0][-1], ()):
+                if site.place == line.call:
+                    _add_accesses(kept[0], site)
     accessing = [site for kept in sites.values() for site in kept if site.reads or site.writes or site.locks]
     return sorted(accessing, key=lambda site: site.index)
+
+
+def _add_accesses(earlier: Site, site: Site) -> None:
+    earlier.reads |= site.reads
+    earlier.writes |= site.writes
+    earlier.locks |= site.locks
+    earlier.pending |= site.writes
 
 
 def _create_site(line: _Line, number: int, parts: _Parts, *, with_gil: bool) -> Site:

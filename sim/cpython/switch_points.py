@@ -27,11 +27,11 @@ _STORES = NAMED_STORES | ITEM_STORES
 _READS = frozenset(("LOAD_ATTR", "LOAD_GLOBAL", "LOAD_DEREF", "BINARY_SUBSCR", "BINARY_SLICE", "BINARY_OP", "CONTAINS_OP", *CALLS))
 _LOCAL = (
     *("LOAD_FAST", "STORE_FAST", "LOAD_CONST", "LOAD_SMALL_INT", "POP_TOP", "NOP", "NOT_TAKEN", "COPY", "SWAP", "PUSH_NULL", "IS_OP"),
-    *("EXTENDED_ARG", "KW_NAMES", "PRECALL", "BUILD_LIST", "BUILD_TUPLE", "JUMP_FORWARD", "JUMP_BACKWARD"),
+    *("EXTENDED_ARG", "KW_NAMES", "PRECALL", "BUILD_LIST", "BUILD_TUPLE", "JUMP_FORWARD", "JUMP_BACKWARD", "POP_EXCEPT"),
 )
 """The prefixes of the instructions that no other thread can affect or notice."""
 _TRUTH_TESTS = ("POP_JUMP", "JUMP_IF", "TO_BOOL", "UNARY_NOT")
-_CONDITIONS = frozenset(("IS_OP", "CONTAINS_OP", "COMPARE_OP", "TO_BOOL", "UNARY_NOT", *CALLS))
+_CONDITIONS = frozenset(("IS_OP", "CONTAINS_OP", "COMPARE_OP", "TO_BOOL", "UNARY_NOT", "WITH_EXCEPT_START", *CALLS))
 _COLLECTS_AT_ALLOCATIONS = sys.version_info < (3, 12)
 """Later versions start a garbage collection only where they can switch threads."""
 _ALLOCATIONS = frozenset(("BUILD_LIST", "BUILD_TUPLE", "BUILD_SET", "BUILD_MAP", "BUILD_CONST_KEY_MAP", "MAKE_FUNCTION", "GET_ITER"))
@@ -197,6 +197,8 @@ def _list_edges(op: _Op, after: SwitchState) -> Iterator[tuple[int, SwitchState]
 def _transfer(ops: list[_Op], index: int, before: SwitchState) -> SwitchState:
     """Return the state after an instruction."""
     op = ops[index]
+    if op.name == "WITH_EXCEPT_START":  # an `__exit__` that swallows the error is Python code, whose start allows a switch
+        return SwitchState(Switch.YES, frozenset((op.offsets,)))
     if op.name not in JUMPS and can_switch_after(op.instruction):
         return SwitchState(Switch.YES, frozenset((op.offsets,))) if op.name in CALLS else _YES
     return before if _is_local(ops, index) else _NO
