@@ -16,7 +16,7 @@ from __future__ import annotations
 import asyncio
 import traceback
 from builtins import id  # noqa: A004  # the replacement for hosts returns other numbers
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from enum import IntEnum
 from types import TracebackType
 
@@ -131,7 +131,7 @@ def _is_explicit(error: BaseException, site: RaiseSite) -> bool:
     return site.raises_class(type(error)) or _is_raised_by_helper(error)
 
 
-def _was_forced(errors: list[BaseException], log: ExpiryLog, time: float) -> bool:
+def _was_forced(errors: Sequence[BaseException], log: ExpiryLog, time: float) -> bool:
     """Return True if the timeout behind a chain of `_TIMEOUTS` was forced."""
     raised = [each for each in errors if not _is_raised_by_own_code(each)]
     if not raised:  # the program has looked at a timeout that does not raise, or at the clock
