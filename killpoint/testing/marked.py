@@ -156,7 +156,7 @@ class MarkedSearch:
         self._warnings = []
         with closing(Session.under(schedule, self._scenario)) as session:
             session.world.errors.call_on_report(errors.append)
-            session.world.errors.on_warning = self._warnings.append
+            session.world.errors.call_on_warning(self._warnings.append)
             for action in schedule.actions:
                 session.apply(action)
             record = session.finish()

@@ -176,7 +176,7 @@ class HostWarnings:
             self._seen.add(place)
             self._world.event_log.log("warning", f"{category.__name__}: {text} ({filename}:{lineno})")
             own_filters = tuple(takewhile(self._catch_all.__ne__, warnings.filters))
-            self._world.errors.on_warning(HostWarning(message, category, filename, lineno, own_filters))
+            self._world.errors.report_warning(HostWarning(message, category, filename, lineno, own_filters))
 
     def _unawaited(self, coroutine: CoroutineType[object, object, object]) -> None:
         """Handle a coroutine that was freed without having started."""

@@ -52,7 +52,6 @@ class ErrorLog:
         counts: How often each (handling, exception, source line) occurred.
         messages: The last message of each counted exception.
         tails: The writes that left the old end of a file.
-        on_warning: Is called with each distinct warning of a host.
         tolerated: The types, or names of types, that may end a thread, or reach an event loop's exception handler or a log.
         tolerated_refusals: The refused calls that are neither counted nor cast doubt on a failure.
         has_died_of_refusal: Whether a refusal has ended a program, so that the crash explains itself.
@@ -64,7 +63,7 @@ class ErrorLog:
         self.counts: Counter[tuple[Handling, str, str]] = Counter()
         self.messages: dict[tuple[Handling, str, str], str] = {}
         self.tails = TailLog()
-        self.on_warning: Callable[[HostWarning], None] = lambda _warning: None
+        self._on_warning: Callable[[HostWarning], None] = lambda _warning: None
         self.tolerated = tolerated
         self.tolerated_refusals = tolerated_refusals
         self._refused: tuple[str, str] | None = None
@@ -77,6 +76,14 @@ class ErrorLog:
     def call_on_report(self, callback: Callable[[BaseException], None]) -> None:
         """Call `callback` with each exception that becomes a crash."""
         self._on_report = callback
+
+    def call_on_warning(self, callback: Callable[[HostWarning], None]) -> None:
+        """Call `callback` with each distinct warning of a host."""
+        self._on_warning = callback
+
+    def report_warning(self, warning: HostWarning) -> None:
+        """Pass a warning to the callback."""
+        self._on_warning(warning)
 
     def close(self) -> None:
         """Ignore all further exceptions, refusals and crashes."""
