@@ -17,7 +17,7 @@ import msgspec
 
 from .grpc_status import RESPONSE_LIMIT
 from .messages import Operation, ReplayEvent, encode
-from .records import decode_value
+from .records import MAX_DEPTH, decode_value
 from .transactions import TooLarge, check_number
 from .values import MOST, MalformedError, round_trip_value
 
@@ -65,7 +65,12 @@ def _is_doubtful(value: dict[str, Any], text: bytes) -> bool:
             break
     else:
         return len(value) > MOST
-    return text.count(b"{") + text.count(b"[") > _FLAT or text.count(b",") >= MOST or _LONG_NUMBER.search(text) is not None
+    return _count_containers(text) > _FLAT or text.count(b",") >= MOST or _LONG_NUMBER.search(text) is not None
+
+
+def _count_containers(text: bytes) -> int:
+    """Return an upper bound on the number of objects and lists in JSON text."""
+    return text.count(b"{") + text.count(b"[")
 
 
 def check_readable(txn_id: str, key: str, value: dict[str, Any], request_size: int) -> None:
@@ -106,13 +111,16 @@ def decode_apply(data: bytes) -> tuple[str, list[Change]]:
     try:
         txn_id, changes = _decode(data)
         check_number(txn_id, len(changes))
-        for change in changes:
+        for place, change in enumerate(changes):
             text = change[3]
             if text is not None:
                 value = decode_value(text)
                 if _is_doubtful(value, text):
                     round_trip_value(value)
                 check_readable(txn_id, change[2], value, len(data))
+                if len(text) > 2 * MAX_DEPTH and _count_containers(text) > MAX_DEPTH:
+                    # A repeated name hides its first member from the checks, and that member may be too deep for a later read.
+                    changes[place] = (*change[:3], _encode_text(value))
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
         raise MalformedError(f"the request is not a valid transaction: {error}") from None
     if not txn_id:

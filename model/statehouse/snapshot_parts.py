@@ -8,7 +8,7 @@ from typing import TypeVar
 
 import msgspec
 
-__all__ = ["decode_members"]
+__all__ = ["decode_members", "split_members"]
 
 T = TypeVar("T")
 
@@ -63,15 +63,33 @@ def _decode_whole_members(text: bytes, opening: bytes, decode: Callable[[bytes],
     return end, decode(b"{%b}" % text[:end])
 
 
+def split_members(text: bytes) -> Iterator[bytes]:
+    """Yield each member of the compact text between an object's braces, at any depth of nesting.
+
+    Raises:
+        msgspec.DecodeError: The text ends inside a member.
+    """
+    start = 0
+    for end in _find_member_ends(text):
+        yield text[start:end]
+        start = end + 1
+    if start < len(text):
+        raise msgspec.DecodeError("it ends inside a member")
+
+
 def _find_last_separator(text: bytes) -> int:
-    """Return the offset of the last comma between two members, or 0.  This is exact, but ten times slower than decoding."""
-    depth = found = 0
+    """Return the offset of the last comma between two members, or 0."""
+    return max((end for end in _find_member_ends(text) if end < len(text)), default=0)
+
+
+def _find_member_ends(text: bytes) -> Iterator[int]:
+    """Yield the offset after each whole member.  This is exact, but ten times slower than decoding."""
+    depth = 0
     for token in _TOKEN.finditer(text):
         character = text[token.start()]
         if character == ord("{"):
             depth += 1
         elif character == ord("}"):
             depth -= 1
-            if depth == 0 and token.end() < len(text):
-                found = token.end()
-    return found
+            if depth == 0:
+                yield token.end()

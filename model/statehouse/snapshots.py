@@ -11,7 +11,7 @@
 In namespaces and agent ids, `:` is written as `%3A` and `%` as `%25`.  Otherwise (`a:b`, `c`) and (`a`, `b:c`) would collide.
 
 The latest two snapshots are kept.  An unreadable snapshot costs only time: recovery uses the previous one, or replays the whole history.
-Retention therefore keeps the history after the previous one.
+Retention therefore keeps the history after the previous one, and counts only snapshots whose checksum is right.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ import os
 import re
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from io import BytesIO
 from pathlib import Path
 from typing import BinaryIO
 from zlib import crc32
@@ -29,7 +30,7 @@ import msgspec
 
 from ..wal.ordinary import make_directory, read_file, replace_file_atomically, sync_directory
 from .records import Cell, RecordKey, Records
-from .snapshot_parts import decode_members
+from .snapshot_parts import decode_members, split_members
 from .storage import is_shortage
 
 __all__ = ["Snapshots", "check_snapshot", "decode_snapshot", "encode_snapshot", "encode_snapshot_parts"]
@@ -47,6 +48,7 @@ _PART_BYTES = 2**15  # the allocator reuses buffers of this size, while larger o
 _END = re.compile(rb',"checksum":"crc32:([0-9a-f]{8})"}\s*\Z')
 _END_SIZE = 40
 _STATE = b',"state":{'
+_MEMBER = re.compile(rb'("(?:[^"\\]|\\.)*+"):\{"value":(.*),"version":(\d+),"commit_ts":(\d+)\}', re.DOTALL)
 
 _text = msgspec.json.Encoder().encode
 
@@ -64,7 +66,7 @@ class _Snapshot(msgspec.Struct, frozen=True):
 
 
 _decode = msgspec.json.Decoder(_Snapshot).decode
-_decode_entries = msgspec.json.Decoder(dict[str, _Entry]).decode
+_decode_shallow_entries = msgspec.json.Decoder(dict[str, _Entry]).decode
 
 
 def encode_snapshot(records: Records, created_at: int, commit_ts: int) -> bytes:
@@ -100,7 +102,10 @@ def decode_snapshot(data: bytes, commit_ts: int) -> Records:
     """
     end, checksum = _find_checksum(data[-_END_SIZE:], len(data))
     _compare_checksum(checksum, [memoryview(data)[:end]])
-    return _build_records(_decode(data), commit_ts)
+    try:
+        return _build_records(_decode(data), commit_ts)
+    except RecursionError:
+        return read_snapshot(BytesIO(data), commit_ts)
 
 
 def check_snapshot(file: BinaryIO) -> int:
@@ -125,6 +130,19 @@ def read_snapshot(file: BinaryIO, commit_ts: int) -> Records:
     for entries in decode_members(_read_parts(file, len(head), end - 1), b'":{"value":', _decode_entries):
         _put_entries(records, entries)
     return records
+
+
+def _decode_entries(text: bytes) -> dict[str, _Entry]:
+    """Decode an object of entries.  Earlier releases could store a value that is nested too deeply for msgspec to skip."""
+    with suppress(RecursionError):
+        return _decode_shallow_entries(text)
+    entries = {}
+    for member in split_members(text[1:-1]):
+        found = _MEMBER.fullmatch(member)
+        if found is None:
+            raise msgspec.DecodeError("it has an invalid entry")
+        entries[msgspec.json.decode(found[1])] = _Entry(msgspec.Raw(found[2]), int(found[3]), int(found[4]))
+    return entries
 
 
 def _read_parts(file: BinaryIO, start: int, end: int) -> Iterator[bytes]:

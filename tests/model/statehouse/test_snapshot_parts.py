@@ -11,9 +11,10 @@ import trio
 from crashing_engines import commit
 
 from killpoint.model.statehouse import snapshots
+from killpoint.model.statehouse.apply import decode_apply, encode_apply
 from killpoint.model.statehouse.engine import Engine, Settings
 from killpoint.model.statehouse.records import Cell, RecordKey, Records, encode_value
-from killpoint.model.statehouse.snapshots import Snapshots, encode_snapshot, encode_snapshot_parts, read_snapshot
+from killpoint.model.statehouse.snapshots import Snapshots, decode_snapshot, encode_snapshot, encode_snapshot_parts, read_snapshot
 
 ENTRY = {"value": {}, "version": 1, "commit_ts": 1}
 TEXTS = ("", "x", '},"', '":{"value":', "\\", '\\"', "{", "}", "é:%", ',"state":{')
@@ -44,6 +45,25 @@ def test_a_snapshot_may_be_cut_anywhere(monkeypatch, size):
         records = build_records(seed)
         found = read_snapshot(BytesIO(encode_snapshot(records, 0, 7)), 7)
         assert (found.commit_ts, list(found.cells())) == (7, list(records.cells()))
+
+
+def hide_nesting(depth):
+    """Return JSON text for {"a": 1} in which the repeated name hides nested lists."""
+    return b'{"a":' + b"[" * depth + b"]" * depth + b',"a":1}'
+
+
+def test_nesting_behind_a_repeated_name_is_not_stored():
+    assert decode_apply(encode_apply("t", [("n", "a", "k", hide_nesting(300))])) == ("t", [("n", "a", "k", b'{"a":1}')])
+
+
+@pytest.mark.parametrize("size", [300, 2**18])
+def test_a_stored_value_of_any_depth_is_loaded(monkeypatch, size):
+    monkeypatch.setattr(snapshots, "READ_BYTES", size)
+    for seed in range(5):
+        records = build_records(seed)
+        records.put(RecordKey("n", "a", '"deep},'), Cell(hide_nesting(20_000), 1, 7))
+        records.put(RecordKey("n", "a", "last"), Cell(encode_value(VALUES[2]), 1, 7))
+        assert list(decode_snapshot(encode_snapshot(records, 0, 7), 7).cells()) == list(records.cells())
 
 
 def test_any_damage_and_a_wrong_name_are_reported(monkeypatch):
