@@ -23,9 +23,11 @@ from typing import BinaryIO
 from ..wal.ordinary import sync_directory
 from .backup_log import OvertakenError, copy_event_log
 from .engine import import_sqlite_storage
+from .history_files import name_trim_mark
 from .recovery import CommitMark
 from .snapshots import Snapshots, check_snapshot
 from .storage import DamageError, DirectoryError
+from .trimmed import TrimmedIds
 
 __all__ = ["back_up"]
 
@@ -104,6 +106,7 @@ def _copy_once(source: Path, folder: Path, copy_history: HistoryCopier, log: Cal
         trimmed, last = copy_history(source, folder)
         if trimmed > max(opened, default=0) and snapshots.list_newest_first() != numbers:
             raise OvertakenError
+        _check_trim_mark(source, folder, trimmed, log)
         copies = Snapshots(folder)
         copies.open()
         usable = [number for number in opened if number >= trimmed]
@@ -112,6 +115,16 @@ def _copy_once(source: Path, folder: Path, copy_history: HistoryCopier, log: Cal
         raise DamageError(f"{source} is trimmed up to transaction {trimmed} and has no readable snapshot: wait for the next, and try again")
     _check_reach(source, last, max(copied, default=0))
     return last
+
+
+def _check_trim_mark(source: Path, folder: Path, trimmed: int, log: Callable[[str], None]) -> None:
+    """Log damage to the copied ids of trimmed commits.  The copy still starts, and has all records."""
+    name = Path("history", name_trim_mark(trimmed))
+    if (folder / name).exists():
+        try:
+            TrimmedIds.decode((folder / name).read_bytes())
+        except ValueError as error:
+            log(f"{source / name} cannot be read: {error}; a retry of a trimmed commit is not recognized")
 
 
 def _copy_snapshot(file: BinaryIO, path: Path, log: Callable[[str], None]) -> bool:

@@ -677,11 +677,15 @@ class Engine:
         if exclusive:
             await self._run_between_commits(self._storage.archive, commit_ts)
 
+        lines: list[str] = []  # buffered, because `log` must not be called from a thread
+
         def write() -> None:
             assert self._snapshots is not None
             if not exclusive:
                 self._storage.archive(commit_ts)  # a snapshot must not be ahead of the events
             self._snapshots.write(commit_ts, encode_snapshot_parts(records, created_at, commit_ts))
+            if self.settings.retain_commits:
+                lines.extend(self._snapshots.remove_damaged(commit_ts))
             self._snapshots.remove_old()
 
         await self.run_blocking(write)
@@ -689,7 +693,6 @@ class Engine:
         await self._run_between_commits(self._storage.compact, commit_ts)
         self._log(f"snapshot written, commit_ts {commit_ts}, {len(records)} records")
         if self.settings.retain_commits:
-            lines: list[str] = []  # buffered, because `log` must not be called from a thread
             await self._run_between_commits(partial(self._trim_or_log_failure, log=lines.append), commit_ts)
             for line in lines:
                 self._log(line)
@@ -726,7 +729,7 @@ class Engine:
     def find_trim_limit(self, snapshot_ts: int) -> int:
         """Return the last transaction that neither the setting nor a recovery needs."""
         assert self._snapshots is not None
-        return min(self.commit_ts - self.settings.retain_commits, self._snapshots.find_fallback(snapshot_ts))
+        return min(self.commit_ts - self.settings.retain_commits, self._snapshots.find_fallback(snapshot_ts, self._storage.trimmed))
 
     def _trim_memory_if_due(self) -> None:
         """Trim a history in memory once it is a quarter too long, which keeps the cost per commit constant."""

@@ -204,6 +204,8 @@ class Snapshots:
     def __init__(self, directory: Path) -> None:
         self._directory = directory / "snapshots"
         self._unfinished: list[Path] = []
+        self._checked = 0
+        """The `commit_ts` of the snapshot whose checksum was last found right."""
         self.size = 0
         """The size in bytes of the snapshot that was last loaded or written."""
 
@@ -254,19 +256,50 @@ class Snapshots:
         for path in paths[KEPT:]:
             path.unlink()
 
+    def remove_damaged(self, commit_ts: int) -> list[str]:
+        """Remove the damaged snapshots that would displace the last sound one before `commit_ts`, which was just written.
+
+        Return a message for each.  Cost: reads one sound snapshot.
+        """
+        messages = []
+        for number in self.list_newest_first():
+            path = self.path(number)
+            if number == commit_ts or not _is_snapshot(path):
+                continue
+            problem = self._find_damage(number)
+            if not problem:
+                break
+            path.unlink()
+            messages.append(f"repair: {path} is removed: {problem}")
+        return messages
+
+    def _find_damage(self, commit_ts: int) -> str:
+        """Return why a snapshot is unreadable, or an empty string."""
+        try:
+            with self.path(commit_ts).open("rb") as file:
+                check_snapshot(file)
+        except (OSError, ValueError) as error:
+            if is_shortage(error):
+                raise
+            return str(error)
+        self._checked = commit_ts
+        return ""
+
     def remove_unfinished(self) -> None:
         """Remove the unfinished snapshots that the last listing found.  Ignore errors, because such a file only wastes space."""
         while self._unfinished:
             with suppress(OSError):
                 self._unfinished.pop().unlink()
 
-    def find_fallback(self, commit_ts: int) -> int:
-        """Return the `commit_ts` of the snapshot before the sound one at `commit_ts`, or 0 unless those are the latest two.
+    def find_fallback(self, commit_ts: int, trimmed: int) -> int:
+        """Return the `commit_ts` of the snapshot before the sound one at `commit_ts`.  Both are durable on return.
 
-        Both are durable on return.
+        Return 0 unless those are the latest two, and the earlier one is sound and later than transaction `trimmed`.
         """
         latest = [number for number in self.list_newest_first() if _is_snapshot(self.path(number))]
-        if len(latest) < KEPT or latest[0] != commit_ts:
+        if len(latest) < KEPT or latest[0] != commit_ts or latest[1] <= trimmed:
+            return 0
+        if latest[1] != self._checked and self._find_damage(latest[1]):
             return 0
         sync_directory(self._directory)  # after a process kill, a name may be only in the page cache
         return latest[1]

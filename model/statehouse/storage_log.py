@@ -461,7 +461,7 @@ class EventLog:
     def _collect_ids(self, spans: Sequence[Span], forgotten: int) -> TrimmedIds:
         """Return the ids after number `forgotten` in the trim mark and in these archives.  Damage loses ids, but must not fill the disk."""
         ids = TrimmedIds()
-        with suppress(ValueError):
+        with suppress(ValueError, FileNotFoundError):
             ids = self._read_trimmed_ids()
         ids.forget_through(forgotten)
         for span in spans:

@@ -153,6 +153,20 @@ def test_a_damaged_directory_gives_no_backup(tmp_path, storage, pattern, damage)
     assert [path.name for path in tmp_path.iterdir()] == ["data"]
 
 
+@pytest.mark.medium
+def test_a_backup_names_a_damaged_trim_mark(tmp_path):
+    async def main():
+        async with opened(tmp_path / "data", "log") as engine:
+            await commit_up_to(engine, 22)
+
+    trio.run(main)
+    (mark,) = tmp_path.glob("data/history/*.trimmed")
+    mark.write_bytes(mark.read_bytes()[:-1])
+    lines = []
+    assert back_up(tmp_path / "data", tmp_path / "copy", log=lines.append) == 22
+    assert [line.partition(" cannot be read")[0] for line in lines] == [str(mark)]
+
+
 def test_a_backup_refuses_wrong_directories(tmp_path):
     with pytest.raises(DirectoryError, match="not a data directory"):
         back_up(tmp_path, tmp_path / "copy", log=pytest.fail)

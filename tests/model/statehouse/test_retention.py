@@ -149,6 +149,38 @@ def test_one_damaged_snapshot_loses_nothing_and_two_are_reported(tmp_path, stora
     trio.run(main)
 
 
+@pytest.mark.parametrize("storage", STORAGES)
+@pytest.mark.parametrize(("place", "last"), [(0, 22), (1, 25)], ids=["older", "newer"])
+def test_a_damaged_snapshot_is_not_the_fallback(tmp_path, storage, place, last):
+    def damage(place):
+        path = sorted((tmp_path / "snapshots").iterdir())[place]
+        path.write_bytes(path.read_bytes().replace(b"left", b"lift"))
+
+    async def main():
+        async with opened(tmp_path, storage, retain_commits=0) as engine:
+            await commit_up_to(engine, 22)
+        damage(place)
+        async with opened(tmp_path, storage, retain_commits=1) as engine:
+            await commit_up_to(engine, last)
+        damage(1)
+        async with opened(tmp_path, storage, retain_commits=1) as engine:
+            await check_history(engine, last)
+
+    trio.run(main)
+
+
+def test_a_trim_replaces_a_mark_that_was_removed_meanwhile(tmp_path):
+    async def main():
+        async with opened(tmp_path, "log") as engine:
+            await commit_up_to(engine, 22)
+            next(tmp_path.glob("history/*.trimmed")).unlink()
+            await commit_up_to(engine, 30)
+        async with opened(tmp_path, "log") as engine:
+            assert await check_history(engine, 30) > 16
+
+    trio.run(main)
+
+
 def test_a_damaged_trim_mark_costs_only_ids_and_a_lost_one_is_reported(tmp_path):
     async def main():
         async with opened(tmp_path, "log") as engine:
