@@ -296,7 +296,15 @@ class Shardex:
 
     def stats(self) -> Stats:
         """Return statistics of the index.  Cost: reads the document ids of all shards."""
-        view = self._view
+        while True:
+            view = self._view
+            try:
+                return self._compute_stats(view)
+            except FileNotFoundError:
+                if not self._was_replaced(view):
+                    raise
+
+    def _compute_stats(self, view: View) -> Stats:
         documents = np.concatenate([view.pending_rows().documents, *(part.documents() for part in view.parts)])
         return Stats(
             shards=len(view.parts),

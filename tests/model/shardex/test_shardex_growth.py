@@ -10,6 +10,7 @@ import pytest
 
 from killpoint.model.shardex import Config, Posting, Shardex, backlog
 from killpoint.model.shardex.flushing import Flush
+from killpoint.model.shardex.search import Part
 
 CONFIG = Config(vector_size=4, shard_size=50, pending=20, segment_size=512)
 VECTORS = np.random.default_rng(3).normal(size=(100, CONFIG.vector_size))
@@ -117,3 +118,20 @@ def test_a_flush_that_visits_every_shard_does_not_hold_them_all(tmp_path, change
             tracemalloc.stop()
         assert peak < vectors.nbytes / 2
         assert index.search(vectors[1234], 1, exact=True)[0].document == 1234
+
+
+def test_statistics_survive_a_flush_that_removes_their_shards(tmp_path, monkeypatch):
+    """Another thread may flush after `stats` has taken its view.  A flush does not leave the old shards in memory."""
+    monkeypatch.setattr("killpoint.model.shardex.shard.SMALL", 0)
+    with Shardex.create(tmp_path / "index", CONFIG) as index:
+        index.add_postings([Posting(number, 0, 1, VECTORS[number]) for number in range(20)])
+        index.add_postings([Posting(20, 0, 1, VECTORS[20])])
+        read_documents = Part.documents
+
+        def flush_first(part):
+            monkeypatch.setattr(Part, "documents", read_documents)
+            index.flush()
+            return read_documents(part)
+
+        monkeypatch.setattr(Part, "documents", flush_first)
+        assert index.stats().documents == 21
