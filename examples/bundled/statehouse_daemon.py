@@ -14,7 +14,7 @@ from contextlib import contextmanager
 import trio
 
 from killpoint import Client, Failed, Scenario, Unknown, any_key, app, faults, operation, set_up, unique
-from killpoint.model.statehouse.client import ReplayEvent, Statehouse, StatehouseError, TransactionError
+from killpoint.model.statehouse.client import Statehouse, StatehouseError, TransactionError
 from killpoint.properties import Durable, KeyValue, Linearizable, NoDuplicates, Operation, Progress
 
 STATEHOUSED = "killpoint.model.statehouse.daemon:main"
@@ -80,7 +80,7 @@ async def read_commits(client: Client) -> list[tuple[str, int]]:
     return check_commits(events, 1)
 
 
-def check_commits(events: list[ReplayEvent], start: int) -> list[tuple[str, int]]:
+def check_commits(events: list, start: int) -> list[tuple[str, int]]:
     """Check that the events are whole commits from number `start` on, and return the key and value of each."""
     commits = []
     for number, event in enumerate(events, start):

@@ -9,19 +9,49 @@ import trio
 from statehouse_daemon import AGENT, CRASHES, LOG, SQLITE, STATEHOUSED, connect
 
 from killpoint import Client, Scenario, Unknown, app, faults, operation, set_up
-from killpoint.model.statehouse.client import Statehouse, TransactionError, UnknownOutcomeError
-from killpoint.model.statehouse.grpc_channel import Channel, LostError, encode_request_headers
+from killpoint.model.statehouse.client import Statehouse, StatehouseError
 from killpoint.properties import Complete, Event, Evidence, Invoke, Judged, Need, Outcome, Status, Verdict
 
-SERVING = b"\x08\x01"  # a HealthCheckResponse
+PLANTED = "killpoint.model.statehouse.planted_health:main"
+
+DATA, HEADERS, SETTINGS = 0, 1, 4  # the types of HTTP/2 frames
+END_STREAM, END_HEADERS = 1, 4
+CHECK = {":method": "POST", ":scheme": "http", ":path": "/grpc.health.v1.Health/Check", "content-type": "application/grpc"}
+SERVING = b"\0\0\0\0\x02\x08\x01"  # a HealthCheckResponse, after gRPC's prefix
+
+
+def encode_frame(kind: int, flags: int, stream: int, payload: bytes) -> bytes:
+    return len(payload).to_bytes(3) + bytes([kind, flags]) + stream.to_bytes(4) + payload
+
+
+def encode_check() -> bytes:
+    """Return the bytes that open an HTTP/2 connection and send an empty HealthCheckRequest."""
+    fields = b"".join(b"\0%c%b%c%b" % (len(name), name.encode(), len(value), value.encode()) for name, value in CHECK.items())
+    opening = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + encode_frame(SETTINGS, 0, 0, b"")
+    return opening + encode_frame(HEADERS, END_HEADERS, 1, fields) + encode_frame(DATA, END_STREAM, 1, bytes(5))
+
+
+async def receive_exactly(connection: trio.SocketStream, size: int) -> bytes:
+    data = b""
+    while len(data) < size:
+        part = await connection.receive_some(size - len(data))
+        if not part:
+            raise ConnectionError("the daemon closed the connection")
+        data += part
+    return data
 
 
 async def is_serving() -> bool:
     """Call `grpc.health.v1.Health/Check`, as the manual's `grpcurl` command does."""
     try:
-        async with await Channel.open("db", 50051) as channel:
-            return await channel.call(encode_request_headers("/grpc.health.v1.Health/Check", "db"), b"") == SERVING
-    except (OSError, LostError) as error:
+        async with await trio.open_tcp_stream("db", 50051) as connection:
+            await connection.send_all(encode_check())
+            while True:
+                head = await receive_exactly(connection, 9)
+                payload = await receive_exactly(connection, int.from_bytes(head[:3]))
+                if head[3] == DATA:
+                    return payload == SERVING
+    except (OSError, trio.BrokenResourceError) as error:
         raise Unknown(f"the health check got no answer: {error}") from error
 
 
@@ -30,7 +60,7 @@ async def is_refused(db: Statehouse) -> bool:
     try:
         async with db.begin_transaction(staged=False) as tx:
             await tx.write(AGENT, "key", {"text": "x" * 5000})
-    except (TransactionError, UnknownOutcomeError) as error:
+    except StatehouseError as error:
         return "could not be written" in str(error) or "the disk failed" in str(error) or "no space" in str(error)
     return False
 
@@ -118,10 +148,10 @@ class SqliteMonitored(Monitored):
 class AlwaysServing(Monitored):
     """The health service shows only that the process runs."""
 
-    hosts = {"db": app("statehouse_planted.py", args=["always-serving"], env=LOG, restart="on-failure")}
+    hosts = {"db": app(PLANTED, args=["always-serving"], env=LOG, restart="on-failure")}
 
 
 class NeverRecovers(Monitored):
     """Only a client's commit ends the failure, but a load balancer sends none to a sick daemon."""
 
-    hosts = {"db": app("statehouse_planted.py", args=["never-recovers"], env=LOG, restart="on-failure")}
+    hosts = {"db": app(PLANTED, args=["never-recovers"], env=LOG, restart="on-failure")}
