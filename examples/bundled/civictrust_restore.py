@@ -7,36 +7,36 @@ import os
 import shutil
 import time
 from functools import partial
+from importlib.metadata import entry_points
 from pathlib import Path
 from random import Random
 from typing import Self
 
 from civictrust_cluster import ENV, ROLES, boot, demand, fetch_configuration, run
 
-from killpoint import Client, Host, Scenario, app, faults, operation, set_up, unique
-from killpoint.model.civictrust.command import main as civictrust
+from killpoint import Client, Host, Scenario, affords, app, faults, operation, set_up, unique
+from killpoint.faults import Cast, Fault, FaultOutcome
 from killpoint.properties import NoDuplicates
-from killpoint.sim.budget import affords
-from killpoint.sim.disk import DiskImage
-from killpoint.sim.fault import Cast, Fault, FaultOutcome, duration_of
 from killpoint.sim.world import World
 
 NODES = ("n1", "n2", "n3")
 
 NOTE = "replaced"
-"""The only file on a replaced disk."""
+"""The file that tells a machine to discard its folder and restore the backup."""
 
 DATA = Path("/node/data")
 
+civictrust = entry_points(group="console_scripts")["civictrust"].load()
+
 
 class Restore(Fault, frozen=True):
-    """The machine `target` is out of reach, and the others lose their disks and are restored.  It returns after `duration` seconds."""
+    """The machine `target` is out of reach, and the others lose their data and are restored.  It returns after `duration` seconds."""
 
     target: str
 
     @classmethod
     def draw(cls, random: Random, cast: Cast) -> Self:
-        return cls(target=random.choice(cast.hosts), duration=duration_of(random))
+        return cls(target=random.choice(cast.hosts), duration=round(random.uniform(0.02, 2.0), 3))
 
     def strike(self, world: World) -> FaultOutcome:
         absent = world.resolve(self.target)
@@ -50,7 +50,6 @@ class Restore(Fault, frozen=True):
                 world.kill(machine, cause=world.strike_index)
         for machine in machines:
             if machine is not absent:
-                machine.disk = DiskImage(world.config.persistence)
                 machine.disk.write(NOTE, 0, b"restore the backup")
                 machine.disk.fsync(NOTE)
                 machine.disk.fsync_directory("")
@@ -69,9 +68,10 @@ def download(name: str, path: Path) -> None:
 
 
 def restore_if_replaced(name: str) -> None:
-    """Restore the backup if this machine's disk was replaced.  Each machine does so by itself."""
-    if not Path("/", NOTE).exists() or DATA.exists():
+    """Restore the backup if this machine was told to.  Each machine does so by itself."""
+    if not Path("/", NOTE).exists():
         return
+    shutil.rmtree(DATA.parent, ignore_errors=True)
     home = Path("/restore")
     shutil.rmtree(home, ignore_errors=True)  # A crash may have interrupted an attempt.
     download(name, home / name / "node.json")
@@ -80,6 +80,8 @@ def restore_if_replaced(name: str) -> None:
     assert civictrust(["restore", str(home / "nightly"), "--cluster", str(home)]) == 0
     DATA.parent.mkdir(exist_ok=True)
     (home / name / "data").rename(DATA)
+    os.sync()
+    Path("/", NOTE).unlink()
     os.sync()
 
 
