@@ -236,7 +236,10 @@ def _check_issuer(bundle: _Bundle, digest: str, trust: Trust, strictest: Mapping
         if not any(verify(retired, _signed_bytes(register), _decode_hex(bundle.registrar)) for retired in trust.retired):
             return invalid, "the bundle's key register is not signed by the cluster's registrar"
         if digest not in trust.endorsed:
-            return invalid, "the bundle's registrar was retired, and endorsed.json does not list the document; verify its request name"
+            return (
+                invalid,
+                "the bundle's registrar was retired, and endorsed.json is missing or does not list the document; verify its request name",
+            )
     if (register.issuer, register.digest) != (document.issuer, digest):
         return invalid, "the bundle's key register belongs to another document"
     first = trust.issuers.get(document.issuer)

@@ -349,7 +349,7 @@ ALLOWED = {
     ("model/shardex/scenario.py", "time"): "when a client sent a request, on the hosts' own clocks",
     ("model/shardex/recovery.py", "time"): "reports the duration of recovery, by the host's own clock",
     ("sim/engines/process_state.py", "threading"): "names the type of simulated threads, and starts none",
-    ("sim/threaded/coverage_tracers.py", "threading"): "reads the tracer that coverage gives to new threads, and starts none",
+    ("sim/threaded/coverage_tracers.py", "threading"): "starts and joins a real thread, only to obtain a tracer from coverage",
     ("explore/marked/winding_down.py", "threading"): "recognizes the timers among simulated threads, and starts none",
     ("explore/marked/scenario.py", "time"): "sleeps inside a host, in virtual time",
     ("explore/support/workers.py", "threading"): "listens for a stop request while a batch runs",
