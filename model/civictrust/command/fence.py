@@ -7,8 +7,9 @@ releases ignore the contents of a heartbeat, so they take no part in a restored 
 - A status request, by which an empty node learns that the cluster is not new.
 - A message to or from the transparency log, which a restore keeps.
 
-A restored leader also announces its epoch.  An empty node then adopts it, and a node with earlier data stops serving for good.  Only a
-leader does so, because a node that was restored by mistake must not stop a working cluster.
+A restored leader also announces its epoch.  An empty node then adopts it, and a node with earlier data stops serving for good.  A node
+that has heard the announcement repeats it to any sender of an earlier epoch, so that an old majority cannot outvote it.  An epoch that
+never had a leader is not announced, because a node that was restored by mistake must not stop a working cluster.
 """
 
 from __future__ import annotations
@@ -49,6 +50,7 @@ class FencedHost(ServiceHost):
         stored = read_epoch(identity.data, identity.name)
         self.epoch = stored.number
         self._outdated = stored.outdated
+        self._established = stored.established
         self._announced = 0
         self._program = trio.CancelScope()
         self._refused: dict[str, int] = {}
@@ -63,8 +65,16 @@ class FencedHost(ServiceHost):
     def announce_epoch(self) -> None:
         """Notify the other nodes that this epoch has a leader."""
         if self.epoch:
+            self._mark_established()
             for name in self._nodes:
                 self.transmit(name, LEADS, PLAIN, 0)
+
+    def _mark_established(self) -> None:
+        if self._established or self._outdated:
+            return
+        self._established = True
+        with suppress(OSError):  # Without the mark, this node needs another announcement after its next start.
+            write(self._data / EPOCH, Epoch(self.epoch, established=True))
 
     def _from_member(self, sender: str, parcel: Value) -> None:
         match parcel:
@@ -82,12 +92,16 @@ class FencedHost(ServiceHost):
                 if epoch > self.epoch:
                     self._announced = epoch
                     self._program.cancel()
+                elif epoch == self.epoch:
+                    self._mark_established()
             case (int(epoch), form, data) if epoch == self.epoch:
                 super()._from_member(sender, (form, request, data))
             case (int(epoch), _, _):
                 self._refuse(sender, epoch)
 
     def _refuse(self, sender: str, epoch: int) -> None:
+        if self._established and epoch < self.epoch:
+            self.transmit(sender, LEADS, PLAIN, 0)
         if self._refused.get(sender) != epoch:
             self._refused[sender] = epoch
             why = "a restore separates its data from this node's; see civictrust status"
@@ -117,11 +131,12 @@ class FencedHost(ServiceHost):
 
     def _adopt_announced_epoch(self) -> None:
         try:
-            write(self._data / EPOCH, Epoch(self._announced))
+            write(self._data / EPOCH, Epoch(self._announced, established=True))
         except OSError as error:  # The next announcement repeats the attempt.
             self.observe(mode=Mode.DISK_ERROR.value, damaged=(EPOCH, str(error)))
             return
         self.epoch = self._announced
+        self._established = True
         with suppress(trio.WouldBlock):
             while True:
                 self._inbox.receive_nowait()  # These messages are of the earlier epoch.

@@ -185,10 +185,11 @@ class Revocations(msgspec.Struct, frozen=True, tag="revocations", tag_field="kin
 
 
 class Epoch(msgspec.Struct, frozen=True, tag="epoch", tag_field="kind"):
-    """The epoch of a node's data, and whether a later epoch has replaced it; see `epochs.py`."""
+    """The epoch of a node's data, whether a later epoch has replaced it, and whether it has had a leader; see `epochs.py`."""
 
     number: int
     outdated: bool = False
+    established: bool = False
 
 
 class Restore(msgspec.Struct, frozen=True, tag="restore", tag_field="kind"):

@@ -4,7 +4,8 @@ A node that lost its log has itself removed and added again.  Raft's log looks t
 the reason as a *choice*: whether the node belongs to the cluster.  A node may add itself only if it does, and `status` then expects it.
 
 A choice is logged as the abort of a request whose name no client can use.  Release 0.8.0 thus applies it, with the same state hash, and
-keeps it in its snapshots.  The name includes the epoch, because after a restore `cluster.json` decides the members.
+keeps it in its snapshots.  The name includes the epoch, because after a restore `cluster.json` decides the members.  Only a removal
+outlasts its epoch, so that a folder which has not recorded it does not miss the node.
 """
 
 from __future__ import annotations
@@ -19,18 +20,19 @@ from ..ledger import RESERVED, Ledger
 
 __all__ = ["RosterAdministration", "read_choices"]
 
-
-def _format_prefix(epoch: int) -> str:
-    return f"{RESERVED}member {epoch} "
+_PREFIX = f"{RESERVED}member "
 
 
 def read_choices(ledger: Ledger, epoch: int) -> dict[str, bool]:
     """Return whether each node belongs to the cluster, for the nodes with a logged choice.  Cost: linear in the aborted requests."""
-    prefix = _format_prefix(epoch)
-    choices = {}
+    choices: dict[str, bool] = {}
     for request in ledger.aborted:
-        if request.startswith(prefix):
-            _, belongs, name = request.removeprefix(prefix).split(" ", 2)
+        if not request.startswith(_PREFIX):
+            continue
+        logged_in, _, belongs, name = request.removeprefix(_PREFIX).split(" ", 3)
+        if belongs == "in" and logged_in != str(epoch):
+            choices.pop(name, None)
+        else:
             choices[name] = belongs == "in"
     return choices
 
@@ -108,5 +110,5 @@ class RosterAdministration(Administration):
         if read_choices(self._node.ledger, self._epoch).get(name) is belongs:
             return False
         place = self._node.raft.core.log.last  # It makes the name unique, since a repeated abort has no effect.
-        await self._node.raft.propose(("abort", f"{_format_prefix(self._epoch)}{place} {'in' if belongs else 'out'} {name}", ""))
+        await self._node.raft.propose(("abort", f"{_PREFIX}{self._epoch} {place} {'in' if belongs else 'out'} {name}", ""))
         return True

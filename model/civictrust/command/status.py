@@ -194,7 +194,8 @@ def _find_other_epochs(reports: dict[str, Facts], required: int) -> Iterator[str
         elif epoch < current:
             yield f"{name} has data from before a restore, so it is refused; {describe_remedy(name)}"
         elif epoch > current:
-            yield f"{name} was restored without the leader {leader}: restore all nodes together, or {describe_remedy(name)}"
+            mistake = f"only if that restore was a mistake, {describe_remedy(name)}"
+            yield f"{name} was restored without the leader {leader}: stop the nodes that were left out, and follow RESTORE; {mistake}"
 
 
 def _find_data_problems(reports: dict[str, Facts]) -> Iterator[str]:

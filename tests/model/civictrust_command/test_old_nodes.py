@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+from types import SimpleNamespace
 
 import pytest
 from clusters import cluster, until
@@ -12,6 +13,9 @@ from killpoint.model.civictrust.checkpoint import Checkpoint
 from killpoint.model.civictrust.command.epochs import plan_restore, read_epoch, read_required_epoch
 from killpoint.model.civictrust.command.errors import BadInputError
 from killpoint.model.civictrust.command.installation import EPOCH, RESTORE, Epoch, write
+from killpoint.model.civictrust.command.roster import read_choices
+from killpoint.model.civictrust.ledger import RESERVED
+from killpoint.real.service.disk import MARKS
 
 MEMBERS = ("n1", "n2", "n3")
 
@@ -42,6 +46,18 @@ def test_a_second_restore_of_a_checkpoint_has_a_later_epoch_although_the_clock_w
 
 def test_a_restored_majority_needs_no_record_of_the_last_restore(tmp_path):
     assert restore(tmp_path / "lost", MEMBERS) < restore(tmp_path / "new", ["n1", "n2"], now=201.0)
+
+
+def test_machines_that_pass_on_the_record_begin_one_new_epoch_from_the_same_checkpoint(tmp_path):
+    first = restore(tmp_path, ["n1"])
+    (second,) = {restore(tmp_path, [name]) for name in MEMBERS}
+    assert first < second
+
+
+def test_only_a_removal_outlasts_a_restore():
+    logged = ["0 1 out n2", "0 2 out n3", "0 3 in n3", "0 4 out n4", "7 5 in n4"]
+    ledger = SimpleNamespace(aborted=[f"{RESERVED}member {choice}" for choice in logged])
+    assert read_choices(ledger, 7) == {"n2": False, "n4": True}
 
 
 def test_earlier_data_has_epoch_0_and_a_damaged_epoch_is_refused(tmp_path):
@@ -96,3 +112,27 @@ def test_commands_do_not_use_an_old_leader_that_no_restored_node_reaches(tmp_pat
         refused = made.run("issue", "--issuer", "registry", "--subject", "x", "--timeout", 0.5)
         assert (refused.code, "not part of the restored cluster" in refused.complaint) == (2, True), refused
         assert "n1 has data from before a restore" in made.run("status").output
+
+
+@pytest.mark.slow
+@pytest.mark.real_time
+@pytest.mark.smoke
+def test_one_restored_node_stops_an_old_majority(tmp_path):
+    with cluster(tmp_path / "cluster") as made:
+        assert made.run("checkpoint", tmp_path / "backup").code == 0
+        for name in MEMBERS:
+            made.kill(name)
+            (made.folder / name / "data").rename(tmp_path / name)
+        assert made.run("restore", tmp_path / "backup").code == 0
+        (made.folder / RESTORE).unlink()  # Another operator's folder lacks it.
+        made.start()
+        until(lambda: read_epoch(made.folder / "n3" / "data", "n3").established, "n3 hears the restored leader")
+        for name in MEMBERS:
+            made.kill(name)
+        for name in ("n1", "n2"):
+            shutil.rmtree(made.folder / name / "data")
+            (made.folder / name / MARKS).unlink(missing_ok=True)
+            (tmp_path / name).rename(made.folder / name / "data")
+        made.start()
+        until(lambda: made.run("status").output.count("is in mode outdated") == 2, "n1 and n2 stop serving")
+        assert made.run("issue", "--issuer", "registry", "--subject", "x", "--timeout", 0.5).code == 2
