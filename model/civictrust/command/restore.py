@@ -40,6 +40,7 @@ from .log_backup import fetch_leaves, find_missing_leaves, read_leaves, write_lo
 from .members import choose_restored_members
 from .output import count, show
 from .revocations import find_lost, find_unknown, format_revoke_command, read_revocations
+from .roster import list_chosen_members
 from .verify import build_trust
 
 LOST = "later documents, rotations and revocations are lost: a key that was revoked later signs again until you repeat its revocation"
@@ -78,7 +79,8 @@ def run(options: Namespace) -> int:
                 problem = problem or f"the transparency log lacks {count(len(missing), 'anchored document')}: {REBUILD}"
             if not problem and not standing.problem:
                 names = [node.name for node in nodes]
-                members = choose_restored_members(options.cluster, snapshot.members, names)
+                saved = (*snapshot.members, *list_chosen_members(ledger))  # The checkpoint may be from the middle of a repair.
+                members = choose_restored_members(options.cluster, saved, names)
                 plan = plan_restore(options.cluster, checkpoint, names, members, now())
                 if rebuild:
                     notes = _rebuild_log(log, checkpoint.leaves, ledger)

@@ -18,7 +18,7 @@ from ....properties.history import Value
 from ..administration import AdministeredNode, Administration
 from ..ledger import RESERVED, Ledger
 
-__all__ = ["RosterAdministration", "read_choices"]
+__all__ = ["RosterAdministration", "list_chosen_members", "read_choices"]
 
 _PREFIX = f"{RESERVED}member "
 
@@ -35,6 +35,14 @@ def read_choices(ledger: Ledger, epoch: int) -> dict[str, bool]:
         else:
             choices[name] = belongs == "in"
     return choices
+
+
+def list_chosen_members(ledger: Ledger) -> list[str]:
+    """Return the nodes that belong to the cluster by a choice of the last epoch with one, even if they have left for a repair."""
+    epochs = [int(request.removeprefix(_PREFIX).partition(" ")[0]) for request in ledger.aborted if request.startswith(_PREFIX)]
+    if not epochs:
+        return []
+    return [name for name, belongs in read_choices(ledger, epochs[-1]).items() if belongs]
 
 
 class RosterAdministration(Administration):

@@ -13,7 +13,7 @@ from killpoint.model.civictrust.checkpoint import Checkpoint
 from killpoint.model.civictrust.command.epochs import plan_restore, read_epoch, read_required_epoch
 from killpoint.model.civictrust.command.errors import BadInputError
 from killpoint.model.civictrust.command.installation import EPOCH, RESTORE, Epoch, write
-from killpoint.model.civictrust.command.roster import read_choices
+from killpoint.model.civictrust.command.roster import list_chosen_members, read_choices
 from killpoint.model.civictrust.ledger import RESERVED
 from killpoint.real.service.disk import MARKS
 
@@ -58,6 +58,12 @@ def test_only_a_removal_outlasts_a_restore():
     logged = ["0 1 out n2", "0 2 out n3", "0 3 in n3", "0 4 out n4", "7 5 in n4"]
     ledger = SimpleNamespace(aborted=[f"{RESERVED}member {choice}" for choice in logged])
     assert read_choices(ledger, 7) == {"n2": False, "n4": True}
+
+
+def test_a_restore_keeps_a_member_that_had_left_for_a_repair():
+    logged = ["0 1 in n4", "7 2 in n1", "7 3 in n2", "7 4 out n2"]
+    assert list_chosen_members(SimpleNamespace(aborted=[f"{RESERVED}member {choice}" for choice in logged])) == ["n1"]
+    assert list_chosen_members(SimpleNamespace(aborted=["request"])) == []
 
 
 def test_earlier_data_has_epoch_0_and_a_damaged_epoch_is_refused(tmp_path):

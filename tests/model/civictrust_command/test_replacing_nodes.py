@@ -185,3 +185,23 @@ def test_a_node_whose_disk_is_replaced_while_it_runs_does_not_vote(tmp_path):
         resource.prlimit(process, resource.RLIMIT_NOFILE, limits)
         assert "active" not in made.run("keys", "list", "--timeout", 3).output
         until(lambda: "does not vote" in made.run("status").output, "n1 says how to rejoin")
+
+
+@pytest.mark.real_time
+def test_a_checkpoint_from_the_middle_of_a_repair_restores_all_members(made, tmp_path):
+    assert made.run("issue", "--issuer", "registry", "--subject", "x", "--request", "x" * 5000).code == 0
+    made.kill("n3")
+    (made.folder / "n3/data/raft.wal").unlink()
+    command = [sys.executable, "-m", "killpoint.model.civictrust.command", "serve", made.folder / "n3"]
+    limit = partial(resource.setrlimit, resource.RLIMIT_FSIZE, (4096, 4096))  # It ends when it receives the log.
+    subprocess.run(command, preexec_fn=limit, capture_output=True, timeout=30, check=False)
+    assert members(made) == ["n1", "n2"]
+    assert made.run("checkpoint", tmp_path / "backup").code == 0
+    for name in ("n1", "n2"):
+        made.kill(name)
+    (made.folder / "n1").rename(tmp_path / "away")
+    for name in ("n2", "n3"):
+        shutil.rmtree(made.folder / name / "data")
+    assert "not restored here: n1" in made.run("restore", tmp_path / "backup").output
+    made.start()
+    assert members(made) == ["n1", "n2", "n3"]
