@@ -8,8 +8,9 @@ releases ignore the contents of a heartbeat, so they take no part in a restored 
 - A message to or from the transparency log, which a restore keeps.
 
 A restored leader also announces its epoch.  An empty node then adopts it, and a node with earlier data stops serving for good.  A node
-that has heard the announcement repeats it to any sender of an earlier epoch, so that an old majority cannot outvote it.  An epoch that
-never had a leader is not announced, because a node that was restored by mistake must not stop a working cluster.
+that has heard the announcement repeats it to any sender of epoch 0, so that an old majority cannot outvote it.  Otherwise only a leader
+announces, because one node must not stop a working cluster: it may have been restored by mistake, or the cluster may have got a lower
+epoch from a later restore without `restore.json`.
 """
 
 from __future__ import annotations
@@ -100,7 +101,7 @@ class FencedHost(ServiceHost):
                 self._refuse(sender, epoch)
 
     def _refuse(self, sender: str, epoch: int) -> None:
-        if self._established and epoch < self.epoch:
+        if self._established and epoch == 0:
             self.transmit(sender, LEADS, PLAIN, 0)
         if self._refused.get(sender) != epoch:
             self._refused[sender] = epoch

@@ -194,7 +194,7 @@ def _find_other_epochs(reports: dict[str, Facts], required: int) -> Iterator[str
         elif epoch < current:
             yield f"{name} has data from before a restore, so it is refused; {describe_remedy(name)}"
         elif epoch > current:
-            mistake = f"only if that restore was a mistake, {describe_remedy(name)}"
+            mistake = f"only if that restore was a mistake or is not the last one, {describe_remedy(name)}"
             yield f"{name} was restored without the leader {leader}: stop the nodes that were left out, and follow RESTORE; {mistake}"
 
 

@@ -142,3 +142,19 @@ def test_one_restored_node_stops_an_old_majority(tmp_path):
         made.start()
         until(lambda: made.run("status").output.count("is in mode outdated") == 2, "n1 and n2 stop serving")
         assert made.run("issue", "--issuer", "registry", "--subject", "x", "--timeout", 0.5).code == 2
+
+
+@pytest.mark.slow
+@pytest.mark.real_time
+def test_one_node_of_a_higher_epoch_does_not_stop_a_restored_majority(tmp_path):
+    with cluster(tmp_path / "cluster") as made:
+        assert made.run("checkpoint", tmp_path / "backup").code == 0
+        for name in MEMBERS:
+            made.kill(name)
+            shutil.rmtree(made.folder / name / "data")
+        assert made.run("restore", tmp_path / "backup").code == 0
+        data = made.folder / "n3" / "data"
+        write(data / EPOCH, Epoch(read_epoch(data, "n3").number + 1, established=True))
+        made.start()
+        until(lambda: "n3 was restored without the leader" in made.run("status").output, "n1 or n2 leads")
+        issue(made, "after")
