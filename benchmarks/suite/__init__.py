@@ -1,0 +1,1 @@
+"""Benchmarks of how well the tests notice mistakes."""

@@ -1,0 +1,91 @@
+"""Choose mutations by seed, and the tests that should notice each."""
+
+import ast
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from hashlib import blake2b
+from itertools import chain, zip_longest
+from pathlib import Path
+from typing import NamedTuple
+
+from ._operators import Mutation, list_mutations
+
+AREAS = {
+    "properties": ("properties",),
+    "sim/disk": ("sim/disk",),
+    "sim/net": ("sim/net", "sim/faults", "sim/kernel"),
+    "sim/recovery": ("sim/recovery",),
+    "killpoint/testing/machines": ("testing",),
+    "model": (),
+}
+"""The folders that are mutated, each with the folders in `tests/` that match all its modules."""
+
+STAGES = ("quick", "matching", "ci")
+_QUICK, _OTHERS, _BOTH = "not slow", "slow and not nightly and not real_time", "not nightly and not real_time"
+
+
+class Step(NamedTuple):
+    """One run of pytest, with its path and the expression for `-m`."""
+
+    path: str
+    markers: str
+
+    def __str__(self) -> str:
+        return f"pytest {self.path} -m '{self.markers}'"
+
+
+def draw_sample(root: Path, areas: Sequence[str], seed: int, count: int) -> list[Mutation]:
+    """Return the first `count` mutations of a seed, or all if there are fewer.  The areas take turns, so that small ones are measured."""
+    ranked = [_rank_mutations(root, area, seed) for area in areas]
+    turns = chain.from_iterable(zip_longest(*ranked))
+    return [mutation for mutation in turns if mutation is not None][:count]
+
+
+def _rank_mutations(root: Path, area: str, seed: int) -> list[Mutation]:
+    """Shuffle an area's mutations by a hash of their text, so that an edit elsewhere leaves most of a sample as it is."""
+    ranks: dict[Mutation, bytes] = {}
+    repeats: Counter[tuple[str, str, str]] = Counter()
+    for path in list_modules(root, area):
+        for mutation in list_mutations(path, (root / path).read_text(encoding="utf-8")):
+            key = path, mutation.old.strip(), mutation.new.strip()
+            repeats[key] += 1
+            ranks[mutation] = blake2b(repr((seed, key, repeats[key])).encode()).digest()
+    return sorted(ranks, key=ranks.__getitem__)
+
+
+def list_modules(root: Path, area: str) -> list[str]:
+    """Return the paths of an area's modules.  In `model`, these are the cores."""
+    if area != "model":
+        return sorted(path.relative_to(root).as_posix() for path in (root / area).rglob("*.py"))
+    shells = _read_shells(root)
+    paths = [path for path in root.glob("model/*/*.py") if path.stem not in ("__init__", "scenario", "mutants", "planted")]
+    return sorted({path.relative_to(root).as_posix() for path in paths} - shells)
+
+
+def _read_shells(root: Path) -> set[str]:
+    """Return the modules that are not cores, from the test that enforces the distinction."""
+    path = root / "tests/project/test_tidy.py"
+    for statement in ast.parse(path.read_text(encoding="utf-8")).body:
+        match statement:
+            case ast.Assign([ast.Name("SHELLS")], value):
+                return set(ast.literal_eval(value))
+    raise LookupError(f"{path} does not define SHELLS, which distinguishes the cores in model/")
+
+
+def list_steps(root: Path, module: str, last_stage: str) -> Iterator[Step]:
+    """Yield the runs of pytest for a mutation of a module, the most promising first."""
+    area = next(area for area in AREAS if module.startswith(f"{area}/"))
+    mirror = Path(module).parent.as_posix()
+    folders = [f"tests/{name}" for name in dict.fromkeys((mirror, *AREAS[area])) if (root / "tests" / name).is_dir()]
+    yield from (Step(folder, _QUICK) for folder in folders)
+    if last_stage == "quick":
+        return
+    yield from (Step(folder, _OTHERS) for folder in folders)
+    if last_stage == "matching":
+        return
+    # The tests of the project's conventions need the repository, and would object to a mutation's form.
+    finished = {*folders, "tests/project"}
+    paths = {path.relative_to(root).parts[1] for path in (root / "tests").rglob("test_*.py")}
+    for name in sorted(paths, key=lambda name: (not module.startswith(f"{name}/"), name)):
+        if f"tests/{name}" not in finished:
+            yield Step(f"tests/{name}", _BOTH)

@@ -1,0 +1,140 @@
+"""The benchmark of the tests draws valid mutations by seed, and judges them in a copy of the checkout."""
+
+import subprocess
+
+import pytest
+
+from benchmarks import ROOT
+from benchmarks.suite import mutations
+from benchmarks.suite._copy import Copy
+from benchmarks.suite._operators import list_mutations
+from benchmarks.suite._sample import AREAS, STAGES, draw_sample, list_modules, list_steps
+
+SOURCE = """
+def larger(a, b):
+    return max(a, b)
+
+def smaller(a, b):
+    return min(a, b)
+
+def wait():
+    while True:
+        break
+"""
+TESTS = """
+import pytest
+from killpoint.properties import larger, smaller, wait
+
+def test_larger():
+    wait()
+    assert larger(1, 2) == 2
+
+@pytest.mark.slow
+def test_smaller():
+    assert smaller(1, 2) == 1
+"""
+
+
+@pytest.fixture
+def checkout(tmp_path):
+    files = {"killpoint/__init__.py": "", "properties/__init__.py": SOURCE, "tests/properties/test_small.py": TESTS}
+    for name, text in {**files, ".gitignore": ".killpoint"}.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+    (tmp_path / "killpoint/properties").symlink_to("../properties")
+    return tmp_path
+
+
+@pytest.fixture
+def measure(checkout, monkeypatch, capsys):
+    subprocess.run(["git", "init", "-q"], cwd=checkout, check=True)
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+
+    def run(*arguments):
+        monkeypatch.setattr("sys.argv", ["mutations", "properties", "--checkout", str(checkout), *arguments])
+        return mutations.main(), "".join(capsys.readouterr())
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("line", "expected"),
+    [
+        ("return 'é' in a or b", {"return ('é' in a and b)", "return (b)", "return ('é' in a)", "return ('é' not in a) or b"}),
+        ("a.b = max(a)", {"pass", "a.b = (min(a))"}),
+        ("return a[0] + b", {"return a[1] + b", "return (a[0] - b)"}),
+        ("return not a", {"return bool(a)"}),
+        ("assert a < 1", set()),
+    ],
+)
+def test_each_mutation_makes_one_mistake_in_a_body(line, expected):
+    assert {each.new.strip() for each in list_mutations("a.py", f"X = 1\ndef f(a, b=2):\n    {line}\n")} == expected
+
+
+def test_a_sample_depends_on_its_seed_and_not_on_its_count_or_on_line_numbers(checkout):
+    def draw(seed, count=4):
+        return [each.new for each in draw_sample(checkout, ["properties"], seed, count)]
+
+    first = draw(1)
+    assert first != draw(2)
+    assert first[:2] == draw(1, 2)
+    (checkout / "properties/__init__.py").write_text(f"\n\n{SOURCE}")
+    assert first == draw(1)
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("area", AREAS)
+def test_each_module_has_matching_tests_and_each_stage_adds_tests(area):
+    modules = list_modules(ROOT, area)
+    assert all(list(list_steps(ROOT, module, "quick")) for module in modules)
+    quick, matching, ci = (set(list_steps(ROOT, modules[0], stage)) for stage in STAGES)
+    assert quick < matching < ci
+
+
+def test_only_the_cores_of_the_systems_are_mutated():
+    modules = list_modules(ROOT, "model")
+    assert "model/raft/core.py" in modules
+    assert not {"model/raft/node.py", "model/civictrust/mutants.py"} & set(modules)
+
+
+@pytest.mark.smoke
+@pytest.mark.slow
+def test_mutations_are_caught_or_time_out_or_survive_and_a_second_run_resumes(checkout, measure, monkeypatch):
+    run_tests, runs = Copy.run_tests, []
+
+    def run_briefly(copy, step, seconds):
+        """Shorten only the endless run, so that a busy machine changes no outcome."""
+        runs.append(step)
+        if "continue" in (copy.root / "properties/__init__.py").read_text():
+            return run_tests(copy, step, 0.5)._replace(seconds=seconds)
+        return run_tests(copy, step, seconds)
+
+    monkeypatch.setattr(Copy, "run_tests", run_briefly)
+    exit_code, output = measure()
+    assert exit_code == 0
+    assert "| all | 1 | 1 | 2 |" in output
+    assert "caught tests/properties/test_small.py::test_larger" in output
+    assert "@@ -6 +6 @@\n-    return min(a, b)\n+    return (max(a, b))" in output
+    runs.clear()
+    assert "| all | 2 | 1 | 1 |" in measure("--until", "matching")[1]
+    assert len(runs) == 3, "one more baseline, and the two survivors"
+    assert (checkout / "properties/__init__.py").read_text() == SOURCE
+
+
+@pytest.mark.smoke
+@pytest.mark.slow
+def test_tests_that_fail_without_a_mutation_are_refused(checkout, measure):
+    (checkout / "tests/properties/test_small.py").write_text(TESTS.replace("== 2", "== 3"))
+    exit_code, output = measure()
+    assert exit_code == 2
+    assert "fails without a mutation" in output
+
+
+@pytest.mark.smoke
+@pytest.mark.slow
+def test_a_link_that_leaves_the_copy_is_refused(checkout, measure):
+    (checkout / "killpoint/properties").unlink()
+    (checkout / "killpoint/properties").symlink_to(checkout / "properties")
+    exit_code, output = measure()
+    assert exit_code == 2
+    assert "not from the copy" in output
