@@ -103,6 +103,19 @@ def test_a_deaf_leader_fails_although_reads_work_and_the_report_has_the_fault_an
 
 
 @pytest.mark.medium
+def test_a_short_limit_leaves_time_to_prove_the_stall_of_a_slow_operation():
+    class Slow(Stubborn):
+        clients = 1
+
+        @operation(value=unique, timeout=4.0)
+        async def write(self, client, value):
+            await trio.sleep(2)
+            await ask(client, client.servers, "write")
+
+    assert find_verdict(keep(Slow)).status is Status.INVALID
+
+
+@pytest.mark.medium
 def test_a_shrunk_stall_has_waited_for_the_whole_limit():
     class Patient(Stubborn):
         liveness = (Available(100),)

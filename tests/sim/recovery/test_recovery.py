@@ -86,6 +86,16 @@ def test_a_system_that_stays_broken_fails_with_its_error(reply):
 
 
 @pytest.mark.medium
+@pytest.mark.parametrize(("broken", "shown"), [(("put",), [0, 2]), (("put", "get"), [1, 2])])
+def test_the_evidence_has_the_last_success_and_the_next_call_of_the_stuck_operations(broken, shown):
+    early = [PUT, Call(0.5, "c1", "get", {"key": "k1"})]
+    late = [Call(2.0, "c1", "put", {"key": "k1", "value": 2}), Call(3.0, "c1", "get", {"key": "k1"})]
+    record = play(after_restart("status 500", verbs=broken), *early, KILL, *late)
+    assert record.failure.signature == ("NoHang", "no-recovery")
+    assert list(record.failure.evidence.operations) == [record.history.operations[number].id for number in shown]
+
+
+@pytest.mark.medium
 def test_the_report_names_the_exception_that_a_host_keeps_logging():
     async def serve(host):
         while True:
