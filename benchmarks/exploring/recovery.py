@@ -1,4 +1,4 @@
-"""Measure the share of a healthy search that the check of recovery takes, and list its alarms, for docs/benchmarks/performance.md.
+"""Measure the share of a healthy search that the check of recovery takes, and list its alarms.
 
     python -m benchmarks.exploring.recovery [--schedules 100] [SCENARIO ...]
 
