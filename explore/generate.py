@@ -10,7 +10,8 @@ first measured (`calibration.py`).  The nemeses then aim at its injection points
 3. `apply_nemesis` fits the actions to the scenario's duration and to the limits of its fault mix, also for a user's nemesis.
 
 Each schedule has its own random streams, keyed by the seed and its number, so after the opening it can be drawn without its
-predecessors.  The strings in these keys must not change, or every seed would mean other schedules.
+predecessors.  The strings in these keys must not change, or every seed would mean other schedules.  Arguments that come from
+strategies also depend on Hypothesis.  No schedule depends on whether the calibration was cached.
 
 Measuring needs schedules too.  The **opening**, the first `RUNS` schedules of a seed, breaks that cycle: its faults come at fixed times, so
 it needs no measurement.  The calibration runs are one such opening.  The shortest schedules come first, so that a shallow bug fails in a

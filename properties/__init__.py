@@ -1,6 +1,9 @@
 """Histories, sequential specifications, checkers and the history graph.  This package imports no other part of Killpoint.
 
 Public names are imported on first use.  Every host process of a real run imports this package, and should not have to load every checker.
+
+The fast checkers are cross-checked.  The general search explains each conflict that a specialized checker finds, and the history graph
+confirms shrunk duplicates and register violations.  A disagreement is reported as a bug in Killpoint.
 """
 
 import os

@@ -15,6 +15,8 @@
 
 Nothing in a file is ever evaluated or unpickled.  Reading says what is wrong with a file in one sentence with the line: not JSON, cut
 off, made by a newer Killpoint, an unknown fault, a field of the wrong type, times that go backwards.  Writing is atomic.
+
+The class names of faults, the names of properties, the kinds of evidence and the keys of seeds are stored, so they never change.
 """
 
 from __future__ import annotations

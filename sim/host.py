@@ -9,6 +9,8 @@ runner of real runs both implement this protocol.
   `fsync_directory`.
 - **A kill runs no `finally` or `except` block.**  At a disk operation or a kill point the program stops exactly there.  At a `send`, the
   task runs on to its next `await`, but all its effects are discarded.
+
+Under trio, `send` is synchronous because a checkpoint would double the cost of a message.  A simulated thread stops exactly at its send.
 """
 
 from __future__ import annotations

@@ -7,6 +7,9 @@ pseudo-random stream, any early change would alter everything after it.
 An **override** replaces a single decision.  A run with no noise and a few overrides is easy to explain: "drop n1 -> n2 at 0.204 s".  On
 request, `kept` collects every non-default decision as an override.  Replaying those overrides without noise gives the same run.
 
+The programs' own random streams are not keyed by decision.  They restart every 20 ms of virtual time instead (`devices/entropy.py`), so
+deleting an action does not shift later draws.
+
 Cost: one hash per message (0.7 us) with noise, and nothing without.
 """
 

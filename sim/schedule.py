@@ -5,6 +5,15 @@ decisions, and a list of actions.  An action is a client call, a load of many ca
 armed at that time and injected at a **boundary**: a host's n-th send, delivery, disk operation or kill point from then on.
 
 The generator and Hypothesis build schedules, the shrinker edits them, and `codec.py` stores them as JSON.  They compare by value.
+
+Every subset of the actions is a valid schedule.  A fault that does not apply does nothing.  A load draws nothing, so a smaller count
+gives a prefix of its calls.
+
+Three inputs lie outside the schedule and the code, and each is recorded or reported:
+
+- The watchdog and the time limits on checks and processes read real time.  Their verdicts say so.
+- A user's code may iterate over a set of strings, so a saved failure records its hash seed (`explore/findings/other_seeds.py`).
+- Without `wall_clock_start`, the real clock judges some certificates, and the schedule stores its answers (`recording/certificates.py`).
 """
 
 from __future__ import annotations

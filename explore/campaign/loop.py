@@ -12,6 +12,13 @@ A number usually costs one run.  Drawing or calibrating may need that same run, 
 
 The loop neither prints, counts nor reads a clock.  The command line, pytest and the workers each do that differently, through `each` and
 `stop`.  It ends at the first failure, which `findings/finding.py` then turns into a report.
+
+Every entry point must get the same run from a schedule:
+
+- A directed run has the digest of its schedule's replay, so the loop runs it only once.
+- An observer never changes a run.
+- Only this loop cuts an undirected schedule at the work limit.
+- The allowance of a default search changes the order of schedules, and never a verdict (`deferral.py`).
 """
 
 from __future__ import annotations

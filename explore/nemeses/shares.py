@@ -5,6 +5,8 @@ the work of earlier schedules, so a worker can draw schedule n without running t
 
 Every row that applies dilutes the others, and most rows apply to the systems with the deepest bugs.  So a row can have a **floor**, a
 fraction of the work that it keeps however many rows apply.
+
+Changing a share reorders all schedules but the reserved first ones.
 """
 
 from __future__ import annotations

@@ -3,11 +3,15 @@
 `budget` limits the number of runs.  `SLOW_RUNS` limits the runs in which a host hangs or floods the network, because each takes many
 seconds.  Whether a candidate is kept never depends on the speed of the machine.
 
+A candidate must fail with the same property and kind of evidence, and for a plain script with the same reason.  Like a drawn schedule, it
+keeps to the limits of the fault mix and to the sources of arguments.
+
 A candidate runs only as far as the failure needs:
 
 - It is probed for hangs only if `NoHang` has failed.
 - It skips a long recovery phase if the failure came before that phase.
 - It gets only a glance (`sim/recovery/glances.py`) if the failure follows a long wait.  A result counts once `_confirm` has run it in full.
+  Beyond selecting candidates, a glance only repeats a hang that is already proved.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
 - Text for readers is masked.
 - The schedule of a failure keeps only the secrets that its replay needs, and the report warns of them.
 - The schedule of any other run is not saved unasked if its replay needs a secret.
-- A file that the user has asked for stays exact, with a warning.
+- A file that the user has asked for stays exact, with a warning (`write_unmasked`).
 - A result with a secret is not cached.
 """
 

@@ -1,5 +1,7 @@
 """Keep facts about this machine in the user's cache, so that a shared file needs only their name.
 
+The facts are the digests of data files, the environment, and the folders outside the project.
+
 The name is a hash with a random key that stays in the cache.  Equal records therefore get equal names, but a reader of the name cannot
 confirm a guess at the content.  The cache is outside the project, because CI jobs upload all of `.killpoint/`.
 """

@@ -2,6 +2,8 @@
 
 `read_history` detects the format from the first 64 kB and then streams the file, so a file in no known format fails early.  Every problem
 with a file is a `ReadError` that names the file and, if possible, the line.
+
+A reader never guesses: it refuses a file that may lack an operation.  The fast paths leave every unusual record to the general parser.
 """
 
 from __future__ import annotations

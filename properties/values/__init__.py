@@ -9,6 +9,8 @@
 | `encoding`, `decoding` | JSON that keeps types |
 | `parts` | the parts of a container in a fixed order, and text that identifies a value |
 | `fingerprints` | hashes that keep unequal states apart |
+
+A value returns from a file with its type, or is an error.  A file names a class, and never imports it.
 """
 
 from .decoding import Decoder, RestoreError, from_json

@@ -1,4 +1,15 @@
-"""Replace attributes of standard modules while a world is driven."""
+"""Replace attributes of standard modules while a world is driven.
+
+Every module has its original functions between advances.  During an advance, debuggers and other threads get the real ones too.
+
+These changes stay after an advance, and are inert outside hosts:
+
+- the audit hook (`interpose/escapes.py`)
+- the guards inside `datetime.now`, inside `ctypes` and cffi functions, and in unseeded generators of `random`
+- the hooks that hash a host's own classes
+- the import hooks of reloaded packages
+- the replacements that objects have stored during a run
+"""
 
 from __future__ import annotations
 

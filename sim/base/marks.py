@@ -2,6 +2,9 @@
 
 The declaration of a test gives the checks that it owes, such as `Durable` or `recovery after kill`.  A run marks each check as held,
 violated, or not judged with a reason.  Only a mark counts as evidence, so code that returns early cannot make a check look successful.
+
+A verdict is `valid`, `invalid` with evidence, or `unknown` with a reason.  A limit on work can only give `unknown`, or shorten the evidence
+of a proved violation.  `report/campaigns/decision.py` turns the marks and doubts into the verdict of a test.
 """
 
 from __future__ import annotations

@@ -1,5 +1,8 @@
 """Read the settings that replace a guess: `wall_clock_start`, `release_jobs` and `shared_tls_loads`.
 
+A name or a URL may aim the search or raise a doubt, but a guess should never decide a verdict.  These three guesses remain for released
+programs.  When one decides something, the report names its setting.
+
 A scenario of an earlier release may have its own member with such a name.  So a value of another form declares nothing, and is not an error.
 """
 

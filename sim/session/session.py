@@ -3,7 +3,8 @@
 A run is driven in one of two ways.  A `Cluster` or a Hypothesis machine applies one action, looks at the world, and chooses the next.  A
 search, the shrinker and `killpoint replay` pass a whole schedule to `run`.  A failure that is found in the first way must replay in the
 second, so both use `Session`, and one rule: applying an action processes every event before the action's time, then the action, and nothing
-later.  A second executor would have to break every tie between an action and an event in the same way.
+later.  A second executor would have to break every tie between an action and an event in the same way.  Set-ups run at negative times,
+before any action.
 
 `Session` keeps the order of a run, and leaves the work to the other modules of this package:
 
