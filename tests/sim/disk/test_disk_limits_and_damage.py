@@ -1,0 +1,70 @@
+"""A disk refuses what it cannot do, reuses freed space, and is damaged exactly where a fault asks for it."""
+
+import pytest
+
+from killpoint.sim import disk as disks
+from killpoint.sim.disk import DiskImage
+
+FILES = {"a": b"\x01\x02", "b": b"", "c": b"\xff", "d/e": b"\0\0\0"}
+
+
+def fill_disk():
+    disk = DiskImage()
+    for path, data in FILES.items():
+        disk.write(path, None, data)
+    disk.sync_all()
+    return disk
+
+
+def to_number(files):
+    return int.from_bytes(b"".join(files.values()), "little")
+
+
+def test_each_place_flips_that_bit_of_the_joined_files():
+    bits = [(path, bit) for path, data in FILES.items() for bit in range(8 * len(data))]
+    for place in range(len(bits) + 2):
+        disk = fill_disk()
+        assert disk.flip(place) == bits[place % len(bits)]
+        assert to_number(disk.durable()) == to_number(FILES) ^ 1 << place % len(bits)
+        assert {path: disk.read(path) for path in FILES} == disk.durable()
+
+
+def test_a_flip_in_the_first_unsynced_byte_changes_only_the_cache():
+    disk = fill_disk()
+    disk.write("c", None, b"\0")
+    disk.flip_bit("c", 8)
+    assert (disk.read("c"), disk.durable()) == (b"\xff\x01", FILES)
+
+
+def test_a_removed_file_frees_its_space(monkeypatch):
+    monkeypatch.setattr(disks, "CAPACITY", 10)
+    disk = fill_disk()
+    assert (disk.has_room(4), disk.has_room(5)) == (True, False)
+    disk.remove("a")
+    assert (disk.has_room(6), disk.has_room(7)) == (True, False)
+
+
+@pytest.mark.parametrize(
+    ("call", "error"),
+    [
+        (lambda disk: disk.truncate("a", -1), ValueError),
+        (lambda disk: disk.write("a", -1, b"x"), ValueError),
+        (lambda disk: disk.remove("missing/file"), FileNotFoundError),
+        (lambda disk: disk.remove("d"), IsADirectoryError),
+        (lambda disk: disk.write("d", None, b"x"), IsADirectoryError),
+        (lambda disk: disk.write("a/b", None, b"x"), NotADirectoryError),
+    ],
+)
+def test_a_refused_operation_changes_nothing(call, error):
+    disk = fill_disk()
+    with pytest.raises(error):
+        call(disk)
+    assert (disk.pending, disk.durable(), disk.list("")) == (0, FILES, ["a", "b", "c", "d"])
+
+
+def test_a_durable_copy_has_lost_the_pending_changes_but_reports_no_power_loss():
+    disk = fill_disk()
+    disk.write("a", None, b"more")
+    twin = disk.durable_copy()
+    assert (twin.read("a"), list(twin.dropped)) == (FILES["a"], [])
+    assert disk.read("a") == FILES["a"] + b"more"
