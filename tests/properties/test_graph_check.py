@@ -140,6 +140,7 @@ class Doubling(Register):
         (CasRegister(), (("write", 1, None), ("cas", (1, 2), None), ("read", None, 1)), "not-covered", "cas"),
         (KeyValue(), (("append", ("a", "x"), None), ("get", "a", "")), "not-covered", "append"),
         (Doubling(), (("write", 1, None), ("read", None, 1)), "unsupported", "no graph check"),
+        (Independent(Doubling()), (("write", ("a", 1), None), ("read", ("a", None), 1)), "unsupported", "no graph check"),
         (FifoQueue(), (("enqueue", 1, None), ("dequeue", None, 2)), "unsupported", "no graph check"),
     ],
 )

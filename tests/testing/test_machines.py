@@ -522,3 +522,9 @@ def test_given_shrinks_a_drawn_schedule_and_saves_only_the_last():
     replayed = killpoint.load(caught.value.path)
     assert replayed.identical
     assert len(replayed.schedule.actions) <= 4
+
+
+@pytest.mark.parametrize("wrong", [int, "Correct"])
+def test_a_scenario_that_is_not_a_scenario_class_is_refused(wrong):
+    with pytest.raises(ScenarioError, match=r"Wrong\.scenario must be a Scenario class"):
+        type("Wrong", (ClusterMachine,), {"scenario": wrong})

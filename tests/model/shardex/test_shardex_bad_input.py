@@ -80,6 +80,17 @@ def test_settings_have_limits():
         Config(shard_size=1)
 
 
+@pytest.mark.parametrize(
+    ("name", "least", "most"), [("vector_size", 1, 65_536), ("shard_size", 2, 10**6), ("segment_size", 512, 2**30), ("filter_bits", 1, 64)]
+)
+def test_the_limits_of_a_setting_are_inclusive(name, least, most):
+    for value in (least, most):
+        assert getattr(Config(**{name: value}), name) == value
+    for value in (least - 1, most + 1, float(least)):
+        with pytest.raises(InputError, match=f"from {least} to {most}"):
+            Config(**{name: value})
+
+
 def test_directories_that_cannot_be_used(tmp_path, index):
     index.close()
     with pytest.raises(DirectoryError, match=r"there is an index in .* already"):

@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 
-from killpoint.model.transparency.checkpoint import Checkpoint, open_checkpoint, parse_checkpoint, sign_checkpoint
+from killpoint.model.transparency.checkpoint import Checkpoint, open_checkpoint, parse_checkpoint, parse_decimal, sign_checkpoint
 from killpoint.model.transparency.merkle import MerkleTree
 from killpoint.model.transparency.note import NoteError, VerifierKey, open_note, parse_note, public_key, sign_note
 from killpoint.model.transparency.receipts import Anchoring, AnchoringError, Receipt, ReceiptError, verify_receipt
@@ -195,3 +195,9 @@ def test_final_anchoring_states_cannot_change() -> None:
                 state.to(following)
     with pytest.raises(AnchoringError):
         pending.to(pending)
+
+
+def test_a_number_has_at_most_eighteen_digits_so_that_it_fits_into_64_bits() -> None:
+    assert parse_decimal("9" * 18, "the size") == 10**18 - 1
+    with pytest.raises(NoteError, match="the size must be a decimal number"):
+        parse_decimal("9" * 19, "the size")

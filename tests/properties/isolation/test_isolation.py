@@ -328,6 +328,14 @@ def test_long_histories_full_of_anomalies_are_decided() -> None:
     assert analyse(long_history(3_000, "rw-register", 60), "rw-register").anomalies
 
 
+@pytest.mark.parametrize(("size", "is_abbreviated"), [(20, False), (21, True)])
+def test_a_cycle_of_twenty_transactions_is_the_longest_that_is_shown_whole(size: int, is_abbreviated: bool) -> None:
+    ring = [(("r", n, ()), ("append", (n + 1) % size, 1)) for n in range(size)]
+    verdict = Isolation().judge([transaction(n, told, (n, 5000 + n)) for n, told in enumerate(ring)])
+    assert verdict.evidence is not None
+    assert ("and so on" in " ".join(verdict.evidence.lines)) is is_abbreviated
+
+
 @pytest.mark.slow
 def test_a_long_cycle_is_abbreviated() -> None:
     """A thousand transactions, each of which misses what the next appends."""

@@ -175,3 +175,14 @@ def read(text: str) -> History | str:
         return history_of(text)
     except ReadError as error:
         return str(error)
+
+
+def test_a_key_field_is_kept_for_a_function_of_any_name() -> None:
+    rows = [{"process": 0, "type": kind, "f": "write", "key": key, "value": 3} for key in "xy" for kind in ("invoke", "ok")]
+    history = history_of("\n".join(map(json.dumps, rows)))
+    assert [call.argument for call in history.operations] == [("x", 3), ("y", 3)]
+
+
+def test_an_array_after_an_operation_is_refused() -> None:
+    with pytest.raises(ReadError, match=r"starts with '\['"):
+        history_of(json.dumps(ROWS[0], indent=1) + json.dumps(ROWS[1:], indent=1))

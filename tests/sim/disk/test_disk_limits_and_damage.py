@@ -68,3 +68,12 @@ def test_a_durable_copy_has_lost_the_pending_changes_but_reports_no_power_loss()
     twin = disk.durable_copy()
     assert (twin.read("a"), list(twin.dropped)) == (FILES["a"], [])
     assert disk.read("a") == FILES["a"] + b"more"
+
+
+def test_a_new_file_in_a_temporary_folder_survives_a_reboot_if_host_disk_has_made_it():
+    disk = DiskImage()
+    disk.mount()
+    disk.create("tmp/kept")
+    disk.create_file(disk.root.implied["tmp"], "gone")
+    disk.sync_all()
+    assert disk.durable() == {"tmp/kept": b""}

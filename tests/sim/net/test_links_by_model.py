@@ -1,8 +1,10 @@
 """Overlapping faults on a link combine as a list of the active faults predicts."""
 
 from collections import Counter
+from itertools import product
 from math import inf, prod
 from random import Random
+from unittest.mock import Mock
 
 import pytest
 from sim_worlds import idle, open_world
@@ -75,3 +77,10 @@ def test_a_share_of_the_broadcasts_reaches_the_smallest_majority(rate, receivers
     affected = [(names, lateness) for names, lateness in fates if names]
     assert len(affected) == pytest.approx(400 * rate, rel=0.25)
     assert all(len(names) == missed and 0 < lateness < 1 for names, lateness in affected)
+
+
+def test_a_dropped_connection_is_awaited_only_while_a_program_takes_it_for_open():
+    ends = {state: Mock(stack=Mock(powered=state[0]), closed=state[1], reset=state[2]) for state in product([True, False], repeat=3)}
+    with open_world(idle) as world:
+        world.network.drop_connection(*ends.values())
+        assert world.network.list_dropped_ends() == [ends[True, False, False]]
