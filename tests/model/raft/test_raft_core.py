@@ -90,6 +90,12 @@ def test_a_vote_is_persisted_in_the_batch_that_sends_it():
     assert effects.messages == [("n2", VoteReply(4, True))]
 
 
+def test_a_vote_is_persisted_although_its_term_is_known_already():
+    raft = member(term=4)
+    raft.receive(0, "n2", VoteRequest(4, 0, 0))
+    assert raft.take_effects().persist == Persist(HardState(4, "n2"))
+
+
 @pytest.mark.parametrize(
     ("last", "last_term", "granted"),
     [(2, 2, True), (3, 2, True), (1, 3, True), (1, 2, False), (9, 1, False), (0, 0, False)],
