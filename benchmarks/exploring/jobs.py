@@ -32,6 +32,7 @@ from killpoint.testing.machines.config import configure
 from killpoint.testing.machines.core import MachineCore
 from killpoint.testing.machines.numbered import explore_numbered
 from killpoint.testing.machines.progress import Progress
+from killpoint.testing.machines.source import MachineSource
 from killpoint.testing.machines.stateful import explore_stateful
 
 MANY_CORES = 16
@@ -56,7 +57,7 @@ def add_rules(tested: type[Scenario]) -> type[ClusterMachine]:
 
 def search(kind: type[MachineCore], options: ExploreOptions, seconds: float, parent: Connection) -> None:
     """Send the number of schedules, the real seconds and this process's CPU seconds of one search."""
-    config = replace(configure(kind, settings(database=None), options), limit=seconds)
+    config = replace(configure(kind, settings(database=None), options, MachineSource(kind, kind)), limit=seconds)
     began = time.process_time()
     progress = Progress(config, kind.expected(), kind.scenario)
     explore = explore_stateful if kind.is_stateful() else explore_numbered

@@ -33,6 +33,7 @@ from killpoint.explore.shrink import Shrinker
 from killpoint.explore.support.options import ExploreOptions
 from killpoint.testing.machines.config import configure
 from killpoint.testing.machines.progress import Progress
+from killpoint.testing.machines.source import MachineSource
 from killpoint.testing.machines.stateful import explore_stateful
 
 
@@ -85,7 +86,7 @@ def run_rules(job: Search, options: argparse.Namespace) -> Search:
     members = {"plain": {}, "invariant": {"own": invariant()(own)}, "rule": {"own": rule()(own)}}[options.rules]
     kind = type("Rules", (ClusterMachine,), {"scenario": load(job.protocol).SCENARIO, "mutant": job.mutant, **members})
     chosen = ExploreOptions(seed=job.seed, seed_source="killpoint", examples=sys.maxsize if job.mutant else options.clean)
-    config = configure(kind, settings(database=None, phases=[Phase.generate]), chosen)
+    config = configure(kind, settings(database=None, phases=[Phase.generate]), chosen, MachineSource(kind, kind))
     if job.mutant:
         config = replace(config, limit=options.seconds)
     began = time.process_time()

@@ -7,6 +7,7 @@ died.  All types here can be sent to other processes and machines.
 from __future__ import annotations
 
 import gc
+from collections.abc import Iterator
 from copy import deepcopy
 from functools import cache
 from typing import NamedTuple
@@ -93,6 +94,16 @@ class Batch(msgspec.Struct):
     is_abandoned: bool = False
     unfinished: UnfinishedRun | None = None
     deferred: list[int] = []
+
+    def split_at_deferred(self) -> Iterator[Batch]:
+        """Yield a batch for each range of consecutive schedules that were not deferred."""
+        first = self.first
+        for end in (*self.deferred, self.first + len(self.tallies)):
+            tallies = self.tallies[first - self.first : end - self.first]
+            failures = [failure for failure in self.failures if first <= failure.number < end]
+            if tallies:
+                yield msgspec.structs.replace(self, first=first, tallies=tallies, failures=failures, deferred=[])
+            first = end + 1
 
 
 def run_batch(campaign: Campaign, first: int, examples: int) -> Batch:

@@ -9,20 +9,23 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterable
+from typing import TypeVar
 
 from ...report.formatting import format_count
-from ...sim.record import Record
 
 __all__ = ["describe_deferred", "run_deferred"]
 
+_Task = TypeVar("_Task")
+_Failure = TypeVar("_Failure")
 
-def run_deferred(numbers: Iterable[int], seconds: float, run: Callable[[int], Record | None]) -> Record | None:
-    """Call `run` for the first number, and for further ones until `seconds` of real time have passed.  Return the first failing record."""
+
+def run_deferred(tasks: Iterable[_Task], seconds: float, run: Callable[[_Task], _Failure | None]) -> _Failure | None:
+    """Call `run` for the first task, and for further ones until `seconds` of real time have passed.  Return the first failure."""
     due = time.monotonic() + seconds
-    for number in tuple(numbers):  # `run` may remove its number
-        record = run(number)
-        if record is not None or time.monotonic() >= due:
-            return record
+    for task in tuple(tasks):  # `run` may remove its task
+        failure = run(task)
+        if failure is not None or time.monotonic() >= due:
+            return failure
     return None
 
 

@@ -9,17 +9,22 @@ import os
 import time
 from argparse import Namespace
 from collections import Counter
+from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager
 from functools import partial
+from math import inf
+
+from rich.progress import Progress
 
 from ..explore.campaign.batch import Batch, Campaign
+from ..explore.campaign.deferral import describe_deferred
 from ..explore.campaign.executors import Pool, cluster, processes
 from ..explore.campaign.failed_call import save_failed_call
 from ..explore.campaign.profiler import why_slow
 from ..explore.campaign.results import Results, ResultsError
 from ..explore.generate import generate, survey_single_faults
 from ..explore.storage.doubt_files import save_first_runs
-from ..explore.storage.unfinished_runs import save_unfinished
+from ..explore.storage.unfinished_runs import UnfinishedRun, save_unfinished
 from ..properties.verdict import Status
 from ..report.campaigns.stats import Tally
 from ..report.formatting import clean, format_count, format_speed
@@ -81,39 +86,83 @@ def _store(results: Results, seed: int, batch: Batch) -> None:
         raise ResultsError("\n".join([str(error), *lines])) from None
 
 
-def run_into_results(options: Namespace, scenario: type[Scenario], limit: float) -> int:
-    """Run the schedules that the file lacks, up to `--examples` or for `limit` seconds.  Return the exit code for the whole file."""
-    campaign = campaign_of(options)
-    interrupt = Interruptible()
-    began = time.monotonic()
+class _Collector:
+    """Runs schedules in pools, stores their results, and shows the progress."""
 
-    def stop() -> bool:
-        return interrupt() or (options.examples is None and time.monotonic() - began >= limit)
+    def __init__(self, options: Namespace, results: Results, progress: Progress) -> None:
+        self._options = options
+        self._results = results
+        self._progress = progress
+        self._log = ProgressLog(quiet=options.json)
+        self._total = None if options.examples is None else options.examples - options.start
+        self._before = results.seeds().get(options.seed, 0)
+        self._task = progress.add_task("exploring", total=self._total, completed=self._before, told="")
+        self._began = time.monotonic()
+        self._failures = 0
+        self.schedules = 0
+        self.worker_seconds = 0.0
+        self.samples: Counter[str] = Counter()
+        self.unfinished: list[UnfinishedRun] = []
+        self.deferred: list[int] = []
 
-    with Results.of(options.results, campaign, scenario.mutant(options.mutant)._kp_private_hooks().digest_shared_code()) as results:
-        missing = results.missing(options.seed, options.start, options.examples or 2**62, BATCH_SIZE)
-        with interrupt, progress_bar(quiet=options.json) as progress, pool_for(options, campaign) as pool:
-            total = None if options.examples is None else options.examples - options.start
-            before = results.seeds().get(options.seed, 0)
-            task = progress.add_task("exploring", total=total, completed=before, told="")
-            pulse = ProgressLog(quiet=options.json)
-            schedules = failures = 0
-            found: Counter[str] = Counter()
-            for start, batch in batches(pool, campaign, missing, stop, in_order=False):
+    def run_missing(self, interrupt: Interruptible, limit: float) -> None:
+        """Run the schedules that the file lacks, up to `--examples` or for `limit` seconds."""
+        options = self._options
+        is_timed = options.examples is None
+        due = self._began + limit if is_timed else inf
+        missing = self._results.missing(options.seed, options.start, options.examples or 2**62, BATCH_SIZE)
+        self._run(campaign_of(options)._replace(defers=is_timed), missing, lambda: interrupt() or time.monotonic() >= due)
+
+    def run_deferred(self, interrupt: Interruptible, limit: float) -> None:
+        """Run deferred schedules for `limit` seconds.  One always finishes, so that repeating the command gets past it."""
+        due = time.monotonic() + limit
+        before = self.schedules
+
+        def stop() -> bool:
+            has_run_one = self.schedules > before
+            return interrupt() or (has_run_one and time.monotonic() >= due)
+
+        self._run(campaign_of(self._options), [(number, number + 1) for number in sorted(self.deferred)], stop)
+
+    def _run(self, campaign: Campaign, rows: Iterable[tuple[int, int]], stop: Callable[[], bool]) -> None:
+        began = time.monotonic()
+        with pool_for(self._options, campaign) as pool:
+            for start, batch in batches(pool, campaign, rows, stop, in_order=False):
                 if not isinstance(batch, Batch):
                     raise UsageError(f"the batch of schedules from {start} on was not run: {batch}; run the same command again to resume")
-                if batch.stopped:
+                last = start + len(batch.tallies) - 1
+                if batch.stopped and all(failure.number != last for failure in batch.failures):
                     batch.tallies.pop()  # its check was cut short, so the next command reruns it
-                    if not batch.tallies:
-                        continue
-                _store(results, options.seed, batch)
-                found.update(batch.found)
-                schedules += len(batch.tallies)
-                failures += len(batch.failures)
-                speed = format_speed(schedules, time.monotonic() - began)
-                told = f"{speed}, {format_count(failures, 'failure')}"
-                progress.update(task, advance=len(batch.tallies), told=told)
-                pulse.tell("exploring", before + schedules, total or before + schedules, told)
+                self.samples.update(batch.found)
+                self.deferred += batch.deferred
+                for part in batch.split_at_deferred():
+                    self._count(part)
+        self.worker_seconds += pool.size * (time.monotonic() - began)
+        self.unfinished += pool.unfinished
+
+    def _count(self, batch: Batch) -> None:
+        _store(self._results, self._options.seed, batch)
+        if batch.first in self.deferred:
+            self.deferred.remove(batch.first)
+        self.schedules += len(batch.tallies)
+        self._failures += len(batch.failures)
+        speed = format_speed(self.schedules, time.monotonic() - self._began)
+        told = f"{speed}, {format_count(self._failures, 'failure')}"
+        self._progress.update(self._task, advance=len(batch.tallies), told=told)
+        done = self._before + self.schedules
+        self._log.tell("exploring", done, self._total or done, told)
+
+
+def run_into_results(options: Namespace, scenario: type[Scenario], limit: float) -> int:
+    """Run the schedules that the file lacks, up to `--examples` or for `limit` seconds.  Return the exit code for the whole file."""
+    interrupt = Interruptible()
+    code = scenario.mutant(options.mutant)._kp_private_hooks().digest_shared_code()
+    with Results.of(options.results, campaign_of(options), code) as results:
+        with interrupt, progress_bar(quiet=options.json) as progress:
+            collector = _Collector(options, results, progress)
+            collector.run_missing(interrupt, limit)
+            if collector.deferred and not interrupt():
+                collector.run_deferred(interrupt, limit)
         report = results.report()
         report.tally.is_strict = options.strict
         if not interrupt and len(report.seeds) == 1:  # each seed has its own list
@@ -122,11 +171,13 @@ def run_into_results(options: Namespace, scenario: type[Scenario], limit: float)
         show_report(report, plain=options.json)
         if not interrupt and not options.json:
             show(describe_failed_call(options, scenario, report.tally))
-        slowness = why_slow(schedules, pool.size * (time.monotonic() - began), found)
+        slowness = why_slow(collector.schedules, collector.worker_seconds, collector.samples)
         if slowness and not options.json:
             show(["", slowness])
-        if pool.unfinished:
-            for line in save_unfinished(pool.unfinished[0], options.out).describe():
+        if collector.deferred:
+            tell(f"{describe_deferred(len(collector.deferred))}.  The same command tries again.")
+        if collector.unfinished:
+            for line in save_unfinished(collector.unfinished[0], options.out).describe():
                 tell(line)
         if interrupt and not options.json:
             show(["", "Interrupted.  Run the same command again to resume."])

@@ -14,7 +14,7 @@
 - `glances` shortens both checks while a failure is shrunk or explained, and `horizon` ends the replay behind a question.
 """
 
-from .allowance import AllowanceSpent, grant_allowance
+from .allowance import AllowanceSpent, grant_allowance, is_allowance_spent, renew_allowance
 from .availability import find_patience, list_promises
 from .glances import glance, is_glance, is_stall, skip_probes
 from .horizon import UNJUDGED, Horizon
@@ -30,9 +30,11 @@ __all__ = [
     "find_patience",
     "glance",
     "grant_allowance",
+    "is_allowance_spent",
     "is_glance",
     "is_stall",
     "list_promises",
     "measure_longest_outage",
+    "renew_allowance",
     "skip_probes",
 ]

@@ -19,7 +19,7 @@ from functools import partial
 from ..recording.digest import BLOCK
 from ..world import World
 
-__all__ = ["AllowanceSpent", "charge_work", "grant_allowance", "watch_work"]
+__all__ = ["AllowanceSpent", "charge_work", "grant_allowance", "is_allowance_spent", "renew_allowance", "watch_work"]
 
 ALLOWANCE = 1_500_000
 """The events and wake-ups of one schedule.  That covers the probes of any deadline whose longest wait stays within `MOST_WORK`."""
@@ -49,6 +49,19 @@ def grant_allowance(*, enabled: bool = True) -> Iterator[None]:
         yield
     finally:
         _account.reset(token)
+
+
+def renew_allowance() -> None:
+    """Give the next schedule in the block of `grant_allowance` a full allowance."""
+    account = _account.get()
+    if account is not None:
+        account.spent = 0
+
+
+def is_allowance_spent() -> bool:
+    """Return True if `AllowanceSpent` was raised for this schedule, even if the user's code has caught or replaced it."""
+    account = _account.get()
+    return account is not None and account.spent > ALLOWANCE
 
 
 @contextmanager

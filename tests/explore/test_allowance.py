@@ -12,24 +12,27 @@ from typing import ClassVar
 import pytest
 import trio
 from hypothesis import Phase, settings
-from hypothesis.stateful import invariant
+from hypothesis.database import InMemoryExampleDatabase
+from hypothesis.stateful import invariant, rule
 
 from killpoint import ClusterMachine, Scenario, faults, machine, operation
 from killpoint.cli import explore as command
-from killpoint.cli import main
+from killpoint.cli import explore_results, main
 from killpoint.cli.arguments import INTERRUPTED
 from killpoint.explore.campaign import loop
-from killpoint.explore.campaign.batch import run_batch
+from killpoint.explore.campaign.batch import Batch, CampaignFailure, run_batch
 from killpoint.explore.campaign.deferral import run_deferred
 from killpoint.explore.campaign.loop import search
+from killpoint.explore.campaign.results import Results
 from killpoint.explore.generate import Generated
 from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.properties import Converges
+from killpoint.report.campaigns.stats import Tally
 from killpoint.sim.recording.digest import BLOCK
-from killpoint.sim.recovery import AllowanceSpent, allowance, grant_allowance
+from killpoint.sim.recovery import AllowanceSpent, allowance, grant_allowance, is_allowance_spent
 from killpoint.sim.schedule import Call, Inject, Schedule
 from killpoint.sim.session import run
-from killpoint.testing.machines import config, numbered
+from killpoint.testing.machines import batches, config, stateful
 from killpoint.testing.machines.progress import Progress
 
 SMALL = 5_000
@@ -130,15 +133,15 @@ def deferred(monkeypatch):
     numbers = []
 
     def note(given, *arguments):
-        numbers.extend(given)
+        numbers.extend(batch.done for batch in given)
         return run_deferred(given, *arguments)
 
-    monkeypatch.setattr(numbered, "run_deferred", note)
+    monkeypatch.setattr(batches, "run_deferred", note)
     return numbers
 
 
-def run_test(kind, jobs=1):
-    kind.TestCase.settings = settings(database=None, deadline=None, phases=[Phase.generate])
+def run_test(kind, jobs=1, database=None):
+    kind.TestCase.settings = settings(database=database, deadline=None, phases=[Phase.generate])
     options = ExploreOptions(seed=0, jobs=jobs)
     with use(options):
         kind.TestCase().runTest()
@@ -209,7 +212,7 @@ def catching_up(monkeypatch):
 @pytest.mark.usefixtures("five_schedules", "catching_up")
 @pytest.mark.medium
 def test_the_summary_counts_the_schedules_without_a_turn(monkeypatch, capsys):
-    for module in (numbered, command):
+    for module in (batches, command):
         monkeypatch.setattr(module, "run_deferred", lambda numbers, _seconds, run_one: run_deferred(numbers, 0.0, run_one))
     summary = run_test(machine(SlowToCatchUp))
     assert summary.startswith("4 schedules")
@@ -242,7 +245,8 @@ def batches_run(monkeypatch):
         return future
 
     pool = SimpleNamespace(executor=SimpleNamespace(submit=submit), run=run_batch, size=1, check=None, end=None, unfinished=[])
-    monkeypatch.setattr(command, "pool_for", lambda *_arguments: nullcontext(pool))
+    for module in (command, explore_results):
+        monkeypatch.setattr(module, "pool_for", lambda *_arguments: nullcontext(pool))
     return ranges
 
 
@@ -261,7 +265,7 @@ def test_workers_defer_costly_schedules_and_run_them_last(batches_run, capsys):
 def test_a_hang_whose_proof_exceeds_the_allowance_is_caught(kind, deferred):
     with pytest.raises(AssertionError, match="NoHang"):
         run_test(kind)
-    assert bool(deferred) == (kind is not WithInvariant)
+    assert deferred
 
 
 @pytest.mark.slow
@@ -299,3 +303,172 @@ def test_a_cheap_bug_is_found_before_a_costly_schedule_is_finished(monkeypatch, 
         run_test(machine(Breakable))
     assert counted == [0, 2]
     assert not deferred  # the second period has not begun
+
+
+# -- machines with rules ---------------------------------------------------------------------------
+
+
+async def serve_and_beat(host):
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(serve, host)
+        if host.settings["beats"]:
+            await make_heart(0.05)(host)
+
+
+def outlast(ctx):
+    """Let each run wait to catch up.  That is costly only with the setting `beats`."""
+    ctx.header = ctx.header.replace(catch_up=True)
+    yield Call(0.1, "c1", "ping", {})
+
+
+class SometimesCostly(Hangs):
+    hosts: ClassVar = {"a": serve_and_beat}
+    settings: ClassVar = {"beats": (False, True)}
+    waive = ("shared-state", "no-faults", "fault-never-injected")
+
+
+def make_machine(ends, *, fails_with=None):
+    """Return a machine that runs in batches of several examples.  It adds the setting `beats` of each ended run to `ends`."""
+
+    class WithTeardown(machine(SometimesCostly, nemesis=outlast)):
+        def teardown(self):
+            super().teardown()
+            beats = self.cluster.schedule.settings.get("beats", False)
+            ends.append(beats)
+            assert self.cluster.finish().failure is None  # this raises if the run was abandoned
+            assert beats is not fails_with, "planted"
+
+    return WithTeardown
+
+
+@pytest.fixture
+def two_batches(monkeypatch, five_schedules):
+    monkeypatch.setattr(stateful, "BATCH", 3)
+
+
+@pytest.mark.usefixtures("two_batches")
+@pytest.mark.medium
+def test_an_abandoned_run_is_cleaned_up_and_neither_fails_nor_enters_the_database(deferred):
+    ends, database = [], InMemoryExampleDatabase()
+    summary = run_test(make_machine(ends), database=database)
+    assert deferred
+    assert "deferred" not in summary
+    assert len(ends) >= int(summary.split()[0]) + len(deferred)
+    assert not any(database.data.values())
+
+
+@pytest.mark.usefixtures("two_batches")
+@pytest.mark.medium
+def test_a_check_that_fails_only_in_a_costly_run_is_caught(deferred):
+    with pytest.raises(AssertionError, match="planted"):
+        run_test(make_machine([], fails_with=True))
+    assert deferred
+
+
+@pytest.mark.usefixtures("two_batches")
+@pytest.mark.medium
+def test_a_machine_reports_the_runs_that_got_no_turn(monkeypatch):
+    monkeypatch.setattr(batches, "run_deferred", lambda tasks, _seconds, run_one: run_deferred(tasks, 0.0, run_one))
+    summary = run_test(make_machine([]))
+    assert summary.startswith("3 schedules")
+    assert "2 costly schedules deferred and not run" in summary
+
+
+@pytest.mark.usefixtures("two_batches")
+@pytest.mark.medium
+def test_ctrl_c_after_an_abandoned_run_ends_the_test():
+    class Interrupted(machine(SometimesCostly, nemesis=outlast)):
+        def teardown(self):
+            super().teardown()
+            if is_allowance_spent():
+                raise KeyboardInterrupt
+
+    with pytest.raises(KeyboardInterrupt) as raised:
+        run_test(Interrupted)
+    assert raised.type is KeyboardInterrupt
+
+
+@pytest.mark.medium
+def test_a_search_with_a_count_defers_nothing_and_ignores_the_teardown_of_a_repeated_example(monkeypatch, deferred):
+    monkeypatch.setattr(stateful, "BATCH", 3)
+    kind = make_machine(ends := [])
+    kind.examples = 5
+    run_test(kind)
+    assert any(ends)
+    assert not deferred
+
+
+@pytest.mark.usefixtures("five_schedules")
+@pytest.mark.medium
+def test_each_run_of_a_batch_has_its_own_allowance(monkeypatch, deferred):
+    monkeypatch.setattr(allowance, "ALLOWANCE", 40_000)
+    run_test(make_machine(ends := []))
+    assert sum(ends) >= 2
+    assert not deferred
+
+
+class WithRule(ClusterMachine):
+    scenario = Healthy
+
+    @rule()
+    def wait(self):
+        self.cluster.advance(0.01)
+
+
+@pytest.mark.usefixtures("five_schedules")
+@pytest.mark.slow
+def test_jobs_do_not_change_which_runs_a_machine_with_rules_defers(monkeypatch, deferred):
+    monkeypatch.setattr(allowance, "ALLOWANCE", 0)
+    alone = run_test(WithRule), list(deferred)
+    deferred.clear()
+    assert alone[1]
+    assert (run_test(WithRule, jobs=2), deferred) == alone
+
+
+# -- results files ---------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("mask", range(16))
+def test_a_batch_splits_into_exactly_the_schedules_that_ran(mask):
+    numbers = range(8, 12)
+    costly = [number for place, number in enumerate(numbers) if mask >> place & 1]
+    ran = [number for number in numbers if number not in costly]
+    failures = [CampaignFailure(number, "", "", "", 0, "") for number in ran]
+    parts = list(Batch(8, [Tally(schedules=number) for number in numbers], failures, deferred=costly).split_at_deferred())
+    assert [(number, tally.schedules) for part in parts for number, tally in enumerate(part.tallies, part.first)] == [(n, n) for n in ran]
+    assert all([failure.number for failure in part.failures] == [tally.schedules for tally in part.tallies] for part in parts)
+
+
+@pytest.fixture
+def five_missing(monkeypatch):
+    missing = Results.missing
+    monkeypatch.setattr(Results, "missing", lambda self, seed, first, _end, size: missing(self, seed, first, 5, size))
+
+
+def collect_results(capsys, name):
+    code = main(["explore", f"{__file__}:{name}", "--seed", "0", "--results", "results.db", "--json"])
+    return code, json.loads(capsys.readouterr().out)["summary"]["schedules"]
+
+
+@pytest.mark.usefixtures("five_missing", "catching_up")
+@pytest.mark.medium
+def test_a_results_file_gets_its_costly_schedules_last_and_once(batches_run, capsys):
+    assert collect_results(capsys, "SlowToCatchUp") == (0, 5)
+    assert batches_run == [(0, 4), (4, 5), (1, 2), (3, 4)]
+    assert collect_results(capsys, "SlowToCatchUp") == (0, 5)
+    assert len(batches_run) == 4
+
+
+@pytest.mark.usefixtures("five_missing", "catching_up", "batches_run")
+@pytest.mark.medium
+def test_a_resumed_results_file_gets_the_schedules_that_had_no_turn(monkeypatch, capsys):
+    with monkeypatch.context() as patch:
+        patch.setattr(explore_results._Collector, "run_deferred", lambda *_arguments: None)
+        assert collect_results(capsys, "SlowToCatchUp") == (0, 3)
+    assert collect_results(capsys, "SlowToCatchUp") == (0, 5)
+
+
+@pytest.mark.usefixtures("five_missing", "batches_run")
+@pytest.mark.slow
+def test_a_results_file_gets_a_deferred_failure(capsys):
+    assert collect_results(capsys, "CostlyHang") == (1, 5)

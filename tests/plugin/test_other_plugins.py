@@ -273,6 +273,42 @@ def test_only_a_default_search_gets_more_time_and_coverage_gets_one_job(project)
     assert "used one job, because" in result.stdout.str()
 
 
+def test_deferred_schedules_get_a_longer_limit_again(project):
+    source = """
+    import signal
+    import trio
+    from killpoint import Scenario, faults, machine
+    from killpoint.sim.recovery import allowance
+    from killpoint.sim.schedule import Inject
+    from killpoint.testing.machines import config
+    config.DEFAULT_LIMIT = allowance.ALLOWANCE = 0
+    LEFT = []
+
+    async def beat(host):
+        while True:
+            await trio.sleep(0.05)
+
+    class Beats(Scenario):
+        hosts = dict(n1=beat)
+        run_for = 1
+
+    def outlast(ctx):
+        ctx.header = ctx.header.replace(catch_up=True)
+        yield Inject(0.1, faults.Kill(target="n1", duration=0.1))
+
+    class Watched(machine(Beats, nemesis=outlast)):
+        def teardown(self):
+            LEFT.append(signal.setitimer(signal.ITIMER_REAL, 100)[0])
+            super().teardown()
+
+    TestWatched = Watched.TestCase
+
+    def test_both_periods_began_with_more_than_the_limit():
+        assert sum(left > 200 for left in LEFT) == 2
+    """
+    run_tests(project, source, "--timeout=200").assert_outcomes(passed=2)
+
+
 @pytest.mark.parametrize("option", ["--killpoint-jobs=0", "--killpoint-jobs=many", "--override-ini=killpoint_jobs=9999"])
 def test_a_bad_number_of_jobs_is_a_usage_error(project, option):
     assert "give 1 to 256, or auto" in run_tests(project, "", option).stderr.str()

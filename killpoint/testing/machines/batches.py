@@ -9,40 +9,22 @@ from dataclasses import dataclass, replace
 from hypothesis import Verbosity
 from hypothesis.database import InMemoryExampleDatabase
 
+from ...explore.campaign.deferral import run_deferred
 from ...explore.generate import survey_single_faults
 from ...properties._support.gc_control import gc_frozen
 from ...sim.activation.patching import rebind_imported_names
 from ...sim.base.hypothesis_generator import register_generator
 from ...sim.record import Record
 from ..jobs.lookahead import Declined, Lookahead, describe_failure
+from .batch import Batch
 from .failed_run import FailedRun
-from .link import RunPlan
 from .progress import Progress, WorkerProgress
 
-__all__ = ["Batch", "BatchSearch"]
+__all__ = ["BatchSearch"]
 
 __tracebackhide__ = True  # pytest shows the user's frames only
 
 _TARGETS = "hypothesis.target() steers each run by the earlier ones"
-
-
-@dataclass(frozen=True)
-class Batch:
-    """The `size` runs that come after `done` others.  `number` counts the earlier batches of Hypothesis's engine."""
-
-    done: int
-    size: int
-    number: int = 0
-    plan: RunPlan | None = None
-
-    @property
-    def next_number(self) -> int:
-        """The `number` of the next batch."""
-        skips_engine = self.plan is not None and self.plan.steps == 0
-        return self.number if skips_engine else self.number + 1
-
-    def __str__(self) -> str:
-        return f"schedule {self.done + 1}" if self.size == 1 else f"schedules {self.done + 1} to {self.done + self.size}"
 
 
 @dataclass(frozen=True)
@@ -65,8 +47,8 @@ class BatchSearch:
         self._run = run
         self._jobs = Lookahead(self._config.options, self._config.source.roots, self._work, progress.show)
 
-    def find_failure(self, finish: Callable[[], Record | None] = lambda: None) -> FailedRun | Record | None:
-        """Run batches until the configuration is satisfied, and then call `finish`.  Return the first failure, or None."""
+    def find_failure(self) -> FailedRun | Record | None:
+        """Run batches until the configuration is satisfied, and then the deferred ones.  Return the first failure, or None."""
         progress, config = self._progress, self._config
         register_generator()
         rebind_imported_names()  # before freezing hides the modules' objects from `gc`
@@ -86,7 +68,7 @@ class BatchSearch:
                 if progress.position == batch.done:  # Hypothesis has tried everything, or may not generate
                     break
                 batch = self._plan(progress.position, batch.next_number)
-            found = finish()
+            found = self._complete_deferred()
             if found is not None:
                 return found
             self._name_single_faults()
@@ -103,6 +85,17 @@ class BatchSearch:
         found = self._run(batch, self._progress)
         if found is None:
             self._jobs.confirm_pass(batch)
+        return found
+
+    def _complete_deferred(self) -> FailedRun | Record | None:
+        if not self._progress.deferred:
+            return None
+        self._config.options.extend_timeout()  # the first period has used up the room in pytest-timeout's limit
+        return run_deferred(self._progress.deferred, self._config.limit, self._run_deferred)
+
+    def _run_deferred(self, batch: Batch) -> FailedRun | Record | None:
+        found = self._run(replace(batch, is_deferred=True), self._progress)
+        del self._progress.deferred[batch]
         return found
 
     def _predict(self, batch: Batch) -> Iterator[Batch]:

@@ -7,7 +7,6 @@ import unittest
 from collections.abc import Callable
 from contextlib import closing
 from functools import partial
-from math import inf
 from typing import ClassVar
 
 from hypothesis import Phase
@@ -76,7 +75,7 @@ def run_machine(source: MachineSource, assigned: Settings) -> None:
         return
     with StandaloneReport(kind.__name__, kind.scenario) as options:
         config = configure(kind, assigned, options, source)
-        if config.limit < inf and options.replay is None:  # the user has not chosen the length of this search
+        if config.is_default_search and options.replay is None:
             options.extend_timeout()
         warn_about_guards(kind.scenario)
         prepare_folder(options.folder, kind.scenario)
@@ -130,7 +129,7 @@ def _explore(kind: type[MachineCore], config: Config, regressions: Regressions) 
     try:
         found = explore_stateful(kind, progress) if kind.is_stateful() else explore_numbered(kind, progress)
     except AuthorError as error:
-        again = config.again(max(tally.schedules + 1, progress.batch_end), progress.seconds)
+        again = config.again(max(progress.position + 1, progress.batch_end), progress.seconds)
         raise AuthorError(f"{error}.  This was schedule {tally.schedules + 1} of {config.name}; {again} reproduces it") from error
     except KeyboardInterrupt:
         progress.write_notes(failed=False)

@@ -55,8 +55,8 @@ class Config:
         return self.settings.stateful_step_count if self.settings.stateful_step_count != _STEP_COUNT else None
 
     @property
-    def may_defer(self) -> bool:
-        """True in a default search, which runs its costly schedules last."""
+    def is_default_search(self) -> bool:
+        """True if the user has not chosen the length of the search."""
         return self.limit < inf
 
     def has_phase(self, phase: Phase) -> bool:
@@ -77,9 +77,8 @@ class Config:
         return self.options.again or f"--killpoint-seed={self.seed}{f' --killpoint-examples={count}' if count else profile}"
 
 
-def configure(kind: type[MachineCore], assigned: settings, options: ExploreOptions, source: MachineSource | None = None) -> Config:
+def configure(kind: type[MachineCore], assigned: settings, options: ExploreOptions, source: MachineSource) -> Config:
     """Return the configuration of a test, and warn about each setting that cannot apply to it."""
-    source = source or MachineSource(kind, kind, options.node)
     own = assigned is not NO_SETTINGS
     chosen = assigned if own else settings()
     name = options.test or f"Test{kind.scenario.__name__}"

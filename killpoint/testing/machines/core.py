@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import cache, partial, wraps
 from typing import Any, ClassVar
 
 import msgspec
 from hypothesis import reject
+from hypothesis.errors import UnsatisfiedAssumption
 from hypothesis.stateful import RuleBasedStateMachine
 
+from ...explore.campaign.abandon import RunAbandoned
 from ...explore.campaign.coverage import make_empty_tally
 from ...explore.generate import calibrate
 from ...explore.nemeses.base import NemesisLike
@@ -19,6 +21,7 @@ from ...explore.support.catch_up import repeat_with_catch_up
 from ...report.campaigns.stats import Tally
 from ...sim.base.hypothesis_constants import exclude_own_constants
 from ...sim.record import Record
+from ...sim.recovery import AllowanceSpent, is_allowance_spent
 from ...sim.scenario import Failed, Scenario, ScenarioError, Unknown
 from ...sim.session import run as run_schedule
 from ..cluster import Cluster
@@ -26,7 +29,7 @@ from ..errors import PropertyFailedError, is_failure
 from ..hypothesis_adapter.examples import DrawWatcher
 from ..hypothesis_adapter.rules import list_strategies, postpone_initializers, wrap_rules
 from .following import Follower
-from .link import Link, RunPlan
+from .link import Link, RunDeferred, RunPlan
 from .members import is_users
 from .recovery_check import RecoveryCheck
 from .step_log import WHOLE_MACHINE, StepLog
@@ -88,6 +91,7 @@ class MachineCore(RuleBasedStateMachine):
         self._kp_late_error: BaseException | None = None
         self._kp_is_watched = False
         self._kp_failure: BaseException | None = None
+        self._kp_rejection: UnsatisfiedAssumption | None = None
         self._kp_nemeses: tuple[str, ...] = ()
         self._kp_outer_error = sys.exception()
         self._kp_set_up_rules()
@@ -182,7 +186,8 @@ class MachineCore(RuleBasedStateMachine):
     def teardown(self) -> None:
         """End all faults, let the system recover and check every property.  This happens even if an override does not call it."""
         try:
-            self._kp_finish_run()
+            with suppress(AllowanceSpent):  # the search continues, so the rest of an override must clean up
+                self._kp_finish_run()
         finally:
             self._kp_note_failure()
             if self._kp_failure is not None and not self._kp_log.is_busy:  # an override first completes its cleanup
@@ -196,7 +201,11 @@ class MachineCore(RuleBasedStateMachine):
         self._kp_release_initializers()
         # Hypothesis starts every batch with its simplest example.
         if simplest and self._kp_machine_run is not None and self._kp_machine_run.batch:
-            reject()
+            try:
+                reject()
+            except UnsatisfiedAssumption as rejection:
+                self._kp_rejection = rejection
+                raise
 
     def _kp_join_replay(self, cluster: Cluster, recover: Callable[[], None]) -> RecoveryCheck:
         self._kp_is_replay = True
@@ -269,8 +278,13 @@ class MachineCore(RuleBasedStateMachine):
         return run
 
     def _kp_note_failure(self) -> None:
-        """Keep the exception that is being raised, if it is the first failure of a run in a test."""
+        """Keep the exception that is being raised, if it is the first failure of a run that Killpoint has not discarded."""
         state, error = self._kp_machine_run, sys.exception()
+        discarded = RunDeferred() if is_allowance_spent() else self._kp_rejection
+        if discarded is not None:  # a check in an override may have failed only because the run is incomplete
+            is_interrupted = isinstance(error, KeyboardInterrupt | RunAbandoned)
+            self._kp_failure = None if is_interrupted else discarded
+            return
         if state is None or not self._kp_finished or self._kp_failure is not None:
             return
         if error is None or error is self._kp_outer_error or not is_failure(error):

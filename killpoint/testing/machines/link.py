@@ -9,7 +9,11 @@ from ...sim.base.doubts import Doubt
 from ...sim.record import Record
 from .step_log import StepLog
 
-__all__ = ["Link", "RunPlan"]
+__all__ = ["Link", "RunDeferred", "RunPlan"]
+
+
+class RunDeferred(KeyboardInterrupt):
+    """Stops Hypothesis at a run that has spent its allowance.  Hypothesis would store the example for any other base class."""
 
 
 class RunPlan(NamedTuple):

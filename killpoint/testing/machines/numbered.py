@@ -8,16 +8,17 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 from hypothesis import Verbosity
 
-from ...explore.campaign.deferral import run_deferred
 from ...explore.campaign.loop import search
 from ...report.formatting import format_count
 from ...sim.record import Record
 from ..cluster import find_reference
-from .batches import Batch, BatchSearch
+from .batch import Batch
+from .batches import BatchSearch
 from .core import MachineCore
 from .failed_run import FailedRun
 from .progress import Progress, events_of
@@ -42,19 +43,16 @@ def explore_numbered(kind: type[MachineCore], progress: Progress) -> FailedRun |
 
     def run(batch: Batch, counts: Progress) -> Record | None:
         numbers = range(batch.done, batch.done + batch.size)
-        defer = counts.deferred.append if config.may_defer else None
+        if batch.is_deferred:
+            return run_numbered(kind, counts, numbers, config.max_actions)
+        defer = partial(_defer_one, counts) if counts.may_defer(batch) else None
         return run_numbered(kind, counts, numbers, config.max_actions, is_over, defer=defer)
 
-    def run_one(number: int) -> Record | None:
-        return run_numbered(kind, progress, range(number, number + 1), config.max_actions)
+    return BatchSearch(progress, plan, run).find_failure()
 
-    def finish() -> Record | None:
-        if not progress.deferred:
-            return None
-        config.options.extend_timeout()  # the first period has used up the room in pytest-timeout's limit
-        return run_deferred(progress.deferred, config.limit, run_one)
 
-    return BatchSearch(progress, plan, run).find_failure(finish)
+def _defer_one(progress: Progress, number: int) -> None:
+    progress.defer(Batch(number, 1))
 
 
 def run_numbered(
@@ -72,10 +70,7 @@ def run_numbered(
 
     def count(number: int, record: Record) -> None:
         nonlocal previous
-        if number in progress.deferred:
-            progress.add_deferred(record, number)
-        else:
-            progress.add(record)
+        progress.add(record)
         if config.options.statistics:
             runtime, previous = time.perf_counter() - previous, time.perf_counter()
             progress.statistics.add_example(runtime, [*events_of(record)], failed=record.failure is not None)

@@ -28,6 +28,7 @@ from ..doubts import note_doubts, save_doubts
 from ..hypothesis_adapter.statistics import Statistics
 from ..observed_names import check_sought_names
 from ..summary import escape_line
+from .batch import Batch
 from .config import Config
 from .members import is_users, list_user_checks
 
@@ -53,7 +54,7 @@ class BatchCounts(NamedTuple):
     sought: set[str]
     statistics: Statistics
     costs: dict[str, list[float]]
-    deferred: list[int]
+    deferred: dict[Batch, int]
 
 
 class Progress:
@@ -70,8 +71,8 @@ class Progress:
         """How often each of the user's rules and invariants has run."""
         self.sought: set[str] = set()
         """The names that rules and invariants have passed to `find`."""
-        self.deferred: list[int] = []
-        """The costly schedules that were set aside, and have not been counted since."""
+        self.deferred: dict[Batch, int] = {}
+        """The costly batches that were set aside, each with its number of uncounted runs."""
         self._novelty = Novelty()
         self._digests: set[str] = set()
         self._started = time.monotonic()
@@ -89,7 +90,7 @@ class Progress:
     @property
     def position(self) -> int:
         """The number of schedules that have been counted or deferred."""
-        return self.tally.schedules + len(self.deferred)
+        return self.tally.schedules + sum(self.deferred.values())
 
     @property
     def again(self) -> str:
@@ -98,18 +99,19 @@ class Progress:
 
     def add(self, record: Record) -> None:
         """Count a finished run."""
-        self._add_numbered(record, self.position)
-
-    def add_deferred(self, record: Record, number: int) -> None:
-        """Count the finished run of a deferred schedule."""
-        self.deferred.remove(number)
-        self._add_numbered(record, number)
-
-    def _add_numbered(self, record: Record, number: int) -> None:
         alone = Tally(aims=dict.fromkeys(self.tally.aims, 0), absent=dict.fromkeys(self.tally.absent, 0))
         alone.add(record)
-        alone.first_runs = find_first_runs(record, alone, self._scenario, (self.config.seed, number), self.tally.first_runs)
+        alone.first_runs = find_first_runs(record, alone, self._scenario, (self.config.seed, self.position), self.tally.first_runs)
         self._add_run(alone, record.digest)
+
+    def may_defer(self, batch: Batch) -> bool:
+        """Return True if each run of a batch has an allowance of work."""
+        return self.config.is_default_search and not batch.is_deferred
+
+    def defer(self, batch: Batch) -> None:
+        """Set the current batch aside, from its costly run on.  Later batches keep their positions."""
+        # Hypothesis may exceed the size, because it does not count an example that is rejected after its run.
+        self.deferred[batch] = max(batch.done + batch.size - self.position, 1)
 
     def _add_run(self, alone: Tally, digest: str) -> None:
         self._novelty.add(alone)
@@ -131,7 +133,7 @@ class Progress:
         self.add_recovery_doubts(counts.doubts)
         self.rule_calls.update(counts.rule_calls)
         self.sought |= counts.sought
-        self.deferred += counts.deferred
+        self.deferred |= counts.deferred
         self.statistics.merge(counts.statistics)
         self._jobs = self.config.options.jobs
         if self._timer is not None:
@@ -160,7 +162,7 @@ class Progress:
         if tally.background_kinds and not failed:
             parts.append(f"extra faults: {' '.join(tally.background_kinds)}")
         if self.deferred and not failed:
-            parts.append(describe_deferred(len(self.deferred)))
+            parts.append(describe_deferred(sum(self.deferred.values())))
         if undecided and not failed:
             parts.append(f"{format_count(undecided, 'verdict')} unknown")
         self._add_own_doubts()

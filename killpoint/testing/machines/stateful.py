@@ -4,6 +4,9 @@ The engine cannot stop on a time limit, so it runs in batches whose sizes do not
 examples in the same order.  A machine that plans each run by its number gets a batch for each run, because only a whole batch can force a
 choice.
 
+A run that spends its allowance of work defers its batch.  The batch is repeated from its start, because the earlier examples decide the
+later ones.
+
 The first failure stops Hypothesis, and becomes a record for Killpoint's shrinker and report.
 """
 
@@ -24,16 +27,18 @@ from ...explore.storage.unfinished_runs import attach_unfinished
 from ...sim.base.doubts import Doubt
 from ...sim.noise import keyed_integer
 from ...sim.record import Record
+from ...sim.recovery import grant_allowance, renew_allowance
 from ...sim.schedule import Inject, Schedule
 from ..hypothesis_adapter.examples import collect_notes, encode_choices
 from ..hypothesis_adapter.internals import StaleStepsError
 from ..hypothesis_adapter.machine_tests import build_test, repeat_steps
-from .batches import Batch, BatchSearch
+from .batch import Batch
+from .batches import BatchSearch
 from .config import Config
 from .core import MachineCore
 from .database import CheckedDatabase
 from .failed_run import FailedRun, hash_rules
-from .link import RunPlan
+from .link import RunDeferred, RunPlan
 from .numbered import run_numbered
 from .progress import Progress, events_of
 from .source import MachineSource
@@ -69,6 +74,7 @@ class MachineRun:
 
     def make_machine(self) -> MachineCore:
         """Return the machine of the next example.  An example that is rejected at once gets none."""
+        renew_allowance()
         self.source.kind._kp_begin_example(self)
         machine = self.source.make_machine()
         self.running = machine._kp_log
@@ -139,7 +145,8 @@ def _run_batch(kind: type[MachineCore], batch: Batch, progress: Progress) -> Fai
     config, plan = progress.config, batch.plan
     progress.batch_end = batch.done + batch.size
     if plan is not None and plan.steps == 0:  # a whole schedule is one step, so `max_actions` does not apply
-        return run_numbered(kind, progress, range(plan.number, plan.number + 1))
+        defer = (lambda _number: progress.defer(batch)) if progress.may_defer(batch) else None
+        return run_numbered(kind, progress, range(plan.number, plan.number + 1), defer=defer)
     skipped = {Phase.shrink, Phase.explain}
     if batch.number or not config.reuses_database:
         skipped.add(Phase.reuse)
@@ -148,8 +155,13 @@ def _run_batch(kind: type[MachineCore], batch: Batch, progress: Progress) -> Fai
     if plan is not None and config.max_actions is None:
         chosen = settings(chosen, stateful_step_count=plan.steps or chosen.stateful_step_count)
     state = MachineRun(config.source, progress, config.seed, batch.number, plan)
-    with progress.statistics.collect():
-        return _run(state, state.build_test(chosen, keyed_integer(config.seed, "batch", batch.number)))
+    test = state.build_test(chosen, keyed_integer(config.seed, "batch", batch.number))
+    try:
+        with progress.statistics.collect(), grant_allowance(enabled=progress.may_defer(batch)):
+            return _run(state, test)
+    except RunDeferred:
+        progress.defer(batch)
+        return None
 
 
 def reuse_examples(kind: type[MachineCore], config: Config) -> bool:
@@ -213,6 +225,8 @@ def _run(state: MachineRun, test: Callable[[], None]) -> FailedRun | None:
             test()
     except FailedRun as failed:
         return failed
+    except RunDeferred:
+        raise
     except (KeyboardInterrupt, RunAbandoned) as interrupt:
         state.note_interrupt(interrupt)
         raise
