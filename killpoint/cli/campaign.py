@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from argparse import Namespace
+from collections.abc import Sequence
 from pathlib import Path
 
 import msgspec
@@ -38,11 +39,13 @@ def run(options: Namespace) -> int:
     return exit_code_for(report.tally.status)
 
 
-def show_report(report: CampaignReport, *, plain: bool) -> None:
+def show_report(report: CampaignReport, *, plain: bool, deferred: Sequence[int] = ()) -> None:
     """Print the report to standard output, as JSON if `plain` is true."""
     if plain:
         head = {"scenario": report.scenario, "mutant": report.mutant, "verdict": report.tally.status.value}
         counts = {"seeds": report.seeds, "summary": json.loads(as_json(report.tally))}
+        if deferred:
+            counts["deferred"] = sorted(deferred)
         print_json(
             {**head, **counts, "doubts": report.tally.doubts, "failures": [msgspec.structs.asdict(group) for group in report.groups]}
         )

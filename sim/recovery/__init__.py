@@ -14,7 +14,7 @@
 - `glances` shortens both checks while a failure is shrunk or explained, and `horizon` ends the replay behind a question.
 """
 
-from .allowance import AllowanceSpent, grant_allowance, is_allowance_spent, renew_allowance
+from .allowance import AllowanceSpent, grant_allowance, is_allowance_spent, pause_allowance, renew_allowance
 from .availability import find_patience, list_promises
 from .glances import glance, is_glance, is_stall, skip_probes
 from .horizon import UNJUDGED, Horizon
@@ -35,6 +35,7 @@ __all__ = [
     "is_stall",
     "list_promises",
     "measure_longest_outage",
+    "pause_allowance",
     "renew_allowance",
     "skip_probes",
 ]

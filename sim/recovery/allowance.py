@@ -19,7 +19,7 @@ from functools import partial
 from ..recording.digest import BLOCK
 from ..world import World
 
-__all__ = ["AllowanceSpent", "charge_work", "grant_allowance", "is_allowance_spent", "renew_allowance", "watch_work"]
+__all__ = ["AllowanceSpent", "charge_work", "grant_allowance", "is_allowance_spent", "pause_allowance", "renew_allowance", "watch_work"]
 
 ALLOWANCE = 1_500_000
 """The events and wake-ups of one schedule.  That covers the probes of any deadline whose longest wait stays within `MOST_WORK`."""
@@ -36,6 +36,7 @@ class AllowanceSpent(BaseException):
 class _Account:
     spent: int = 0
     is_charging: bool = False
+    is_paused: bool = False
 
 
 _account: ContextVar[_Account | None] = ContextVar("account", default=None)
@@ -59,9 +60,20 @@ def renew_allowance() -> None:
 
 
 def is_allowance_spent() -> bool:
-    """Return True if `AllowanceSpent` was raised for this schedule, even if the user's code has caught or replaced it."""
+    """Return True if `AllowanceSpent` was raised for this schedule, even if another exception has replaced it."""
     account = _account.get()
     return account is not None and account.spent > ALLOWANCE
+
+
+@contextmanager
+def pause_allowance(*, paused: bool = True) -> Iterator[None]:
+    """Charge nothing inside the block, or resume charging.  A run that the user's code makes must end as that code expects."""
+    account = _account.get() or _Account()
+    before, account.is_paused = account.is_paused, paused
+    try:
+        yield
+    finally:
+        account.is_paused = before
 
 
 @contextmanager
@@ -86,7 +98,9 @@ def watch_work(world: World) -> None:
 def _charge_block(check_others: Callable[[World], None], world: World) -> None:
     check_others(world)
     account = _account.get()
-    if account is None or not account.is_charging or world.stopped:
+    if account is None or world.stopped:
+        return
+    if account.is_paused or not account.is_charging:
         return
     has_processes = any(machine.processes is not None for machine in world.machines.values())
     account.spent += BLOCK * (_PROCESS_WEIGHT if has_processes else 1)

@@ -13,7 +13,7 @@ import pytest
 import trio
 from hypothesis import Phase, settings
 from hypothesis.database import InMemoryExampleDatabase
-from hypothesis.stateful import invariant, rule
+from hypothesis.stateful import initialize, invariant, rule
 
 from killpoint import ClusterMachine, Scenario, faults, machine, operation
 from killpoint.cli import explore as command
@@ -353,6 +353,7 @@ def test_an_abandoned_run_is_cleaned_up_and_neither_fails_nor_enters_the_databas
     summary = run_test(make_machine(ends), database=database)
     assert deferred
     assert "deferred" not in summary
+    assert summary.startswith("5 schedules")
     assert len(ends) >= int(summary.split()[0]) + len(deferred)
     assert not any(database.data.values())
 
@@ -407,6 +408,26 @@ def test_each_run_of_a_batch_has_its_own_allowance(monkeypatch, deferred):
     assert not deferred
 
 
+@pytest.mark.usefixtures("two_batches")
+@pytest.mark.medium
+def test_a_costly_run_that_the_users_code_finishes_neither_hides_a_failure_nor_raises(deferred):
+    class Finishing(machine(SometimesCostly, nemesis=outlast)):
+        def __init__(self):
+            super().__init__()
+            run(KILL.replace(catch_up=True), SlowToCatchUp)
+
+        @initialize()
+        def check(self):
+            assert not self.cluster.schedule.settings["beats"], "planted"
+
+        def teardown(self):
+            self.cluster.finish()
+
+    with pytest.raises(AssertionError, match="planted"):
+        run_test(Finishing)
+    assert not deferred
+
+
 class WithRule(ClusterMachine):
     scenario = Healthy
 
@@ -447,7 +468,8 @@ def five_missing(monkeypatch):
 
 def collect_results(capsys, name):
     code = main(["explore", f"{__file__}:{name}", "--seed", "0", "--results", "results.db", "--json"])
-    return code, json.loads(capsys.readouterr().out)["summary"]["schedules"]
+    result = json.loads(capsys.readouterr().out)
+    return code, result["summary"]["schedules"], *result.get("deferred", ())
 
 
 @pytest.mark.usefixtures("five_missing", "catching_up")
@@ -464,7 +486,7 @@ def test_a_results_file_gets_its_costly_schedules_last_and_once(batches_run, cap
 def test_a_resumed_results_file_gets_the_schedules_that_had_no_turn(monkeypatch, capsys):
     with monkeypatch.context() as patch:
         patch.setattr(explore_results._Collector, "run_deferred", lambda *_arguments: None)
-        assert collect_results(capsys, "SlowToCatchUp") == (0, 3)
+        assert collect_results(capsys, "SlowToCatchUp") == (0, 3, 1, 3)
     assert collect_results(capsys, "SlowToCatchUp") == (0, 5)
 
 

@@ -13,7 +13,7 @@ __all__ = ["Batch"]
 class Batch:
     """The `size` runs that come after `done` others.  `number` counts the earlier batches of Hypothesis's engine.
 
-    With `is_deferred`, the runs have no allowance of work.
+    With `is_deferred`, the runs have no allowance of work, and the first `counted` of them have passed before.
     """
 
     done: int
@@ -21,6 +21,7 @@ class Batch:
     number: int = 0
     plan: RunPlan | None = None
     is_deferred: bool = False
+    counted: int = 0
 
     @property
     def next_number(self) -> int:

@@ -94,7 +94,8 @@ class BatchSearch:
         return run_deferred(self._progress.deferred, self._config.limit, self._run_deferred)
 
     def _run_deferred(self, batch: Batch) -> FailedRun | Record | None:
-        found = self._run(replace(batch, is_deferred=True), self._progress)
+        counted = batch.size - self._progress.deferred[batch]
+        found = self._run(replace(batch, is_deferred=True, counted=counted), self._progress)
         del self._progress.deferred[batch]
         return found
 

@@ -21,7 +21,7 @@ from ...explore.support.catch_up import repeat_with_catch_up
 from ...report.campaigns.stats import Tally
 from ...sim.base.hypothesis_constants import exclude_own_constants
 from ...sim.record import Record
-from ...sim.recovery import AllowanceSpent, is_allowance_spent
+from ...sim.recovery import AllowanceSpent, is_allowance_spent, pause_allowance
 from ...sim.scenario import Failed, Scenario, ScenarioError, Unknown
 from ...sim.session import run as run_schedule
 from ..cluster import Cluster
@@ -247,7 +247,8 @@ class MachineCore(RuleBasedStateMachine):
         error = None if sys.exception() is self._kp_outer_error else sys.exception()
         try:
             if error is None:
-                self._kp_judge_run(cluster)
+                with pause_allowance(paused=False):  # an override of `teardown` has paused it
+                    self._kp_judge_run(cluster)
         except BaseException as raised:
             error = raised
             raise

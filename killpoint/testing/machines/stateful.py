@@ -5,7 +5,7 @@ examples in the same order.  A machine that plans each run by its number gets a 
 choice.
 
 A run that spends its allowance of work defers its batch.  The batch is repeated from its start, because the earlier examples decide the
-later ones.
+later ones.  Hypothesis reports no targets for such a batch, so the sizes of the next batches can differ from those of a search with a count.
 
 The first failure stops Hypothesis, and becomes a record for Killpoint's shrinker and report.
 """
@@ -27,7 +27,7 @@ from ...explore.storage.unfinished_runs import attach_unfinished
 from ...sim.base.doubts import Doubt
 from ...sim.noise import keyed_integer
 from ...sim.record import Record
-from ...sim.recovery import grant_allowance, renew_allowance
+from ...sim.recovery import grant_allowance, pause_allowance, renew_allowance
 from ...sim.schedule import Inject, Schedule
 from ..hypothesis_adapter.examples import collect_notes, encode_choices
 from ..hypothesis_adapter.internals import StaleStepsError
@@ -65,6 +65,8 @@ class MachineRun:
     seed: int = 0
     batch: int = 0
     plan: RunPlan | None = None
+    counted: int = 0
+    """The number of next runs that were counted before their batch was deferred."""
     latest: Schedule | None = None
     running: StepLog | None = None
 
@@ -76,7 +78,8 @@ class MachineRun:
         """Return the machine of the next example.  An example that is rejected at once gets none."""
         renew_allowance()
         self.source.kind._kp_begin_example(self)
-        machine = self.source.make_machine()
+        with pause_allowance():
+            machine = self.source.make_machine()
         self.running = machine._kp_log
         return machine
 
@@ -100,6 +103,9 @@ class MachineRun:
             return
         for name in events_of(record):
             hypothesis.event(name)
+        if self.counted:
+            self.counted -= 1
+            return
         self.progress.add(record)
         self.progress.sought.update(sought)
         self.progress.add_recovery_doubts(doubts)
@@ -154,7 +160,7 @@ def _run_batch(kind: type[MachineCore], batch: Batch, progress: Progress) -> Fai
     chosen = _settings(config, skipped, max_examples=batch.size, database=database)
     if plan is not None and config.max_actions is None:
         chosen = settings(chosen, stateful_step_count=plan.steps or chosen.stateful_step_count)
-    state = MachineRun(config.source, progress, config.seed, batch.number, plan)
+    state = MachineRun(config.source, progress, config.seed, batch.number, plan, batch.counted)
     test = state.build_test(chosen, keyed_integer(config.seed, "batch", batch.number))
     try:
         with progress.statistics.collect(), grant_allowance(enabled=progress.may_defer(batch)):

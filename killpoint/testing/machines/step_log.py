@@ -9,6 +9,7 @@ from typing import Any
 from hypothesis.stateful import RuleBasedStateMachine
 from msgspec.structs import replace
 
+from ...sim.recovery import pause_allowance
 from ...sim.schedule import Drawn, MachineSteps, Schedule, Step, mark_rule_action
 from ...sim.session import Session
 from ..hypothesis_adapter.examples import Draw, forward_notes
@@ -89,7 +90,7 @@ class StepLog:
             self._entered_at = first, began
         self.evaluated.add(name)
         try:
-            with forward_notes():
+            with forward_notes(), pause_allowance():
                 yield
         except BaseException as error:
             if self.name_check(error) is None:
