@@ -20,7 +20,7 @@ def read(path: Path, scenario: type[Scenario] | None = None) -> tuple[Filed, typ
     header = codec.header(path)
     if header.machine is not None:
         restore_import_path(path)
-        own = load_machine(header.machine, reference_from(header.machine.reference, path))
+        own = load_machine(header.machine, reference_from(header.machine.reference, path), may_run_test=scenario is None)
         if scenario is None and own is not None and find_redefinition(own) is None:
             scenario = own.fitted(header.settings)
     if scenario is None:

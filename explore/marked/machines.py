@@ -13,19 +13,23 @@ from ...sim.session import PLAYERS, Player
 from ..support.user_modules import module_of
 
 
-def load_machine(saved: MachineSteps, reference: str) -> type[Scenario] | None:
+def load_machine(saved: MachineSteps, reference: str, *, may_run_test: bool = True) -> type[Scenario] | None:
     """Let runs play a machine, and return its scenario.  If it cannot be loaded from `reference`, return None: runs then say why."""
     key = saved.reference, saved.name
     player: Any = PLAYERS.get(key)
+    is_top_level = ".py::" not in reference and "<locals>" not in reference
+    needs_test = not is_top_level and getattr(player, "position", None) != saved.position  # unless it has run in this process
     problem = _check_cell(reference, saved.name, player) if is_cell_reference(reference) else ""
+    if not problem and needs_test and not may_run_test:
+        problem = f"only the test {saved.reference} creates {saved.name}; to let it run, call killpoint.load(FILE) without a scenario"
     if problem:
         PLAYERS[key] = lambda steps: Player(steps, problem)
         return None
     try:
-        if ".py::" not in reference and "<locals>" not in reference:
+        if is_top_level:
             module, _, name = reference.rpartition(":")
             player = getattr(module_of(module), name)._kp_make_source()
-        elif getattr(player, "position", None) != saved.position:  # only a test can create the machine, and it has not run in this process
+        elif needs_test:
             from .loading import load_test_machine  # noqa: PLC0415  # it needs pytest
 
             player = load_test_machine(reference, saved.name, saved.position)

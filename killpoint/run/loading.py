@@ -84,7 +84,7 @@ def load(path: str | Path, scenario: type[Scenario] | None = None) -> Run | Any:
     Args:
         path: A schedule file, or a file that `killpoint explore --results` wrote.
         scenario: The scenario class.  By default, the reference in the file is used.  A Python file that it names is looked for in the
-            working directory, and then in the folders above `path`.
+            working directory, and then in the folders above `path`.  With a class, no test that the file names is run.
 
     Returns:
         The finished `Run` of a schedule, or `SearchResults`.
