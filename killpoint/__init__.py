@@ -43,7 +43,7 @@ if TYPE_CHECKING:
     from .testing.machines.scenario_machine import machine
     from .visualize import Picture, draw
 
-__version__ = "0.8.0"
+__version__ = "0.9.0"
 
 __all__ = [
     "Boundary",
