@@ -579,9 +579,12 @@ class Session:
         if self._clients.overdue is None and finding is None:
             if self._recovery.promise is Recovery.IMPOSSIBLE and self._is_disturbed():
                 finding = probe_damaged(self._caller, record, self._recovery.began, partial(self._probe_as_owed, record))
+                is_judged = finding == HELD  # such a run owes no recovery, so only a success shows anything
             else:
                 finding = self._probe(record)
-            record = replace(record, judged={**record.judged, "NoHang": Judged(1, "probed run")})
+                is_judged = True
+            if is_judged:
+                record = replace(record, judged={**record.judged, "NoHang": Judged(1, "probed run")})
         elif self._clients.has_open_call():
             with self._caller.detach():
                 pass  # the open calls end here, or become overdue

@@ -143,6 +143,14 @@ def test_a_generated_system_fails_exactly_if_it_is_broken(seed):
         assert summarize(broken) == FAILED
 
 
+@pytest.mark.parametrize("is_down", [False, True])
+@pytest.mark.medium
+def test_a_run_that_owes_no_recovery_counts_as_checked_only_if_it_recovers(is_down):
+    kills = [kill(1, "a"), kill(1, "b")] if is_down else []
+    record = play(build("never rejoins", tolerates=0), Inject(2, faults.FsyncError(target="a", duration=1)), *kills)
+    assert ("NoHang" in record.judged) is not is_down
+
+
 @both_systems
 @pytest.mark.medium
 def test_a_lost_disk_is_a_crash(bug, expected):
