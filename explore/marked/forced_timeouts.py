@@ -86,11 +86,17 @@ def _judge_cancellation(chain: list[BaseException], frames: set[int], log: Expir
     if site is None:
         return Answer.NO
     definition = name_definition(site.frame)
-    if not log.is_latest_forced(lambda timeout: timeout.cancelled in frames and timeout.setter == definition):
+
+    def is_own(timeout: Deadline) -> bool:
+        return timeout.cancelled in frames and timeout.setter == definition
+
+    if not log.is_latest_forced(is_own):
         return Answer.NO
     if site.tests_only_the_timer:
         return Answer.YES
-    if log.follows_delay(time) and _is_first_delivery(chain[-1]):
+    if log.has_later_guard(id(site.frame), is_own):  # the task has survived the forced timeout, and this guard has not expired
+        return Answer.NO
+    if log.follows_delay(time) and _is_first_delivery(chain[-1]) and not site.follows_a_caught_await:
         return Answer.YES
     return Answer.PROBABLY
 

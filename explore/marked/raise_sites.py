@@ -22,6 +22,7 @@ from ...sim.threaded import as_real_thread
 __all__ = ["RaiseSite", "is_delivered_by_timer"]
 
 _BRANCHES = (ast.If, ast.Match, ast.For, ast.AsyncFor, ast.While, ast.Try, ast.TryStar)
+_CATCHING = (ast.Try, ast.TryStar, ast.With, ast.AsyncWith)
 _EXITS = (ast.Return, ast.Continue, ast.Break, ast.Raise)
 _FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
 _SCOPE_FLAGS = ("cancelled_caught", "cancel_called")
@@ -90,7 +91,17 @@ class RaiseSite:
     def can_catch(self) -> bool:
         """Whether its function has a statement that may have swallowed an earlier error."""
         functions = [node for node in self._nodes if isinstance(node, _FUNCTIONS)]
-        return _contains(functions[:1], (ast.Try, ast.TryStar, ast.With, ast.AsyncWith))
+        return _contains(functions[:1], _CATCHING)
+
+    @property
+    def follows_a_caught_await(self) -> bool:
+        """Whether its function may have swallowed a cancellation before the `try` statement of its handler."""
+        function = next((node for node in self._nodes if isinstance(node, _FUNCTIONS)), None)
+        attempt = next((node for node in self._nodes if isinstance(node, ast.Try)), None)
+        if function is None or attempt is None:
+            return False
+        catching = [node for node in ast.walk(function) if isinstance(node, _CATCHING)]
+        return _contains([node for node in catching if (node.end_lineno or 0) < attempt.lineno], (ast.Await,))
 
     @property
     def tests_only_the_timer(self) -> bool:

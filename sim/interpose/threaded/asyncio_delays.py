@@ -29,7 +29,10 @@ def describe_timer(thread: SimThread, delays: DelaySource, when: float, callback
     timer = describe_deadline(kind, now, when, sys._getframe(2), in_main=_in_main_task(thread), iteration=delays.iterations)
     if kind != "timeout" or delays.expiries is None:
         return timer
-    return timer._replace(cancelled=_find_cancelled(callback), setter=name_definition(sys._getframe(2)))
+    timer = timer._replace(cancelled=_find_cancelled(callback), setter=name_definition(sys._getframe(2)))
+    if not isinstance(sys.exception(), asyncio.CancelledError):  # a guard around cleanup does not replace the one that has expired
+        delays.expiries.add_guard(timer)
+    return timer
 
 
 def _find_cancelled(callback: object) -> int | None:

@@ -185,6 +185,34 @@ async def cancelled_task_is_awaited_again(pool):
     await shared
 
 
+async def cancelled_task_is_awaited_under_a_guard(pool):
+    shared = asyncio.create_task(pool.use())
+    with suppress(SlowError), limit():
+        await shared
+    with limit(30):
+        await shared
+
+
+async def cancelled_task_is_gathered_under_a_guard(pool):
+    shared = asyncio.create_task(pool.use())
+    with suppress(SlowError), limit():
+        await shared
+    with limit(30):
+        await asyncio.gather(shared)
+
+
+async def cancelled_task_is_retried_in_the_handler(pool):
+    async def wait(seconds):
+        with limit(seconds):
+            await asyncio.wait_for(shared, 60)
+
+    shared = asyncio.create_task(pool.use())
+    try:
+        await wait(0.5)
+    except SlowError:
+        await wait(30)
+
+
 async def check_of_a_second_item_on_trio(pool):
     with trio.move_on_after(0.5), nullcontext(pool) as lease:
         await lease.use(trio.sleep)
@@ -201,6 +229,7 @@ async def check_of_a_result(pool):
 BUGS = [check_with_a_cause, check_without_a_cause, check_in_a_helper, check_after_the_handler, sound_state_raises_first]
 BUGS += [expression_chooses_the_error, factory_chooses_the_error, block_swallows_the_sound_case, check_beside_an_own_timer]
 BUGS += [check_in_the_exit_of_a_timer, cancellation_becomes_an_error, future_fails_after_an_own_timer, cancelled_task_is_awaited_again]
+BUGS += [cancelled_task_is_awaited_under_a_guard, cancelled_task_is_gathered_under_a_guard, cancelled_task_is_retried_in_the_handler]
 BUGS += [check_of_a_second_item_on_trio, check_of_a_result]
 
 
@@ -225,16 +254,32 @@ async def helper_raises_in_the_sound_case(pool):
             raise LeakError from None
 
 
-async def cancelled_task_is_awaited_under_a_guard(pool):
+async def helper_raises_in_the_broken_case(pool):
+    """A correct test, whose runs take the same steps as those of the previous one."""
+    try:
+        await pool.use_briefly()
+    except TimeoutError:
+        Pool().check(None)
+        raise SlowError from None
+
+
+async def cancelled_task_is_gathered_in_the_function_of_the_timer(pool):
     shared = asyncio.create_task(pool.use())
-    with suppress(SlowError), limit():
+    timer = asyncio.get_running_loop().call_later(0.5, asyncio.current_task().cancel)
+    with suppress(asyncio.CancelledError):
         await shared
-    with limit(30):
-        await shared
+    timer.cancel()
+    try:
+        await asyncio.gather(shared)
+    except asyncio.CancelledError:
+        raise LeakError from None
+
+
+UNCLEAR = [helper_raises_in_the_sound_case, helper_raises_in_the_broken_case, cancelled_task_is_gathered_in_the_function_of_the_timer]
 
 
 @pytest.mark.medium
-@pytest.mark.parametrize("test", [helper_raises_in_the_sound_case, cancelled_task_is_awaited_under_a_guard])
+@pytest.mark.parametrize("test", UNCLEAR)
 def test_an_unclear_error_is_reported_as_not_judged(test):
     failed, gaps = search(mark_with_a_pool(test), 40)
     assert failed is None

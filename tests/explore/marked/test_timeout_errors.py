@@ -48,6 +48,51 @@ async def own_guard_in_a_class(seconds):
         await asyncio.sleep(seconds)
 
 
+async def own_guard_expires_twice(seconds):
+    with suppress(SlowError):
+        await own_guard(seconds)
+    await own_guard(seconds)
+
+
+async def own_guard_around_others(seconds):
+    with limit():
+        for _ in range(3):
+            with limit(30):
+                await asyncio.sleep(seconds)
+
+
+async def own_guard_around_guarded_cleanup(seconds):
+    with limit():
+        try:
+            await asyncio.sleep(seconds)
+        finally:
+            with limit(30):
+                await asyncio.sleep(0)
+
+
+async def own_guard_before_guarded_cleanup(seconds):
+    try:
+        await own_guard(seconds)
+    finally:
+        with limit(30):
+            await asyncio.sleep(seconds)
+
+
+async def own_timer_is_set_again_for_the_cleanup(seconds):
+    loop, task = asyncio.get_running_loop(), asyncio.current_task()
+    timer = loop.call_later(0.5, task.cancel)
+    try:
+        try:
+            await asyncio.sleep(seconds)
+        finally:
+            timer.cancel()
+            timer = loop.call_later(30, task.cancel)
+    except asyncio.CancelledError:
+        raise SlowError from None
+    finally:
+        timer.cancel()
+
+
 async def bare_cancellation(seconds):
     timer = asyncio.get_running_loop().call_later(0.5, asyncio.current_task().cancel)
     await asyncio.sleep(seconds)
@@ -102,6 +147,8 @@ async def block_has_not_returned_on_trio(seconds):
 
 GUARDS = [own_guard, own_guard_in_a_class, bare_cancellation, delivered_by_a_future, translated, failed_in_the_handler]
 GUARDS += [result_is_tested, scope_is_tested_on_trio, block_has_not_returned_on_trio]
+GUARDS += [own_guard_expires_twice, own_guard_around_others, own_guard_around_guarded_cleanup, own_guard_before_guarded_cleanup]
+GUARDS += [own_timer_is_set_again_for_the_cleanup]
 
 
 def mark_on_its_loop(test, **arguments):
