@@ -1,7 +1,11 @@
 """A check of the state that fails after a forced timeout is a finding, however much it looks like a report of that timeout."""
 
 import asyncio
+import shlex
+import subprocess
+import sys
 from contextlib import contextmanager, nullcontext, suppress
+from pathlib import Path
 
 import pytest
 import trio
@@ -284,3 +288,24 @@ def test_an_unclear_error_is_reported_as_not_judged(test):
     failed, gaps = search(mark_with_a_pool(test), 40)
     assert failed is None
     assert "not-judged" in [doubt.code for doubt in gaps.list_doubts()]
+
+
+STRICT = """
+import pytest
+from test_checks_after_timeouts import UNCLEAR, Pool
+
+@pytest.mark.killpoint(examples=40)
+@pytest.mark.parametrize("test", UNCLEAR)
+async def test_unclear(test):
+    await test(Pool())
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.smoke
+def test_a_strict_session_fails_each_unclear_error(tmp_path):
+    (tmp_path / "test_unclear.py").write_text(STRICT)
+    options = ["--killpoint-strict", "--killpoint-seed=0", "-o", f"pythonpath={shlex.quote(str(Path(__file__).parent))}"]
+    report = subprocess.run([sys.executable, "-m", "pytest", *options], cwd=tmp_path, capture_output=True, text=True, check=False).stdout
+    assert f" {len(UNCLEAR)} failed" in report, report
+    assert report.count("[not-judged]") >= len(UNCLEAR)
