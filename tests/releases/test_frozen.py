@@ -1,4 +1,4 @@
-"""The released programs never change.  If one fails, undo the break in Killpoint.
+"""The released programs and the files that their releases wrote never change.  If a test fails, undo the break in Killpoint.
 
 To add a program, run it with its own release first.  Then append the output of `sha256sum v0_N/FILE` to `SHA256SUMS`.
 """
@@ -9,6 +9,12 @@ from pathlib import Path
 HERE = Path(__file__).parent
 
 
-def test_no_program_is_edited_removed_or_unlisted():
-    actual = [f"{hashlib.sha256(path.read_bytes()).hexdigest()}  {path.parent.name}/{path.name}" for path in HERE.glob("v*/*.py")]
+def list_frozen_files():
+    """Return the relative paths of all files of the releases, without caches and hidden files."""
+    paths = [path.relative_to(HERE) for path in HERE.glob("v*/**/*") if path.is_file()]
+    return [path for path in paths if not any(part.startswith((".", "__pycache__")) for part in path.parts)]
+
+
+def test_no_file_is_edited_removed_or_unlisted():
+    actual = [f"{hashlib.sha256((HERE / path).read_bytes()).hexdigest()}  {path.as_posix()}" for path in list_frozen_files()]
     assert sorted(actual) == sorted((HERE / "SHA256SUMS").read_text(encoding="utf-8").splitlines())
