@@ -448,7 +448,8 @@ FORBIDDEN = {"a path of one machine": MACHINE_PATH, "a registry": REGISTRY, "an 
 def test_no_file_holds(what: str) -> None:
     pattern, found = FORBIDDEN[what], []
     for path in project_files():
-        for number, line in enumerate([] if path.suffix == ".png" else path.read_text(encoding="utf-8").splitlines(), 1):
+        encoding = "latin-1" if path.suffix == ".db" else "utf-8"  # SQLite stores its text among other bytes
+        for number, line in enumerate([] if path.suffix == ".png" else path.read_text(encoding=encoding).splitlines(), 1):
             found += [f"{named(path)}:{number}: {line.strip()}"] if pattern.search(line) else []
     assert found == [], f"{what} stands in a file"
 
