@@ -10,7 +10,7 @@ from ...sim.schedule import Action, Call, Inject
 from ..inspection.cost import is_protocol
 from .context import Context
 
-__all__ = ["limit_starts"]
+__all__ = ["is_aimed_at_start", "limit_starts"]
 
 MAX_CRASHES = 4
 
@@ -29,13 +29,19 @@ def limit_starts(ctx: Context, actions: tuple[Action, ...]) -> tuple[Action, ...
     return tuple(action for index, action in enumerate(actions) if index not in dropped)
 
 
+def is_aimed_at_start(action: Inject) -> bool:
+    """Return True for a fault whose injection point is counted from before the first start."""
+    return action.at == 0 and action.boundary is not None
+
+
 def _rank_crashes(actions: Sequence[Action]) -> dict[int, tuple[bool, float]]:
-    """Return a sort key for the position of each crash.  Crashes at injection points come first, then those soonest after a call."""
+    """Return a sort key for each crash's position.  Crashes at injection points come first, then those soonest after a call or the start."""
     ranks = {}
     called = -inf
     for index, action in enumerate(actions):
         if isinstance(action, Call):
             called = action.at
         elif isinstance(action, Inject) and "crash" in action.fault.tagged():
-            ranks[index] = (action.boundary is None, action.at - called)
+            delay = 0.0 if is_aimed_at_start(action) else action.at - called
+            ranks[index] = (action.boundary is None, delay)
     return ranks

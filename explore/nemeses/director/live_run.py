@@ -13,6 +13,7 @@ from ....sim.faults import CompromiseKey, Hold, Kill, Partition, Pause, PowerLos
 from ....sim.faults.contract import Contract
 from ....sim.schedule import Action, Boundary, Inject
 from ....sim.session import Session
+from ..starts import is_aimed_at_start
 
 __all__ = ["LiveRun"]
 
@@ -54,10 +55,18 @@ class LiveRun:
         self._most_actions = session.applied + most_actions
         self._contract = contract
         self._until = until
-        self._planned = deque(planned)
+        self._planned: deque[Action] = deque()
         self._open: list[int] = []
         self._most_work = most_work
         self._last_work = inf
+        for action in planned:
+            self._plan(action)
+
+    def _plan(self, action: Action) -> None:
+        if not isinstance(action, Inject) or not is_aimed_at_start(action):
+            self._planned.append(action)
+        elif (fitted := self._fit(action)) is not None:  # at the next tick, the hosts would have started
+            self.session.apply(fitted)
 
     @property
     def is_over(self) -> bool:
