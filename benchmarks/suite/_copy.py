@@ -1,5 +1,6 @@
-"""Run tests in a copy of a checkout, with or without a mutation."""
+"""Run tests in a copy of a checkout, with or without mutations."""
 
+import json
 import os
 import resource
 import shutil
@@ -8,19 +9,19 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from hashlib import blake2b
 from pathlib import Path
 from typing import NamedTuple
-
-import pytest
 
 from ._operators import Mutation
 from ._sample import Step
 
 _MOST_BYTES = 4 * 2**30
 """The memory of a test process.  A mutated loop may allocate without end."""
+_MOST_FAILURES = 5
+"""A run of pytest stops after this many, because one mutation may break all tests."""
 
 
 class RefusalError(Exception):
@@ -28,16 +29,20 @@ class RefusalError(Exception):
 
 
 class Run(NamedTuple):
-    """A run of pytest.  `exit_code` is None if it reached its time limit."""
+    """A run of pytest.
 
-    exit_code: int | None
+    Attributes:
+        passed: The ids of the tests that passed or were skipped.
+        failed: The ids of the tests and modules that failed, hung or killed pytest.  It has the step's path if collecting did so.
+        is_complete: Whether all selected tests have ended.
+    """
+
+    passed: list[str]
+    failed: list[str]
+    is_complete: bool
+    has_timed_out: bool
     seconds: float
     output: str
-
-    @property
-    def has_passed(self) -> bool:
-        """True if the run ended and no test failed."""
-        return self.exit_code in (pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED)
 
 
 class Copy:
@@ -66,7 +71,11 @@ class Copy:
             content = target.readlink() if target.is_symlink() else target.read_bytes()
             digest.update(repr((name, content)).encode())
         self.digest = digest.hexdigest()
-        self._environment = {**os.environ, "PYTHONPATH": str(self.root), "NIGHTLY": "", "PYTEST_ADDOPTS": ""}
+        self._recorder = self._scratch / "recorder"
+        self._recorder.mkdir()
+        shutil.copy(Path(__file__).with_name("_recorder.py"), self._recorder / "mutation_recorder.py")
+        search_path = f"{self.root}{os.pathsep}{self._recorder}"
+        self._environment = {**os.environ, "PYTHONPATH": search_path, "NIGHTLY": "", "PYTEST_ADDOPTS": ""}
         self._environment.pop("PYTHONDONTWRITEBYTECODE", None)
 
     def check_import(self, area: str) -> None:
@@ -81,15 +90,17 @@ class Copy:
             raise RefusalError(f"{package} is imported from {found}, not from the copy; the links in killpoint/ must be relative")
 
     @contextmanager
-    def mutate(self, mutation: Mutation) -> Iterator[None]:
-        """Apply a mutation inside the block."""
-        path = self.root / mutation.path
-        source = path.read_text(encoding="utf-8")
-        self._write(path, mutation.apply(source))
+    def mutate(self, mutations: Sequence[Mutation]) -> Iterator[None]:
+        """Apply mutations of different lines inside the block."""
+        sources = {mutation.path: (self.root / mutation.path).read_text(encoding="utf-8") for mutation in mutations}
         try:
+            for mutation in mutations:
+                path = self.root / mutation.path
+                self._write(path, mutation.apply(path.read_text(encoding="utf-8")))
             yield
         finally:
-            self._write(path, source)
+            for name, source in sources.items():
+                self._write(self.root / name, source)
 
     def _write(self, path: Path, source: str) -> None:
         path.write_text(source, encoding="utf-8")
@@ -97,12 +108,17 @@ class Copy:
         self._writes += 1
         os.utime(path, (self._writes, self._writes))
 
-    def run_tests(self, step: Step, seconds: float | None) -> Run:
-        """Run pytest until the first failure or the time limit, and end the processes that it leaves."""
+    def run_tests(self, step: Step, seconds: float, *, only: Collection[str] = (), skipped: Collection[str] = ()) -> Run:
+        """Run a step's tests, or `only` some, until one takes `seconds`.  End the processes that pytest leaves."""
         for name in (".hypothesis", ".killpoint"):  # an earlier mutation's saved failures would be replayed
             shutil.rmtree(self.root / name, ignore_errors=True)
-        command = [sys.executable, "-P", "-m", "pytest", "-xq", "--tb=short", "-p", "no:cacheprovider", step.path, "-m", step.markers]
-        command.append(f"--basetemp={self._scratch / 'tmp'}")
+        (self._recorder / "selection.json").write_text(json.dumps({"only": list(only), "skipped": list(skipped)}), encoding="utf-8")
+        events = self._recorder / "events.jsonl"
+        events.write_bytes(b"")
+        paths = sorted({test.partition("::")[0] for test in only}) or [step.path]
+        command = [sys.executable, "-P", "-m", "pytest", "-q", "--tb=line", "-p", "no:cacheprovider", *paths, "-m", step.markers]
+        command += ["-p", "mutation_recorder", f"--recorder={self._recorder}", f"--basetemp={self._scratch / 'tmp'}"]
+        command += [f"--rootdir={self.root}", f"--maxfail={_MOST_FAILURES}", "--continue-on-collection-errors"]
         began = time.monotonic()
         with tempfile.TemporaryFile("w+", errors="replace") as log:
             process = subprocess.Popen(
@@ -117,12 +133,37 @@ class Copy:
             try:
                 if sys.platform == "linux":
                     resource.prlimit(process.pid, resource.RLIMIT_DATA, (_MOST_BYTES, _MOST_BYTES))
-                exit_code = process.wait(seconds)
-            except subprocess.TimeoutExpired:
-                exit_code = None
+                has_timed_out = not _wait_while_growing(process, events, seconds)
             finally:
                 with suppress(ProcessLookupError):
                     os.killpg(process.pid, signal.SIGKILL)
                 process.wait()
             log.seek(0)
-            return Run(exit_code, time.monotonic() - began, log.read())
+            passed, failed, is_complete = _read_events(events, step)
+            return Run(passed, failed, is_complete, has_timed_out, time.monotonic() - began, log.read())
+
+
+def _wait_while_growing(process: subprocess.Popen[bytes], events: Path, seconds: float) -> bool:
+    """Return True when a process ends, or False when it has logged no event for `seconds`."""
+    size, grown_at = 0, time.monotonic()
+    while time.monotonic() < grown_at + seconds:
+        with suppress(subprocess.TimeoutExpired):
+            process.wait(0.2)
+            return True
+        if (latest := events.stat().st_size) != size:
+            size, grown_at = latest, time.monotonic()
+    return False
+
+
+def _read_events(events: Path, step: Step) -> tuple[list[str], list[str], bool]:
+    """Return the fields `passed`, `failed` and `is_complete` of a run."""
+    subjects: dict[str, list[str]] = {"collected": [], "started": [], "passed": [], "failed": []}
+    for line in events.read_text(encoding="utf-8").splitlines():
+        event, subject = json.loads(line)
+        subjects[event].append(subject)
+    collected, started, passed, failed = subjects.values()
+    if not collected:
+        return [], failed or [step.path], False
+    ended = {*passed, *failed}
+    unfinished = [test for test in started if test not in ended]
+    return passed, failed + unfinished, not unfinished and len(started) == int(collected[0])

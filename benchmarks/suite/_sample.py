@@ -2,7 +2,7 @@
 
 import ast
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from hashlib import blake2b
 from itertools import chain, zip_longest
 from pathlib import Path
@@ -22,6 +22,8 @@ AREAS = {
 
 STAGES = ("quick", "matching", "ci")
 _QUICK, _OTHERS, _BOTH = "not slow", "slow and not nightly and not real_time", "not nightly and not real_time"
+_CLOSEST = ("sim", "properties", "testing", "plugin", "model", "explore", "report", "cli")
+"""The folders of tests that use the areas most, and therefore run first."""
 
 
 class Step(NamedTuple):
@@ -72,20 +74,25 @@ def _read_shells(root: Path) -> set[str]:
     raise LookupError(f"{path} does not define SHELLS, which distinguishes the cores in model/")
 
 
-def list_steps(root: Path, module: str, last_stage: str) -> Iterator[Step]:
-    """Yield the runs of pytest for a mutation of a module, the most promising first."""
+def list_matching_folders(root: Path, module: str) -> list[str]:
+    """Return the folders of tests that match a module, the most promising first."""
     area = next(area for area in AREAS if module.startswith(f"{area}/"))
     mirror = Path(module).parent.as_posix()
-    folders = [f"tests/{name}" for name in dict.fromkeys((mirror, *AREAS[area])) if (root / "tests" / name).is_dir()]
-    yield from (Step(folder, _QUICK) for folder in folders)
-    if last_stage == "quick":
-        return
-    yield from (Step(folder, _OTHERS) for folder in folders)
-    if last_stage == "matching":
-        return
+    return [f"tests/{name}" for name in dict.fromkeys((mirror, *AREAS[area])) if (root / "tests" / name).is_dir()]
+
+
+def plan_stage(root: Path, stage: str, mutations: Sequence[Mutation]) -> dict[Step, list[Mutation]]:
+    """Return a stage's runs of pytest in their order, each with its mutations."""
+    matching: dict[str, list[Mutation]] = {}
+    for mutation in mutations:
+        for folder in list_matching_folders(root, mutation.path):
+            matching.setdefault(folder, []).append(mutation)
+    folders = sorted(matching, key=lambda folder: -folder.count("/"))  # a folder's own tests come before those of its parent
+    if stage == "quick":
+        return {Step(folder, _QUICK): matching[folder] for folder in folders}
+    if stage == "matching":
+        return {Step(folder, _OTHERS): list(mutations) for folder in folders}
     # The tests of the project's conventions need the repository, and would object to a mutation's form.
-    finished = {*folders, "tests/project"}
-    paths = {path.relative_to(root).parts[1] for path in (root / "tests").rglob("test_*.py")}
-    for name in sorted(paths, key=lambda name: (not module.startswith(f"{name}/"), name)):
-        if f"tests/{name}" not in finished:
-            yield Step(f"tests/{name}", _BOTH)
+    names = {path.relative_to(root).parts[1] for path in (root / "tests").rglob("test_*.py")} - {"project"}
+    ordered = [name for name in _CLOSEST if name in names] + sorted(names.difference(_CLOSEST))
+    return {Step(f"tests/{name}", _BOTH): list(mutations) for name in ordered}
