@@ -112,7 +112,7 @@ def _verify_envelope(file: BinaryIO) -> int:
         raise ValueError(f"the checkpoint is cut off after {size:,} bytes, or damaged at its end; take another copy")
     checksum, left = sha256(), size - CHECKSUM
     file.seek(0)
-    while left and (block := file.read(min(BLOCK, left))):
+    while block := file.read(min(BLOCK, left)):
         checksum.update(block)
         left -= len(block)
     if checksum.digest() != file.read(CHECKSUM):
