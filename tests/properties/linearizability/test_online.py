@@ -177,3 +177,23 @@ def test_a_failed_operation_is_ignored(which: str) -> None:
         assert analyse(specification, among).status is expected
         assert verdict_of(Linearizable(specification), events_of(among, source)).status is expected
     assert tried > 20
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("which", SPECIFICATIONS)
+def test_short_histories_with_much_overlap_stop_at_the_first_violating_event(which: str) -> None:
+    """Open operations are often placed before their results are known."""
+    specification, invent, answer, size = SPECIFICATIONS[which]
+    source = random.Random(f"overlap {which}")
+    for _ in range(effort(80, 2_000)):
+        history = random_history(source, specification, invent, answer, min(size, 6), width=5, pending=0.1, wrong=wrong_once(source))
+        assert_stops_where_it_must(specification, history, source)
+
+
+def test_an_outcome_that_fits_the_place_of_its_open_operation_needs_no_search(monkeypatch: pytest.MonkeyPatch) -> None:
+    follower = witness.OnlineLinearization(CasRegister(), 10_000)
+    follower.invoke(operation(1, "write", 1, span=(0, None)))
+    follower.invoke(operation(2, "cas", (1, 2), span=(1, None)))
+    assert follower.complete(operation(2, "cas", (1, 2), True, span=(1, 2))) is witness.ALIVE
+    monkeypatch.delattr(witness, "LinearizationSearch")
+    assert follower.complete(operation(1, "write", 1, span=(0, 3))) is witness.ALIVE

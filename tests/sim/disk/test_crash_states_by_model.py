@@ -91,3 +91,23 @@ def test_a_sample_damages_each_recent_file_alone_in_each_way(seed):
         assert {**dict.fromkeys(files, b""), name: data} in sampled, "the only one with data"
     for name in files:
         assert {other: data for other, data in files.items() if other != name} in sampled, "without its name"
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_the_total_of_a_sample_is_exact_for_appends_to_durable_files_on_ext4(seed):
+    random, disk = Random(seed), DiskImage("ext4")
+    for name in "abc":
+        disk.create_file(disk.root, name)
+    disk.power_loss("all")
+    for name in random.sample("abc", 2):
+        disk.write_to(disk.root.entries[name], 0, name.encode() * SECTOR * random.randint(1, 3))
+    sample, whole = crash_states(disk, 1), crash_states(disk, 1000)
+    assert (sample.complete, whole.complete) == (False, True)
+    assert sample.total == whole.total
+    assert sample.keeps.keys() <= whole.keeps.keys()
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_the_total_of_a_sample_is_never_too_low(seed):
+    disk, _ = build_tree(Random(seed))
+    assert crash_states(disk, 1).total >= crash_states(disk, 1000).total

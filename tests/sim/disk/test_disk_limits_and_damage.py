@@ -77,3 +77,11 @@ def test_a_new_file_in_a_temporary_folder_survives_a_reboot_if_host_disk_has_mad
     disk.create_file(disk.root.implied["tmp"], "gone")
     disk.sync_all()
     assert disk.durable() == {"tmp/kept": b""}
+
+
+def test_the_parent_of_the_root_is_the_root():
+    disk = DiskImage("posix")
+    disk.create_directory(disk.root, "d", 0o755)
+    disk.create_file(disk.root.entries["d"], "f")
+    assert all(disk.is_directory(path) for path in ("..", "../d", "d/../../d", "missing/../../d"))
+    assert not disk.is_directory("../missing")

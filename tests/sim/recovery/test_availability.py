@@ -15,6 +15,7 @@ from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.properties import Available, Status
 from killpoint.sim import codec
 from killpoint.sim.faults import Kill, Partition, Pause
+from killpoint.sim.recovery import availability
 from killpoint.sim.schedule import Call, Inject, Schedule
 from killpoint.sim.session import run
 from killpoint.testing.errors import PropertyFailedError
@@ -287,3 +288,24 @@ def test_a_short_limit_leaves_slow_calls_enough_time_to_prove_a_stall():
 
     actions = Call(0.1, "c1", "write"), Inject(2.0, Kill(target="n3"))
     assert run(Schedule("any", 0, actions, keeps_fault=True), NeedsAll).failure.signature == ("Available", "unavailable")
+
+
+@pytest.mark.medium
+def test_a_stall_is_proved_only_if_the_fault_outlasts_the_last_call(monkeypatch):
+    ends, judge = [], availability._Check._judge_stall
+
+    def note_end(check, *arguments):
+        ends.append(check._world.now)
+        return judge(check, *arguments)
+
+    def keep_for(seconds):
+        return keep(Brief, Partition(target="n1", shape="inbound", duration=seconds))
+
+    class Brief(Stubborn):
+        liveness = (Available(within=0.5),)
+
+    monkeypatch.setattr(availability._Check, "_judge_stall", note_end)
+    assert keep_for(1000.0).failure.name == "Available"
+    needed = ends[0] - 2.0
+    assert keep_for(needed + 0.001).failure.name == "Available"
+    assert keep_for(needed).failure is None
