@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 from killpoint.sim.disk import SECTOR, DiskImage, Inode
-from killpoint.sim.disk.states import RECENT, crash_states
+from killpoint.sim.disk.states import RECENT, crash_states, digest_after, digest_now
 from killpoint.sim.fs.nodes import walk
 
 FOLDER = None
@@ -111,3 +111,51 @@ def test_the_total_of_a_sample_is_exact_for_appends_to_durable_files_on_ext4(see
 def test_the_total_of_a_sample_is_never_too_low(seed):
     disk, _ = build_tree(Random(seed))
     assert crash_states(disk, 1).total >= crash_states(disk, 1000).total
+
+
+def test_the_total_for_many_independent_names_is_their_product():
+    disk = DiskImage("posix")
+    for name in "abcdefg":
+        disk.create_directory(disk.root, name, 0o755)
+    assert crash_states(disk, 1).total == 2**7
+
+
+def test_random_samples_lose_each_combination_of_names():
+    disk = DiskImage("posix")
+    for name in "abc":
+        disk.write_to(disk.create_file(disk.root, name), 0, b"x")
+    disk.create_file(disk.root, "d")
+    assert len(set(map(list_names, list_trees(disk, crash_states(disk, 1, samples=600))))) == 2**4
+
+
+def change_files(random, disk):
+    """Write, cut, rename, remove and sync a few files."""
+    for step in range(7):
+        path, other = random.sample(["a", "b", "d/c"], 2)
+        verb = random.choice(["write", "write", "truncate", "rename", "remove", "fsync"]) if disk.exists(path) else "write"
+        arguments = {"write": (random.choice([0, None]), bytes([65 + step])), "truncate": (random.randrange(3),), "rename": (other,)}
+        getattr(disk, verb)(path, *arguments.get(verb, ()))
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("persistence", ["posix", "ext4"])
+def test_the_states_of_random_changes_are_those_of_all_choices_of_units(persistence):
+    for seed in range(25):
+        random, disk = Random(seed), DiskImage(persistence)
+        disk.write("a", 0, b"old")
+        disk.sync_all()
+        change_files(random, disk)
+        whole, sample = crash_states(disk, 10_000), crash_states(disk, 1, samples=20, seed=seed)
+        listed = list_trees(disk, whole)
+        assert len(set(listed)) == len(listed) == whole.total <= sample.total
+        assert set(list_trees(disk, sample)) <= set(listed)
+        assert crash_states(disk, whole.total).complete
+        assert whole.total == 1 or not crash_states(disk, whole.total - 1).complete
+        places = range(disk.pending)
+        keeps = [f"units:{','.join(map(str, random.sample(places, random.randint(1, len(places)))))}" for _ in range(30) if places]
+        assert set(list_trees(disk, whole._replace(keeps=dict(enumerate(keeps))))) <= set(listed)
+        for digest, keep in whole.keeps.items():
+            twin = disk.copy()
+            twin.power_loss(keep)
+            assert digest == digest_after(disk, keep) == digest_now(twin)
+        assert digest_now(disk) == digest_after(disk, "all")

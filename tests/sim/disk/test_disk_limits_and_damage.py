@@ -4,6 +4,7 @@ import pytest
 
 from killpoint.sim import disk as disks
 from killpoint.sim.disk import DiskImage
+from killpoint.sim.fs.filesystem import LEGACY
 
 FILES = {"a": b"\x01\x02", "b": b"", "c": b"\xff", "d/e": b"\0\0\0"}
 
@@ -85,3 +86,37 @@ def test_the_parent_of_the_root_is_the_root():
     disk.create_file(disk.root.entries["d"], "f")
     assert all(disk.is_directory(path) for path in ("..", "../d", "d/../../d", "missing/../../d"))
     assert not disk.is_directory("../missing")
+
+
+@pytest.mark.parametrize("persistence", [LEGACY, "posix", "ext4"])
+@pytest.mark.parametrize("syncs_folder", [False, True])
+def test_a_durable_copy_has_the_synced_files_and_nothing_pending(persistence, syncs_folder):
+    disk = DiskImage(persistence)
+    disk.write("d/old", 0, b"old")
+    disk.sync_all()
+    disk.rename("d/old", "d/new")
+    if syncs_folder:
+        disk.fsync("d")
+    disk.write("d/new", None, b"er")
+    twin = disk.durable_copy()
+    assert twin.durable() == disk.durable() == {"d/new" if syncs_folder else "d/old": b"old"}
+    assert (twin.pending, disk.read("d/new")) == (0, b"older")
+
+
+@pytest.mark.parametrize(
+    ("path", "error"),
+    [("d", IsADirectoryError), ("", IsADirectoryError), ("a/", NotADirectoryError), ("a/x", NotADirectoryError), ("x", FileNotFoundError)],
+)
+def test_a_path_that_is_not_a_file_raises_the_error_of_linux(path, error):
+    disk = fill_disk()
+    assert not disk.exists(path)
+    for action in (disk.read, disk.size, disk.remove, lambda path: disk.truncate(path, 0), lambda path: disk.rename(path, "y")):
+        with pytest.raises(error):
+            action(path)
+
+
+def test_a_directory_that_only_a_path_implies_ends_with_its_last_file():
+    disk = fill_disk()
+    assert (disk.is_directory("d"), disk.list("")) == (True, ["a", "b", "c", "d"])
+    disk.remove("d/e")
+    assert (disk.is_directory("d"), disk.list("")) == (False, ["a", "b", "c"])

@@ -6,6 +6,8 @@ from itertools import product
 import pytest
 
 from killpoint import Call, Failed, Inject, Scenario, Schedule, Unknown, any_key, faults, operation, unique
+from killpoint.sim.recovery.experiment import Experiment
+from killpoint.sim.recovery.promise import doubt_outage
 from killpoint.sim.recovery.read_back import FEW_READS
 from killpoint.sim.session import run
 
@@ -42,29 +44,37 @@ def test_few_keys_are_read_with_each_value_of_each_argument_and_many_once(keys, 
             assert len({(read["key"], read[name]) for read in reads}) == keys * len(pool)
 
 
-def run_broken_by_restart(error, **declared):
-    """Return a run whose only operation raises `error` after a restart of its server, and the client's incarnation in each call."""
+def run_broken_by_restart(errors, crashes=1):
+    """Return a run whose operations raise `errors` after a restart of n1, and the client's incarnation in each call."""
     incarnations = []
 
-    @operation()
-    async def ask(self, client):
-        incarnations.append(client.incarnation)
-        if await client.request("n1", "ask", timeout=0.5) > 1:
-            raise error
+    def make_operation(error):
+        async def ask(self, client):
+            incarnations.append(client.incarnation)
+            if await client.request("n1", "ask", timeout=0.5) > 1:
+                raise error
 
-    scenario = type("One", (Scenario,), {"hosts": {"n1": echo}, "clients": 1, "ask": ask, **declared})
-    actions = (Call(0.0, "c1", "ask"), Inject(1.0, faults.Kill(target="n1", duration=0.1)), Call(2.0, "c1", "ask"))
-    return run(Schedule("One", 0, actions), scenario), incarnations
+        return operation()(ask)
 
-
-@pytest.mark.parametrize(("error", "advice"), [(Failed, "add an operation that still succeeds"), (Unknown, "let the operation return")])
-def test_the_advice_fits_the_answer_to_the_only_failing_call(error, advice):
-    record, _ = run_broken_by_restart(error, tolerates=1)
-    assert record.failure.signature == ("NoHang", "no-recovery")
-    assert any(advice in line for line in record.failure.evidence.lines)
+    hosts = dict.fromkeys(("n1", "n2", "n3"), echo)
+    operations = {f"ask_{number}": make_operation(error) for number, error in enumerate(errors)}
+    scenario = type("One", (Scenario,), {"hosts": hosts, "tolerates": 1, "clients": 1, **operations})
+    calls = [Call(0.0, "c1", name) for name in operations]
+    kills = [Inject(1.0, faults.Kill(target=name, duration=0.1)) for name in list(hosts)[:crashes]]
+    return run(Schedule("One", 0, (*calls, *kills), budget="unlimited"), scenario), incarnations
 
 
-@pytest.mark.parametrize("tolerates", [0, 1])
-def test_clients_are_restarted_for_evidence_only_if_recovery_is_promised(tolerates):
-    record, incarnations = run_broken_by_restart(Unknown, tolerates=tolerates)
-    assert (record.failure is not None) == (max(incarnations) > 1) == bool(tolerates)
+@pytest.mark.parametrize("errors", [(Failed,), (Unknown,), (Failed, Unknown), (Unknown, Failed)])
+def test_the_advice_fits_the_answer_to_the_first_failing_call(errors):
+    failure = run_broken_by_restart(errors)[0].failure
+    assert failure.signature == ("NoHang", "no-recovery")
+    assert failure.evidence.lines[0].startswith("ask_0")
+    advice = "add an operation that still succeeds" if errors[0] is Failed else "let the operation return"
+    assert any(advice in line for line in failure.evidence.lines)
+
+
+def test_clients_are_restarted_for_evidence_only_in_a_run_that_owes_recovery(monkeypatch):
+    monkeypatch.setattr(Experiment, "judge", lambda _self, problem, *_reruns: doubt_outage(problem))  # its reruns owe recovery
+    for crashes in (1, 3):
+        record, incarnations = run_broken_by_restart([Unknown], crashes)
+        assert (record.failure is not None) == (max(incarnations) > 1) == (crashes == 1)
