@@ -4,6 +4,7 @@ All mutations of a group are applied together.  A test that fails is repeated wi
 is caught only if a test passes without any mutation and fails with this one alone.  The others go on with the tests that have not passed.
 
 Mutations can mask each other, and a test may fail only after other tests.  Both can only leave a mutation a survivor.
+A test that fails by chance can count as a catch, so each catch is printed with its test.
 """
 
 import sys
@@ -109,7 +110,9 @@ class Judge:
         if baseline.failed:
             self._store(Entry([], Outcome.CAUGHT, [test]))
             return
-        self._bisect(step, group, test, 2 * baseline.seconds + self._limit / 4)
+        is_file = "::" not in test  # it could not be collected
+        if is_file or test in baseline.passed:  # otherwise only a mutation has given the test its id
+            self._bisect(step, group, test, 2 * baseline.seconds + self._limit / 4)
         self._store(Entry(self.list_survivors(group), Outcome.SURVIVED, [test]))
 
     def _bisect(self, step: Step, group: list[Mutation], test: str, seconds: float) -> None:

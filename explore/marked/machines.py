@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import sys
+import warnings
 from typing import Any
 
 from ...report.cells import find_redefinition, is_cell_reference
+from ...report.formatting import clean
 from ...sim.base.user_errors import describe_user_error
 from ...sim.scenario import Scenario
 from ...sim.schedule import MachineSteps
@@ -22,6 +24,7 @@ def load_machine(saved: MachineSteps, reference: str, *, may_run_test: bool = Tr
     problem = _check_cell(reference, saved.name, player) if is_cell_reference(reference) else ""
     if not problem and needs_test and not may_run_test:
         problem = f"only the test {saved.reference} creates {saved.name}; to let it run, call killpoint.load(FILE) without a scenario"
+        warnings.warn(clean(f"{saved.check} is not checked, because {problem}", 1000), stacklevel=2)  # `failure` would be None
     if problem:
         PLAYERS[key] = lambda steps: Player(steps, problem)
         return None

@@ -12,7 +12,7 @@ from ..explore.references import reference_from
 from ..report.campaigns.campaign import failure_lines, seed_lines
 from ..report.formatting import clean, format_count
 from ..sim import codec
-from ..sim.scenario import Scenario
+from ..sim.scenario import Scenario, ScenarioError
 from ..tables import Table
 from .run import Run, replay_file
 from .run import load as load_schedule
@@ -93,8 +93,10 @@ def load(path: str | Path, scenario: type[Scenario] | None = None) -> Run | Any:
         ScheduleError: The file is not a schedule, or names hosts or operations that the scenario lacks.
         ResultsError: The file is a database without readable results.
         UnknownScenarioError: The scenario cannot be found.
-        ScenarioError: The scenario has no such mutant.
+        ScenarioError: `scenario` is not a scenario class, or has no such mutant.
     """
+    if scenario is not None and not (isinstance(scenario, type) and issubclass(scenario, Scenario)):
+        raise ScenarioError(f"load takes a Scenario class, not {scenario!r}; leave it out to use the file's own scenario or machine")
     if _is_database(Path(path)):
         return SearchResults(Path(path), scenario)
     return load_schedule(path, scenario)

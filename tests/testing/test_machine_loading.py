@@ -41,6 +41,11 @@ def test_idle():
 """
 
 
+def test_a_machine_is_refused_in_place_of_a_scenario():
+    with pytest.raises(killpoint.ScenarioError, match="load takes a Scenario class"):
+        killpoint.load("any.json", killpoint.ClusterMachine)
+
+
 @pytest.mark.smoke
 @pytest.mark.slow
 def test_a_given_scenario_keeps_a_file_from_running_its_test(tmp_path, monkeypatch):
@@ -53,7 +58,8 @@ def test_a_given_scenario_keeps_a_file_from_running_its_test(tmp_path, monkeypat
     Path("ran").unlink()
     scenario = find_scenario("idle_scenario.py:Idle")
     try:
-        record = killpoint.load(path, scenario).record
+        with pytest.warns(UserWarning, match="holds is not checked"):
+            record = killpoint.load(path, scenario).record
         assert record.status == "unknown"
         assert "call killpoint.load(FILE) without a scenario" in record.verdicts[0].reason
         assert not Path("ran").exists()
