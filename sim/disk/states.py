@@ -204,13 +204,15 @@ def _reachable(pending: Pending, changes: Iterable[JournalEntry]) -> dict[Node, 
             if node is not None:
                 added.setdefault(directory, []).append(node)
     found: dict[Node, bool] = {}
+    expanded: set[tuple[Node, bool]] = set()  # a renamed directory can be reached both inside and outside a temporary one
     stack: list[tuple[Node, bool]] = [(pending.root, True)]
     while stack:
         node, lasting = stack.pop()
         if isinstance(node, Directory):
             children = [*node.durable.values(), *added.get(node, ())]
             lasting = (lasting or node.holds_code) and not node.temporary
-            if node not in found or (lasting and not found[node]):
+            if (node, lasting) not in expanded:
+                expanded.add((node, lasting))
                 stack += [(child, lasting) for child in (*(each for each in children if lasting or each.permanent), *node.implied.values())]
             lasting = lasting or any(child.permanent for child in children)
         found[node] = lasting or found.get(node, False)
