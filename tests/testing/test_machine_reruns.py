@@ -17,7 +17,7 @@ from hypothesis.stateful import precondition, rule, run_state_machine_as_test
 from small_systems import Correct
 
 import killpoint
-from killpoint import ClusterMachine, Schedule
+from killpoint import Call, Cluster, ClusterMachine, Schedule
 from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.sim.base.user_errors import AuthorError
 from killpoint.sim.schedule import Step
@@ -25,6 +25,7 @@ from killpoint.sim.session import run
 from killpoint.testing.errors import ClusterError
 from killpoint.testing.hypothesis_adapter.examples import Draw
 from killpoint.testing.machines.config import PROFILES
+from killpoint.testing.machines.following import Follower, Generated
 from killpoint.testing.machines.program import Program
 from killpoint.testing.machines.progress import Progress
 from killpoint.testing.machines.source import WHOLE_MACHINE, MachineSource
@@ -180,3 +181,35 @@ def test_an_error_after_the_least_number_of_schedules_names_the_count_that_reach
     monkeypatch.setattr(Progress, "add", fail_third)
     with use(ExploreOptions(seed=1)), pytest.raises(AuthorError, match=r"schedule 3 of .* --killpoint-examples=3 reproduces"):
         killpoint.machine(Correct).TestCase("runTest").runTest()
+
+
+@pytest.mark.medium
+def test_a_machine_may_remove_the_rule_that_lets_time_pass():
+    class Timeless(Counting):
+        advance = None
+
+    assert killpoint.load(save_failure(Timeless)).comparison == "same failure"
+
+
+def test_a_followed_schedule_keeps_its_unique_values_until_a_rule_takes_one():
+    calls = tuple(Call(float(time), "c1", "write", {"value": value}) for time, value in enumerate((3, 5, 8, 9)))
+    with Cluster(Correct) as cluster:
+        follower = Follower(cluster, Generated(Schedule("any", 0, calls), ()))
+        for call in calls[:2]:
+            follower.apply(call)
+        cluster._kp_reserve_unique(Call(1.5, "c1", "write", {"value": 20}))
+        for call in calls[2:]:
+            follower.apply(call)
+        assert [action.arguments["value"] for action in cluster.schedule.actions] == [3, 5, 21, 22]
+
+
+@pytest.mark.medium
+def test_an_interrupted_test_does_not_blame_the_time_limit(monkeypatch):
+    def interrupt(_progress, _record):
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(Progress, "add", interrupt)
+    options = ExploreOptions(seed=1, examples=5, statistics=True)
+    with pytest.raises(KeyboardInterrupt):
+        run_test(killpoint.machine(Correct), options)
+    assert "seconds had passed" not in options.notes["statistics"]

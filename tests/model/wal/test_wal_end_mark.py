@@ -75,3 +75,11 @@ def test_a_deleted_spare_does_not_stop_the_log(tmp_path):
         (spare,) = (tmp_path / "log").glob("*.spare")
         spare.unlink()
         assert log.append([RECORD]) == 5
+
+
+@pytest.mark.parametrize(("removed", "reach"), [(1, ""), (2, ", and the log had reached record 4")])
+def test_a_missing_segment_names_the_last_marked_record_only_if_that_is_lost(tmp_path, removed, reach):
+    for path in write(tmp_path, 6)[-removed:]:
+        path.unlink()
+    seen, _ = read_log(tmp_path / "log", EndMark(tmp_path / "end"))
+    assert [damage.reason for damage in seen.damaged] == [f"the newest segment is missing{reach}"]

@@ -309,3 +309,31 @@ def test_a_stall_is_proved_only_if_the_fault_outlasts_the_last_call(monkeypatch)
     needed = ends[0] - 2.0
     assert keep_for(needed + 0.001).failure.name == "Available"
     assert keep_for(needed).failure is None
+
+
+@pytest.mark.medium
+def test_no_round_begins_without_time_for_the_whole_wait(monkeypatch):
+    starts, run_round = [], availability._Check._run_round
+
+    def note_start(check):
+        starts.append(check._world.now)
+        return run_round(check)
+
+    monkeypatch.setattr(availability._Check, "_run_round", note_start)
+    keep(Correct, Pause(target="n3", duration=1000.0))
+    planned, patience = starts.copy(), availability.find_patience(Correct.liveness[0], Correct)
+    assert len(planned) == 3
+    for rounds, start in enumerate(planned, 1):
+        starts.clear()
+        keep(Correct, Pause(target="n3", duration=start - 2.0 + patience + 0.01))
+        assert starts == planned[:rounds]
+
+
+@pytest.mark.medium
+def test_several_stalled_operations_get_enough_calls_to_show_that_they_work_again():
+    async def write(self, client, value):
+        await ask(client, client.servers, "write")
+
+    writes = {f"write_{number}": operation(value=unique)(write) for number in range(12)}
+    scenario = type("Many", (Stubborn,), {"liveness": (Available(within=0.5),), "clients": 1, **writes})
+    assert keep(scenario).failure.name == "Available"

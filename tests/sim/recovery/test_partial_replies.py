@@ -31,6 +31,11 @@ def say_goodbye(connection, request):
     connection.sendall(b"q")
 
 
+def say_goodbye_and_shut_down(connection, request):
+    say_goodbye(connection, request)
+    connection.shutdown(socket.SHUT_RDWR)
+
+
 def close_one_way(connection, request):
     connection.recv(1)
     connection.sendall(request)
@@ -47,7 +52,7 @@ def read_header_first(connection, request):
         raise Failed from None
 
 
-@pytest.mark.parametrize("talk", [say_goodbye, close_one_way, read_header_first])
+@pytest.mark.parametrize("talk", [say_goodbye, say_goodbye_and_shut_down, close_one_way, read_header_first])
 @pytest.mark.parametrize("is_refused", [False, True])
 def test_only_a_whole_reply_is_a_refusal(talk, is_refused):
     class Shop(Scenario):
