@@ -142,7 +142,7 @@ def test_the_guide_to_rules_fails_beyond_three_nodes_keeps_its_failures_and_pass
     subprocess.run(["sh", "-c", blocks(page, "console")[0]], cwd=tmp_path, check=True)
     kept = shell(f"{command} -k 'TestFive or (first_tags and 9)'").stdout
     assert len(re.findall(r"--killpoint-replay=\S*tests/schedules/", kept)) == 2, kept
-    (tmp_path / "tags.py").write_text(blocks(page, "python")[0].replace("    quorum = 2\n", *blocks(page, "py")), encoding="utf-8")
+    (tmp_path / "tags.py").write_text(blocks(page, "python")[0].replace("    quorum = 2\n", blocks(page, "py")[0]), encoding="utf-8")
     fixed = shell(command).stdout
     assert " 7 passed" in fixed, fixed
 

@@ -11,6 +11,7 @@ from ....sim.schedule import Call, Inject, Schedule, find_last_time
 from ....sim.session import LINGER, Session
 from ..arming import arm_late
 from ..idle_actions import without_idle
+from ..ordering import SHORT
 from ..resample import named_calls
 from ..runner import CandidateRunner
 from ..simplify import arm_at_injection, time_of
@@ -36,6 +37,17 @@ def delete_large_chunks(runner: CandidateRunner) -> None:
 def delete_chunks(runner: CandidateRunner) -> None:
     """Delete smaller chunks, but no single actions: on a long schedule that could use up the time limit."""
     delete_actions(runner, max(len(runner.schedule.actions) // (4 * PARTS), 2))
+
+
+def keep_last_actions(runner: CandidateRunner) -> None:
+    """Try the last few actions alone, if many are left.  Cost: at most `SHORT` runs.
+
+    Under noise, almost any deletion shifts the later events.  A failure that needs exact timing then survives only a few of the cuts.
+    """
+    schedule = runner.schedule
+    if len(schedule.actions) <= 2 * SHORT:
+        return
+    runner.attempt_each(schedule.replace(actions=schedule.actions[-count:]) for count in range(1, SHORT + 1))
 
 
 def delete_idle(runner: CandidateRunner) -> None:

@@ -85,7 +85,7 @@ _REFINE = (*_REFINE_ACTIONS, idle_time.remove_idle_time, details.simplify_times)
 
 ROUND = (
     PassGroup(Shape.OVER_40, noise.remove_noise, deletion.delete_idle, deletion.delete_chunks),
-    PassGroup(Shape.UNREADABLE & ~Shape.OVER_40, *_DELETE, details.replace_harmless_power_losses),
+    PassGroup(Shape.UNREADABLE & ~Shape.OVER_40, *_DELETE, deletion.keep_last_actions, details.replace_harmless_power_losses),
     *_searches(0),
     PassGroup(Shape.ANY, *_REDUCE, details.replace_harmless_power_losses),
     PassGroup(Shape.NOISY_OR_LONG, noise.replace_noise, idle_time.remove_idle_time),
