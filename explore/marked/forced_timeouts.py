@@ -4,7 +4,7 @@ The class of the error does not matter.  An error reports a timeout in these cas
 
 - It is `TimeoutError` or trio's `TooSlowError`.  It then belongs to the latest timeout that a frame of its traceback has set.
 - It is a handler's only answer to such an error.  `from` proves nothing, because a check of the state may use it too.
-- It replaces the cancellation of a task by the program's own timer, or that timer's callback has delivered it.
+- It replaces the very cancellation that the program's own timer has caused, or that timer's callback has delivered it.
 - It is raised directly after a timeout that does not raise, and depends only on that timeout's result.
 
 Any other error is a finding, such as a failed assertion or a bug in the code that cleans up after a timeout.  So is an error
@@ -92,19 +92,13 @@ def _judge_cancellation(chain: list[BaseException], frames: set[int], log: Expir
 
     if not log.is_latest_forced(is_own):
         return Answer.NO
-    if site.tests_only_the_timer:
-        return Answer.YES
-    if log.has_later_guard(id(site.frame), is_own):  # the task has survived the forced timeout, and this guard has not expired
+    deliveries = log.list_forced_deliveries(is_own)
+    unreported = [delivery for delivery in deliveries if not delivery.has_ended_before(chain[-1])]
+    if deliveries and not unreported:
         return Answer.NO
-    if log.follows_delay(time) and _is_first_delivery(chain[-1]) and not site.follows_a_caught_await:
+    if site.tests_only_the_timer or any(delivery.has_caused(chain[-1]) for delivery in unreported):
         return Answer.YES
     return Answer.PROBABLY
-
-
-def _is_first_delivery(cancellation: BaseException) -> bool:
-    """Return True unless an `await` of a task or a future that was cancelled earlier may have raised a cancellation."""
-    site = _find_site(cancellation)
-    return site is not None and not site.awaits_a_variable
 
 
 def _has_forced_timer(entry: TracebackType, frames: set[int], log: ExpiryLog) -> bool:

@@ -15,7 +15,6 @@ from itertools import pairwise
 from types import TracebackType
 from typing import TypeGuard
 
-from ...sim.base.frames import is_standard
 from ...sim.interpose import current as running
 from ...sim.threaded import as_real_thread
 
@@ -49,13 +48,6 @@ class RaiseSite:
     def is_await(self) -> bool:
         """Whether the error has arrived through an `await`."""
         return bool(self._nodes) and isinstance(self._nodes[0], ast.Await)
-
-    @property
-    def awaits_a_variable(self) -> bool:
-        """Whether the program awaits a stored task or future there.  The standard library awaits only its own."""
-        if not self._nodes or not isinstance(self._nodes[0], ast.Await) or is_standard(self.frame.f_code.co_filename):
-            return False
-        return not isinstance(self._nodes[0].value, ast.Call)
 
     def raises_class(self, kind: type) -> bool:
         """Return True for a `raise` statement that names this class.  A variable or a factory may choose the error by the state."""
@@ -92,16 +84,6 @@ class RaiseSite:
         """Whether its function has a statement that may have swallowed an earlier error."""
         functions = [node for node in self._nodes if isinstance(node, _FUNCTIONS)]
         return _contains(functions[:1], _CATCHING)
-
-    @property
-    def follows_a_caught_await(self) -> bool:
-        """Whether its function may have swallowed a cancellation before the `try` statement of its handler."""
-        function = next((node for node in self._nodes if isinstance(node, _FUNCTIONS)), None)
-        attempt = next((node for node in self._nodes if isinstance(node, ast.Try)), None)
-        if function is None or attempt is None:
-            return False
-        catching = [node for node in ast.walk(function) if isinstance(node, _CATCHING)]
-        return _contains([node for node in catching if (node.end_lineno or 0) < attempt.lineno], (ast.Await,))
 
     @property
     def tests_only_the_timer(self) -> bool:

@@ -194,7 +194,7 @@ class DelaySource:
     def note_expired(self, now: float, pending: Pending, idle: float = inf) -> None:
         """Log the timeouts that are due.  `idle` is the number of seconds until another thread wakes up."""
         if self.expiries is not None:
-            self.expiries.add_expired(self._world.now, now, pending(), idle, self.iterations)
+            self.expiries.add_expired(self._world.now, now, pending(), idle)
 
     def next_check(self, now: float, end: float) -> float | None:
         """Return when a delay that lasts until `end` must call this again, or None if it is over.  The recovery phase ends it."""

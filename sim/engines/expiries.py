@@ -10,6 +10,7 @@ from collections.abc import Callable, Container, Sequence
 from typing import NamedTuple
 
 from .deadlines import Deadline, Origin
+from .deliveries import Delivery
 
 __all__ = ["ExpiryLog"]
 
@@ -23,34 +24,32 @@ _TOLERANCE = 1e-6
 class _Expiry(NamedTuple):
     timeout: Deadline
     is_forced: bool
-    iteration: int
 
 
 class ExpiryLog:
-    """The forced delays and the expired timeouts of one incarnation.  Each `time` is the world's."""
+    """The forced delays and the expired timeouts of one incarnation.  Each `time` is the world's.
+
+    Attributes:
+        deliveries: The effects of the program's own asyncio timers that have expired, the oldest first.
+    """
 
     def __init__(self) -> None:
         self._delays: list[tuple[float, float]] = []
         self._expiries: list[_Expiry] = []
-        self._guards: dict[int, int] = {}  # the iteration in which a frame has last set a timeout, by its address
+        self.deliveries: list[Delivery] = []
 
     def add_delay(self, time: float, seconds: float) -> None:
         """Record a delay that lasts until a timeout has expired."""
         self._delays.append((time, time + seconds))
 
-    def add_guard(self, timeout: Deadline) -> None:
-        """Record that the program has set an asyncio timeout."""
-        if timeout.origin is not None:
-            self._guards[timeout.origin[0]] = timeout.iteration
-
-    def add_expired(self, time: float, now: float, pending: Sequence[Deadline], idle: float, iteration: int) -> None:
+    def add_expired(self, time: float, now: float, pending: Sequence[Deadline], idle: float) -> None:
         """Record the timeouts among `pending` that are due at `now`, by their own clock.  No other thread wakes for `idle` seconds."""
         for deadline in pending:
             if deadline.kind != "timeout" or deadline.end > now + _TOLERANCE:
                 continue
             start, end = deadline.start - now + time, deadline.end - now + time
             others = [other.end - now for other in pending if other.kind != "timeout" or other.end > now + _TOLERANCE]
-            self._expiries.append(_Expiry(deadline, self._is_forced(start, end, min([idle, *others])), iteration))
+            self._expiries.append(_Expiry(deadline, self._is_forced(start, end, min([idle, *others]))))
 
     def _is_forced(self, start: float, end: float, idle: float) -> bool:
         if any(first < end <= last + _TOLERANCE for first, last in self._delays):
@@ -71,13 +70,10 @@ class ExpiryLog:
         """Return True if a timeout with one of these origins has expired."""
         return any(expiry.timeout.origin in origins for expiry in self._expiries)
 
-    def has_later_guard(self, frame: int, matches: Callable[[Deadline], bool]) -> bool:
-        """Return True if the frame with this address has set a timeout after the latest expired one that `matches` accepts."""
-        for expiry in reversed(self._expiries):
-            if matches(expiry.timeout):
-                # A task may still run in the iteration of the expiry, before the timer cancels it.
-                return self._guards.get(frame, 0) > expiry.iteration
-        return False
+    def list_forced_deliveries(self, matches: Callable[[Deadline], bool]) -> list[Delivery]:
+        """Return the deliveries of the forced timeouts that `matches` accepts."""
+        forced = [expiry.timeout for expiry in self._expiries if expiry.is_forced and matches(expiry.timeout)]
+        return [delivery for delivery in self.deliveries if any(delivery.timeout is timeout for timeout in forced)]
 
     def is_latest_forced(self, matches: Callable[[Deadline], bool]) -> bool:
         """Return True if the latest expired timeout that `matches` accepts was forced."""

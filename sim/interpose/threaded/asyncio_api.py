@@ -16,7 +16,7 @@ from ...engines.patches import Toggle
 from ...threaded.context import here
 from ..current import machine_of
 from ..process.lifetimes import Life, note_task_end
-from .asyncio_delays import adjust_next_poll, describe_timer
+from .asyncio_delays import adjust_next_poll, describe_timer, note_withdrawn
 from .asyncio_handlers import note_new_task, run_iteration_and_cancel
 from .asyncio_iterations import has_plain_handles, run_iteration, run_stock_iteration
 from .threading_api import hash_by_age
@@ -101,6 +101,13 @@ class TimerHandle(asyncio.TimerHandle):
         thread = here.thread
         if thread is not None and (delays := thread.engine.machine.delays) is not None:
             self.description = describe_timer(thread, delays, when, callback)
+
+    def cancel(self) -> None:
+        """Cancel the timer.  For a marked test, this shows where a guard ends."""
+        timer = getattr(self, "description", None)
+        if timer is not None and timer.cancelled is not None:
+            note_withdrawn(timer)
+        super().cancel()
 
     def __lt__(self, other: Any) -> bool:
         if self._when == other._when:

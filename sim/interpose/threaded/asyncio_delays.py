@@ -5,17 +5,28 @@ from __future__ import annotations
 import asyncio
 import sys
 from builtins import id  # noqa: A004  # the replacement for hosts returns other numbers
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from itertools import islice
 from typing import Any
 
 from ...engines.deadlines import MAX_PENDING, Deadline, Kind, describe_deadline, name_definition
 from ...engines.delays import DelaySource
+from ...engines.deliveries import Delivery
+from ...engines.expiries import ExpiryLog
+from ...threaded.context import here
 from ...threaded.task_waits import is_main_task
 from ...threaded.thread import SimThread
 
-__all__ = ["adjust_next_poll", "describe_timer", "list_loop_deadlines", "list_main_sleep", "wait_out"]
+__all__ = [
+    "adjust_next_poll",
+    "describe_timer",
+    "init_cancellation",
+    "list_loop_deadlines",
+    "list_main_sleep",
+    "note_withdrawn",
+    "wait_out",
+]
 
 _MILLISECOND, _ROUNDING_ERROR = 0.001, 1e-10
 _CANCELLING = ("_release_waiter", "cancel")
@@ -29,10 +40,38 @@ def describe_timer(thread: SimThread, delays: DelaySource, when: float, callback
     timer = describe_deadline(kind, now, when, sys._getframe(2), in_main=_in_main_task(thread), iteration=delays.iterations)
     if kind != "timeout" or delays.expiries is None:
         return timer
-    timer = timer._replace(cancelled=_find_cancelled(callback), setter=name_definition(sys._getframe(2)))
-    if not isinstance(sys.exception(), asyncio.CancelledError):  # a guard around cleanup does not replace the one that has expired
-        delays.expiries.add_guard(timer)
-    return timer
+    return timer._replace(cancelled=_find_cancelled(callback), setter=name_definition(sys._getframe(2)))
+
+
+def init_cancellation(error: asyncio.CancelledError, /, *args: object, **keywords: object) -> None:
+    """Replace `CancelledError.__init__`.  asyncio's C code has no other place that shows when it creates a cancellation."""
+    super(asyncio.CancelledError, error).__init__(*args, **keywords)
+    for delivery in _list_deliveries():
+        delivery.note_created(error)
+
+
+def note_withdrawn(timeout: Deadline) -> None:
+    """Record that the calling thread cancels one of the program's own timeouts."""
+    for delivery in _list_deliveries():
+        if delivery.timeout is timeout:
+            delivery.note_withdrawn(sys.exception())
+
+
+def _list_deliveries() -> Sequence[Delivery]:
+    thread = here.thread
+    delays = None if thread is None else thread.engine.machine.delays
+    return () if delays is None or delays.expiries is None else delays.expiries.deliveries
+
+
+def _follow_deliveries(log: ExpiryLog, loop: Any, horizon: float) -> None:
+    """Update the deliveries before an iteration, and add one for each of the program's own timeouts that is due before `horizon`."""
+    for delivery in log.deliveries:
+        delivery.begin_iteration(loop)
+    if not loop._scheduled or loop._scheduled[0].when() >= horizon:
+        return
+    for timeout in list_loop_deadlines(loop):
+        if timeout.cancelled is not None and timeout.end < horizon:
+            log.deliveries += [Delivery(timeout, task) for task in asyncio.all_tasks(loop) if _identify_task(task) == timeout.cancelled]
 
 
 def _find_cancelled(callback: object) -> int | None:
@@ -43,6 +82,11 @@ def _find_cancelled(callback: object) -> int | None:
             return None
         loop = asyncio._get_running_loop()
         task = None if loop is None else asyncio.current_task(loop)
+    return _identify_task(task)
+
+
+def _identify_task(task: object) -> int | None:
+    """Return the address of a task's outermost frame, or None if it has none."""
     coroutine = getattr(task, "get_coro", lambda: None)()
     frame = getattr(coroutine, "cr_frame", None)
     return None if frame is None else id(frame)
@@ -116,6 +160,8 @@ def _poll_and_stall(thread: SimThread, delays: DelaySource | None, loop: Any, ti
     engine, now = thread.engine, thread.engine.clock.monotonic()
     if loop._scheduled and loop._scheduled[0].when() < now + loop._clock_resolution:
         delays.note_expired(now, partial(list_loop_deadlines, loop), engine.next_deadline() - engine.now())
+    if delays.expiries is not None:
+        _follow_deliveries(delays.expiries, loop, now + loop._clock_resolution)
     if len(events) > 1 and delays.reverses_sockets():
         events.reverse()
     return events

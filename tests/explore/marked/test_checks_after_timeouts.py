@@ -217,6 +217,38 @@ async def cancelled_task_is_retried_in_the_handler(pool):
         await wait(30)
 
 
+async def cancelled_task_is_gathered_under_an_outer_guard(pool):
+    shared = asyncio.create_task(pool.use())
+    with limit(30):
+        with suppress(SlowError), limit():
+            await shared
+        await asyncio.gather(shared)
+
+
+class Limit:
+    def __init__(self, seconds):
+        self.seconds = seconds
+
+    def __enter__(self):
+        self.timer = asyncio.get_running_loop().call_later(self.seconds, asyncio.current_task().cancel)
+
+    def __exit__(self, _kind, error, _traceback):
+        self.timer.cancel()
+        try:
+            if error:
+                raise error
+        except asyncio.CancelledError:
+            raise SlowError from None
+
+
+async def cancelled_task_is_gathered_under_a_class(pool):
+    shared = asyncio.create_task(pool.use())
+    with suppress(SlowError), Limit(0.5):
+        await shared
+    with Limit(30):
+        await asyncio.gather(shared)
+
+
 async def check_of_a_second_item_on_trio(pool):
     with trio.move_on_after(0.5), nullcontext(pool) as lease:
         await lease.use(trio.sleep)
@@ -234,6 +266,7 @@ BUGS = [check_with_a_cause, check_without_a_cause, check_in_a_helper, check_afte
 BUGS += [expression_chooses_the_error, factory_chooses_the_error, block_swallows_the_sound_case, check_beside_an_own_timer]
 BUGS += [check_in_the_exit_of_a_timer, cancellation_becomes_an_error, future_fails_after_an_own_timer, cancelled_task_is_awaited_again]
 BUGS += [cancelled_task_is_awaited_under_a_guard, cancelled_task_is_gathered_under_a_guard, cancelled_task_is_retried_in_the_handler]
+BUGS += [cancelled_task_is_gathered_under_an_outer_guard, cancelled_task_is_gathered_under_a_class]
 BUGS += [check_of_a_second_item_on_trio, check_of_a_result]
 
 
@@ -279,7 +312,56 @@ async def cancelled_task_is_gathered_in_the_function_of_the_timer(pool):
         raise LeakError from None
 
 
+async def cancellation_is_suppressed_inside_the_guard(pool):
+    shared = asyncio.create_task(pool.use())
+    with limit():
+        for _ in range(2):
+            with suppress(asyncio.CancelledError):
+                await shared
+        await asyncio.gather(shared)
+
+
+async def cancelled_task_is_retried_in_the_same_line(pool):
+    shared = asyncio.create_task(pool.use())
+    with limit():
+        for tolerated in (asyncio.CancelledError, ()):
+            with suppress(tolerated):
+                await asyncio.gather(shared)
+
+
+async def cancelled_sibling_is_awaited(pool):
+    first, second = asyncio.create_task(pool.use()), asyncio.create_task(pool.use())
+    with limit():
+        with suppress(asyncio.CancelledError):
+            await asyncio.gather(first, second)
+        await second
+
+
+async def cancelled_task_is_gathered_in_guarded_cleanup(pool):
+    shared = asyncio.create_task(pool.use())
+    with limit():
+        try:
+            await shared
+        finally:
+            with limit(30):
+                await asyncio.gather(shared)
+
+
+async def cleanup_cancels_and_awaits_a_child(pool):
+    """A correct test, whose guard also reports a second cancellation."""
+    child = asyncio.create_task(asyncio.sleep(60))
+    with limit():
+        try:
+            await pool.use()
+        except asyncio.CancelledError:
+            child.cancel()
+            await child
+    child.cancel()
+
+
 UNCLEAR = [helper_raises_in_the_sound_case, helper_raises_in_the_broken_case, cancelled_task_is_gathered_in_the_function_of_the_timer]
+UNCLEAR += [cancellation_is_suppressed_inside_the_guard, cancelled_task_is_retried_in_the_same_line, cancelled_sibling_is_awaited]
+UNCLEAR += [cancelled_task_is_gathered_in_guarded_cleanup, cleanup_cancels_and_awaits_a_child]
 
 
 @pytest.mark.medium

@@ -93,6 +93,55 @@ async def own_timer_is_set_again_for_the_cleanup(seconds):
         timer.cancel()
 
 
+async def own_timer_after_a_lock(seconds):
+    async with asyncio.Lock():
+        await asyncio.sleep(0)
+    timer = asyncio.get_running_loop().call_later(0.5, asyncio.current_task().cancel)
+    try:
+        await asyncio.sleep(seconds)
+    except asyncio.CancelledError:
+        raise SlowError from None
+    finally:
+        timer.cancel()
+
+
+async def own_timer_of_a_child(seconds):
+    child = asyncio.create_task(asyncio.sleep(seconds))
+    timer = asyncio.get_running_loop().call_later(0.5, child.cancel)
+    try:
+        await asyncio.sleep(2 * seconds)
+        async with asyncio.timeout(30):
+            await child
+    except asyncio.CancelledError:
+        raise SlowError from None
+    finally:
+        timer.cancel()
+
+
+async def own_guard_around_a_child_with_slow_cleanup(seconds):
+    async def work():
+        try:
+            await asyncio.sleep(seconds)
+        except asyncio.CancelledError:
+            await asyncio.sleep(2)
+            raise
+
+    child = asyncio.create_task(work())
+    with limit(), limit(30):
+        await child
+
+
+async def own_guard_around_a_task_group(seconds):
+    with limit():
+        async with asyncio.TaskGroup() as group:
+            group.create_task(asyncio.sleep(seconds))
+
+
+async def own_guard_around_gather(seconds):
+    with limit():
+        await asyncio.gather(asyncio.sleep(seconds), asyncio.wait_for(asyncio.sleep(seconds), 30))
+
+
 async def bare_cancellation(seconds):
     timer = asyncio.get_running_loop().call_later(0.5, asyncio.current_task().cancel)
     await asyncio.sleep(seconds)
@@ -148,7 +197,8 @@ async def block_has_not_returned_on_trio(seconds):
 GUARDS = [own_guard, own_guard_in_a_class, bare_cancellation, delivered_by_a_future, translated, failed_in_the_handler]
 GUARDS += [result_is_tested, scope_is_tested_on_trio, block_has_not_returned_on_trio]
 GUARDS += [own_guard_expires_twice, own_guard_around_others, own_guard_around_guarded_cleanup, own_guard_before_guarded_cleanup]
-GUARDS += [own_timer_is_set_again_for_the_cleanup]
+GUARDS += [own_timer_is_set_again_for_the_cleanup, own_timer_after_a_lock, own_timer_of_a_child]
+GUARDS += [own_guard_around_a_child_with_slow_cleanup, own_guard_around_a_task_group, own_guard_around_gather]
 
 
 def mark_on_its_loop(test, **arguments):
