@@ -106,4 +106,5 @@ def test_a_certificate_starts_and_expires_in_virtual_time(tmp_path, process):
     files = {"leaf.pem": leaf.private_key_and_cert_chain_pem.bytes(), "ca.pem": authority.cert_pem.bytes()}
     (tmp_path / "main.py").write_text(HANDSHAKES)
     record = run(QUIET, declare(app(tmp_path / "main.py", files=files, process=process), wall_clock_start=START, run_for=30))
-    assert [line.text for line in record.logs] == ["certificate is not yet valid", "valid", "certificate has expired"]
+    texts = [line.text.removesuffix(" or the system clock is incorrect") for line in record.logs]  # as a newer OpenSSL adds
+    assert texts == ["certificate is not yet valid", "valid", "certificate has expired"]
