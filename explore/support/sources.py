@@ -157,7 +157,7 @@ def is_project_module(name: str) -> bool:
 
 def name_file(path: str, roots: Sequence[str]) -> str:
     """Return the shortest name by which `locate_file` finds a file."""
-    names = [path.removeprefix(f"{root}/") for root in roots]
+    names = dict.fromkeys(path.removeprefix(f"{root}/") for root in roots)  # most roots leave the path unchanged
     return min((name for name in names if locate_file(name, roots) in (path, None)), key=len, default=path)
 
 
