@@ -325,7 +325,7 @@ def test_cluster_machine_shrinks_a_free_run_and_saves_its_schedule():
     failed = failure(Planted, seed=1)
     assert "kill n1" in str(failed)
     assert len(failed.record.schedule.actions) <= 5
-    assert len(re.findall("seed", str(failed))) == 1
+    assert len(re.findall("seed", str(failed).partition("state.cluster =")[0])) == 1  # the pasted program has the run's own seed
     assert killpoint.load(failed.path).identical
     assert failure(Planted, seed=2, examples=1).record.digest == failed.record.digest, "the saved schedule runs first"
 
