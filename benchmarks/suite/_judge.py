@@ -65,7 +65,7 @@ class Judge:
         return [mutation for mutation in mutations if mutation not in self._noticed]
 
     def run_step(self, step: Step, mutations: Sequence[Mutation]) -> None:
-        """Run a step for the survivors that it has not judged yet.  Those of the same line go into different groups."""
+        """Run a step for the survivors that it has not judged yet.  Mutations of one line go into different groups."""
         groups: defaultdict[int, list[Mutation]] = defaultdict(list)
         lines: Counter[tuple[str, int]] = Counter()
         for mutation in self.list_survivors(mutations):

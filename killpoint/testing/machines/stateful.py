@@ -5,7 +5,7 @@ examples in the same order.  A machine that plans each run by its number gets a 
 choice.
 
 A run that spends its allowance of work defers its batch.  The batch is repeated from its start, because the earlier examples decide the
-later ones.  Hypothesis reports no targets for such a batch, so the sizes of the next batches can differ from those of a search with a count.
+later ones.  Hypothesis reports no targets for such a batch, so a search with a count can give the next batches other sizes.
 
 The first failure stops Hypothesis, and becomes a record for Killpoint's shrinker and report.
 """

@@ -278,6 +278,7 @@ def mark_with_a_pool(test):
 
 
 @pytest.mark.parametrize("test", BUGS)
+@pytest.mark.medium
 def test_the_check_is_a_finding(test):
     assert find_failure(mark_with_a_pool(test), 100) is not None
 
