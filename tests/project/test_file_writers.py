@@ -1,5 +1,6 @@
 """Each module that writes a file either uses `write_unmasked`, or has its own place in the check for secrets."""
 
+import pytest
 from project_files import LINKED, imports, modules
 
 CHECKED = {
