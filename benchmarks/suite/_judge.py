@@ -1,7 +1,7 @@
 """Judge many mutations with one run of the tests, by adaptive group testing.
 
 All mutations of a group are applied together.  A test that fails is repeated without any, and then with halves of the group.  A mutation
-is caught only if a test passes without any mutation and fails with this one alone.  The others go on with the tests that have not passed.
+is caught only if a test passes without any mutation and fails with that mutation alone.  Survivors continue with the remaining tests.
 
 Mutations can mask each other, and a test may fail only after other tests.  Both can only leave a mutation a survivor.
 A test that fails by chance can count as a catch, so each catch is printed with its test.

@@ -87,7 +87,7 @@ def plan_stage(root: Path, stage: str, mutations: Sequence[Mutation]) -> dict[St
     for mutation in mutations:
         for folder in list_matching_folders(root, mutation.path):
             matching.setdefault(folder, []).append(mutation)
-    folders = sorted(matching, key=lambda folder: -folder.count("/"))  # a folder's own tests come before those of its parent
+    folders = sorted(matching, key=lambda folder: -folder.count("/"))  # the deepest folder's tests run first
     if stage == "quick":
         return {Step(folder, _QUICK): matching[folder] for folder in folders}
     if stage == "matching":

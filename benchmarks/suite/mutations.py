@@ -10,7 +10,7 @@ The areas take turns, and a larger count extends the same sample.  The tests run
     ci         the tests that CI runs in all folders but tests/project
 
 Each folder runs once with all its mutations together, and only failed tests are repeated.  A mutation is caught if a test passes without
-any mutation and fails with this one alone.  Mutations may mask each other, but that can only leave one a survivor.
+any mutation and fails with that mutation alone.  Mutations may mask each other, but masking can only add survivors.
 Tests marked `real_time` never run, because they can fail by chance.  Tests that fail without a mutation are listed, and left out.
 A mutation that makes a test hang is counted separately.  Read each survivor: some change no behaviour.
 

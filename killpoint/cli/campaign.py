@@ -39,7 +39,7 @@ def run(options: Namespace) -> int:
     return exit_code_for(report.tally.status)
 
 
-def show_report(report: CampaignReport, *, plain: bool, deferred: Sequence[int] = ()) -> None:
+def show_report(report: CampaignReport, *, plain: bool, deferred: Sequence[int] = (), verbose: bool = False) -> None:
     """Print the report to standard output, as JSON if `plain` is true."""
     if plain:
         head = {"scenario": report.scenario, "mutant": report.mutant, "verdict": report.tally.status.value}
@@ -50,7 +50,7 @@ def show_report(report: CampaignReport, *, plain: bool, deferred: Sequence[int] 
             {**head, **counts, "doubts": report.tally.doubts, "failures": [msgspec.structs.asdict(group) for group in report.groups]}
         )
         return
-    result_console().print(summary_table(report.tally), soft_wrap=False, crop=False)
+    result_console().print(summary_table(report.tally, lists_untried=verbose), soft_wrap=False, crop=False)
     show(["", *seed_lines(report.seeds), *failure_lines(report)])
 
 

@@ -367,7 +367,8 @@ class _Campaign:
             for saved in saved_failures(self.scenario, options.out, mutant=options.mutant, budget=options.budget, stop=interrupt):
                 if saved.record.failure is not None:
                     return saved
-                if saved.filed.schedule.machine is not None:  # its own test judges it
+                if saved.filed.schedule.machine is not None:
+                    tell(f"{clean(str(saved.path), 1000)} does not fail here.  Run the test of its state machine to confirm a fix.")
                     continue
                 if saved.notice:
                     self._progress.console.print(saved.notice, soft_wrap=True, markup=False)

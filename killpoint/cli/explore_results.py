@@ -168,7 +168,7 @@ def run_into_results(options: Namespace, scenario: type[Scenario], limit: float)
         if not interrupt and len(report.seeds) == 1:  # each seed has its own list
             complete_single_faults(options, scenario, report.tally)
         save_doubts(options, scenario, report.tally, is_whole=not interrupt)
-        show_report(report, plain=options.json, deferred=collector.deferred)
+        show_report(report, plain=options.json, deferred=collector.deferred, verbose=options.verbose)
         if not interrupt and not options.json:
             show(describe_failed_call(options, scenario, report.tally))
         slowness = why_slow(collector.schedules, collector.worker_seconds, collector.samples)

@@ -555,6 +555,9 @@ class Run:
         lines = [f"{self.schedule.scenario}: {self.record.status.value}, {self.comparison}; digest {self.digest}"]
         if self.failure is not None:
             lines += verdict_lines(self.failure, self.history)
+        for verdict in self.record.verdicts:
+            if verdict.status is Status.UNKNOWN:
+                lines += verdict_lines(verdict, self.history)
         return "\n".join([*lines, *run_lines(self.record), *filter(None, [self.stale, self._advise_hash_seed()])])
 
     def __repr__(self) -> str:

@@ -73,8 +73,8 @@ def _describe_activity(tally: Tally) -> Text:
     return Text("\n".join(filter(None, lines)))
 
 
-def summary_table(tally: Tally) -> RenderableType:
-    """Return the full summary with tables, for a terminal of at least 80 columns."""
+def summary_table(tally: Tally, *, lists_untried: bool = True) -> RenderableType:
+    """Return the full summary with tables, for a terminal of at least 80 columns.  The untried single faults can fill several screens."""
     parts: list[RenderableType] = [_headline(tally)]
     if tally.struck:
         parts += [Padding(_faults(tally), ABOVE), *_explain_columns([*tally.idle.values(), {"ineffective": len(tally.ineffective)}])]
@@ -96,7 +96,7 @@ def summary_table(tally: Tally) -> RenderableType:
             ordered = sorted(counts.items(), key=lambda item: (-item[1], item[0]))
             line = Text(", ".join(f"{clean(name, 80)} {number:,}" for name, number in ordered))
             parts += [Padding(Text(title, style="dim"), ABOVE), Padding(line, (0, 0, 0, 2))]
-    return Group(*parts, Text(), *_verdict(tally))
+    return Group(*parts, Text(), *_verdict(tally, lists_untried=lists_untried))
 
 
 ABOVE = (1, 0, 0, 0)
@@ -171,11 +171,12 @@ def _kill_points(tally: Tally) -> Text | None:
     return Text(", ".join(f"{clean(name, 40)} {tally.boundaries[name]:,}" for name in names)) if names else None
 
 
-def _verdict(tally: Tally) -> list[RenderableType]:
+def _verdict(tally: Tally, *, lists_untried: bool) -> list[RenderableType]:
     """Return the notes, the doubts, the reasons of failed properties, and the verdict line."""
     background = tally.describe_background()
+    untried = tally.single_faults.describe_rest() if lists_untried else ""
     notes = (
-        *([] if tally.has_failed else [tally.describe_longest(), tally.single_faults.describe(), tally.single_faults.describe_rest()]),
+        *([] if tally.has_failed else [tally.describe_longest(), tally.single_faults.describe(), untried]),
         describe_failover(tally.failover, has_kills=tally.has_kills),
         background,
         *describe_errors(tally.errors),

@@ -408,3 +408,12 @@ def test_the_summary_names_background_faults_and_the_options_that_turn_them_off(
         ended = killpoint(*arguments, *option)
         assert ended.code == 0
         assert not re.search("Background|duplicate|reorder", ended.out)
+
+
+@pytest.mark.medium
+def test_a_campaign_lists_its_untried_single_faults_only_on_request(killpoint: Killpoint) -> None:
+    command = ("explore", "explore_scenarios.py:OneServer", "--examples", 3, "--jobs", 1, "--results", "runs.db")
+    short = killpoint(*command).out
+    assert "single faults: " in short
+    assert "not tried: " not in short
+    assert "not tried: " in killpoint(*command, "--verbose").out

@@ -16,6 +16,7 @@ from hypothesis.stateful import Bundle, consumes, initialize, invariant, precond
 
 import killpoint
 from killpoint import ClusterMachine, Failed, Scenario, Unknown, faults, operation
+from killpoint.cli import main
 from killpoint.explore.support.options import ExploreOptions, use
 
 pytestmark = pytest.mark.medium
@@ -117,6 +118,22 @@ def test_a_failed_check_is_shrunk_and_survives_a_new_rule_but_is_unknown_without
     assert "never_shrinks fails" in fail(Extended, replay=path)[0]
     path.write_text(path.read_text().replace(":Growing", ":Gone"))
     assert killpoint.load(path).comparison == "unknown"
+
+
+def test_a_printed_run_says_why_it_is_unknown():
+    _, path = fail(Growing)
+    path.write_text(path.read_text().replace(":Growing", ":Gone"))
+    run = killpoint.load(path)
+    (unknown,) = [verdict for verdict in run.verdicts if verdict.status == "unknown"]
+    assert unknown.reason.rstrip(".") in str(run)
+
+
+def test_the_command_explore_names_the_saved_failure_of_a_machine_that_it_cannot_judge(capsys, monkeypatch):
+    _, path = fail(Growing)
+    path.write_text(path.read_text().replace(":Growing", ":Gone"))
+    monkeypatch.setattr("killpoint.cli.explore.MINUTE", 0.1)
+    main(["explore", f"{__file__}:Shelf", "--jobs=1", "--out", str(path.parent)])
+    assert f"{path} does not fail here.  Run the test of its state machine" in capsys.readouterr().err
 
 
 def test_bundles_objects_and_draws_are_shrunk_and_replayed():

@@ -1,4 +1,4 @@
-"""The program in a machine's report rebuilds generated arguments, and a replay does all that the original run did."""
+"""The program in a machine's report rebuilds generated arguments, and a replay repeats the whole original run."""
 
 from collections import OrderedDict
 from dataclasses import dataclass
