@@ -88,21 +88,20 @@ def _judge_cancellation(chain: list[BaseException], frames: set[int], log: Expir
     definition = name_definition(site.frame)
 
     def is_own(timeout: Deadline) -> bool:
-        return timeout.cancelled in frames and timeout.setter == definition
+        return log.has_fired_for(timeout, frames) and timeout.setter == definition
 
     if not log.is_latest_forced(is_own):
         return Answer.NO
-    deliveries = log.list_forced_deliveries(is_own)
-    unreported = [delivery for delivery in deliveries if not delivery.has_ended_before(chain[-1])]
-    if deliveries and not unreported:
+    unreported = [delivery for delivery in log.list_forced_deliveries(is_own) if not delivery.has_ended_before(chain[-1])]
+    if not unreported:
         return Answer.NO
-    if site.tests_only_the_timer or any(delivery.has_caused(chain[-1]) for delivery in unreported):
+    if any(site.tests_only_the_timer or delivery.has_caused(chain[-1]) for delivery in unreported if not delivery.is_overtaken):
         return Answer.YES
     return Answer.PROBABLY
 
 
 def _has_forced_timer(entry: TracebackType, frames: set[int], log: ExpiryLog) -> bool:
-    return log.is_latest_forced(lambda timeout: timeout.cancelled in frames and timeout.set_in({id(entry.tb_frame)}))
+    return log.is_latest_forced(lambda timeout: log.has_fired_for(timeout, frames) and timeout.set_in({id(entry.tb_frame)}))
 
 
 def _delivers(timeout: Deadline, error: BaseException) -> bool:

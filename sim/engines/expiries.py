@@ -6,6 +6,7 @@ still at work when it expired.  Any other timeout would have expired anyway, as 
 
 from __future__ import annotations
 
+from builtins import id  # noqa: A004  # the replacement for hosts returns other numbers
 from collections.abc import Callable, Container, Sequence
 from typing import NamedTuple
 
@@ -30,13 +31,15 @@ class ExpiryLog:
     """The forced delays and the expired timeouts of one incarnation.  Each `time` is the world's.
 
     Attributes:
-        deliveries: The effects of the program's own asyncio timers that have expired, the oldest first.
+        followed: The deliveries whose task has not run since their timer was due.
     """
 
     def __init__(self) -> None:
         self._delays: list[tuple[float, float]] = []
         self._expiries: list[_Expiry] = []
-        self.deliveries: list[Delivery] = []
+        self._deliveries: dict[int, Delivery] = {}  # of the timers that were due, by the address of their timeout
+        self._owners: dict[int | None, object] = {}  # the latest task with an own timer, by the address of its outermost frame
+        self.followed: list[Delivery] = []
 
     def add_delay(self, time: float, seconds: float) -> None:
         """Record a delay that lasts until a timeout has expired."""
@@ -50,6 +53,19 @@ class ExpiryLog:
             start, end = deadline.start - now + time, deadline.end - now + time
             others = [other.end - now for other in pending if other.kind != "timeout" or other.end > now + _TOLERANCE]
             self._expiries.append(_Expiry(deadline, self._is_forced(start, end, min([idle, *others]))))
+
+    def add_own_timer(self, delivery: Delivery) -> None:
+        """Record that the program sets a timer.  An earlier task whose frame had the same address is gone then."""
+        self._owners[delivery.timeout.cancelled] = delivery.task
+
+    def begin_iteration(self, loop: object, due: Sequence[Delivery]) -> None:
+        """Update the deliveries before an iteration of a loop, and add those of the timers that are due in it."""
+        for delivery in self.followed:
+            delivery.begin_iteration(loop)
+        for delivery in due:
+            delivery.note_due()
+            self._deliveries[id(delivery.timeout)] = delivery
+        self.followed = [delivery for delivery in (*self.followed, *due) if delivery.is_followed]
 
     def _is_forced(self, start: float, end: float, idle: float) -> bool:
         if any(first < end <= last + _TOLERANCE for first, last in self._delays):
@@ -70,10 +86,16 @@ class ExpiryLog:
         """Return True if a timeout with one of these origins has expired."""
         return any(expiry.timeout.origin in origins for expiry in self._expiries)
 
+    def has_fired_for(self, timeout: Deadline, frames: Container[int]) -> bool:
+        """Return True if the program's own timer has fired for a task whose outermost frame has one of these addresses."""
+        delivery = self._deliveries.get(id(timeout))
+        if delivery is None or delivery.is_averted:
+            return False
+        return timeout.cancelled in frames and self._owners[timeout.cancelled] is delivery.task
+
     def list_forced_deliveries(self, matches: Callable[[Deadline], bool]) -> list[Delivery]:
-        """Return the deliveries of the forced timeouts that `matches` accepts."""
-        forced = [expiry.timeout for expiry in self._expiries if expiry.is_forced and matches(expiry.timeout)]
-        return [delivery for delivery in self.deliveries if any(delivery.timeout is timeout for timeout in forced)]
+        """Return the deliveries of the forced timeouts that `matches` accepts.  It must accept only timers that have fired."""
+        return [self._deliveries[id(expiry.timeout)] for expiry in self._expiries if expiry.is_forced and matches(expiry.timeout)]
 
     def is_latest_forced(self, matches: Callable[[Deadline], bool]) -> bool:
         """Return True if the latest expired timeout that `matches` accepts was forced."""

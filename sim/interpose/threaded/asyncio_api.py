@@ -7,6 +7,7 @@ hash by age.  Tasks are also numbered per incarnation.  The order of ready callb
 from __future__ import annotations
 
 import asyncio
+import sys
 from contextvars import copy_context
 from functools import partial
 from itertools import count
@@ -16,7 +17,7 @@ from ...engines.patches import Toggle
 from ...threaded.context import here
 from ..current import machine_of
 from ..process.lifetimes import Life, note_task_end
-from .asyncio_delays import adjust_next_poll, describe_timer, note_withdrawn
+from .asyncio_delays import adjust_next_poll, describe_timer
 from .asyncio_handlers import note_new_task, run_iteration_and_cancel
 from .asyncio_iterations import has_plain_handles, run_iteration, run_stock_iteration
 from .threading_api import hash_by_age
@@ -83,10 +84,10 @@ class TimerHandle(asyncio.TimerHandle):
     """A timer that expires after the older timers with the same deadline.
 
     A real clock advances between two calls of `sleep`.  The virtual clock does not, and the loop's heap would shuffle equal deadlines.
-    Only a run with timing noise sets `description`.
+    Only a run with timing noise sets `description` and `delivery`.
     """
 
-    __slots__ = ("_number", "description")
+    __slots__ = ("_number", "delivery", "description")
     _when: float
 
     def __init__(self, when: float, callback: Any, args: Any, loop: Any, context: Any = None) -> None:
@@ -100,13 +101,13 @@ class TimerHandle(asyncio.TimerHandle):
         self._number = next(_timer_numbers)
         thread = here.thread
         if thread is not None and (delays := thread.engine.machine.delays) is not None:
-            self.description = describe_timer(thread, delays, when, callback)
+            self.description, self.delivery = describe_timer(thread, delays, when, callback)
 
     def cancel(self) -> None:
         """Cancel the timer.  For a marked test, this shows where a guard ends."""
-        timer = getattr(self, "description", None)
-        if timer is not None and timer.cancelled is not None:
-            note_withdrawn(timer)
+        delivery = getattr(self, "delivery", None)
+        if delivery is not None:
+            delivery.note_withdrawn(self, sys.exception())
         super().cancel()
 
     def __lt__(self, other: Any) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import sys
 from builtins import id  # noqa: A004  # the replacement for hosts returns other numbers
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from functools import partial
 from itertools import islice
 from typing import Any
@@ -13,76 +13,68 @@ from typing import Any
 from ...engines.deadlines import MAX_PENDING, Deadline, Kind, describe_deadline, name_definition
 from ...engines.delays import DelaySource
 from ...engines.deliveries import Delivery
-from ...engines.expiries import ExpiryLog
 from ...threaded.context import here
 from ...threaded.task_waits import is_main_task
 from ...threaded.thread import SimThread
 
-__all__ = [
-    "adjust_next_poll",
-    "describe_timer",
-    "init_cancellation",
-    "list_loop_deadlines",
-    "list_main_sleep",
-    "note_withdrawn",
-    "wait_out",
-]
+__all__ = ["CancellationInit", "adjust_next_poll", "describe_timer", "list_loop_deadlines", "list_main_sleep", "wait_out"]
 
 _MILLISECOND, _ROUNDING_ERROR = 0.001, 1e-10
 _CANCELLING = ("_release_waiter", "cancel")
 """The names of the callbacks of `wait`, of `wait_for` on Python 3.11, and of `call_later(seconds, task.cancel)`."""
 
 
-def describe_timer(thread: SimThread, delays: DelaySource, when: float, callback: object) -> Deadline:
-    """Return the description of a timer that the calling thread sets."""
+def describe_timer(thread: SimThread, delays: DelaySource, when: float, callback: object) -> tuple[Deadline, Delivery | None]:
+    """Return the description of a timer that the calling thread sets, and its delivery if it is a marked test's own timeout."""
     now = thread.engine.clock.monotonic()
     kind = _classify(callback)
     timer = describe_deadline(kind, now, when, sys._getframe(2), in_main=_in_main_task(thread), iteration=delays.iterations)
     if kind != "timeout" or delays.expiries is None:
-        return timer
-    return timer._replace(cancelled=_find_cancelled(callback), setter=name_definition(sys._getframe(2)))
+        return timer, None
+    task = _find_cancelled(callback)
+    timer = timer._replace(cancelled=_identify_task(task), setter=name_definition(sys._getframe(2)))
+    if timer.cancelled is None:
+        return timer, None
+    delivery = Delivery(timer, task)
+    delays.expiries.add_own_timer(delivery)
+    return timer, delivery
 
 
-def init_cancellation(error: asyncio.CancelledError, /, *args: object, **keywords: object) -> None:
-    """Replace `CancelledError.__init__`.  asyncio's C code has no other place that shows when it creates a cancellation."""
-    super(asyncio.CancelledError, error).__init__(*args, **keywords)
-    for delivery in _list_deliveries():
-        delivery.note_created(error)
+class CancellationInit:
+    """Stands for `CancelledError.__init__`, because asyncio's C code has no other place that shows when it creates a cancellation.
+
+    A lookup returns the inherited method.  A function could not distinguish `super().__init__()` from `CancelledError.__init__(self)`,
+    which call different methods if a subclass has a second base.
+    """
+
+    def __get__(self, error: asyncio.CancelledError | None, owner: Any) -> Any:
+        if error is None:
+            return super(asyncio.CancelledError, owner).__init__  # type: ignore[misc]
+        thread = here.thread
+        delays = None if thread is None else thread.engine.machine.delays
+        if delays is not None and delays.expiries is not None:
+            for delivery in delays.expiries.followed:
+                delivery.note_created(error, asyncio._get_running_loop())
+        return super(asyncio.CancelledError, error).__init__
 
 
-def note_withdrawn(timeout: Deadline) -> None:
-    """Record that the calling thread cancels one of the program's own timeouts."""
-    for delivery in _list_deliveries():
-        if delivery.timeout is timeout:
-            delivery.note_withdrawn(sys.exception())
-
-
-def _list_deliveries() -> Sequence[Delivery]:
-    thread = here.thread
-    delays = None if thread is None else thread.engine.machine.delays
-    return () if delays is None or delays.expiries is None else delays.expiries.deliveries
-
-
-def _follow_deliveries(log: ExpiryLog, loop: Any, horizon: float) -> None:
-    """Update the deliveries before an iteration, and add one for each of the program's own timeouts that is due before `horizon`."""
-    for delivery in log.deliveries:
-        delivery.begin_iteration(loop)
+def _list_due_deliveries(loop: Any, horizon: float) -> list[Delivery]:
+    """Return the deliveries of the program's own timeouts that are due before `horizon`."""
     if not loop._scheduled or loop._scheduled[0].when() >= horizon:
-        return
-    for timeout in list_loop_deadlines(loop):
-        if timeout.cancelled is not None and timeout.end < horizon:
-            log.deliveries += [Delivery(timeout, task) for task in asyncio.all_tasks(loop) if _identify_task(task) == timeout.cancelled]
+        return []
+    due = [handle for handle in islice(loop._scheduled, MAX_PENDING) if handle._when < horizon and not handle._cancelled]
+    return [handle.delivery for handle in due if getattr(handle, "delivery", None) is not None]
 
 
-def _find_cancelled(callback: object) -> int | None:
-    """Return `Deadline.cancelled`.  asyncio's own timeouts have none, because they turn their cancellation into `TimeoutError`."""
+def _find_cancelled(callback: object) -> object:
+    """Return the task or future that a callback ends, or None.  asyncio's own timeouts turn their cancellation into `TimeoutError`."""
     task = getattr(callback, "__self__", None)
-    if not asyncio.isfuture(task):
-        if str(getattr(callback, "__module__", "")).startswith("asyncio."):
-            return None
-        loop = asyncio._get_running_loop()
-        task = None if loop is None else asyncio.current_task(loop)
-    return _identify_task(task)
+    if asyncio.isfuture(task):
+        return task
+    if str(getattr(callback, "__module__", "")).startswith("asyncio."):
+        return None
+    loop = asyncio._get_running_loop()
+    return None if loop is None else asyncio.current_task(loop)
 
 
 def _identify_task(task: object) -> int | None:
@@ -161,7 +153,7 @@ def _poll_and_stall(thread: SimThread, delays: DelaySource | None, loop: Any, ti
     if loop._scheduled and loop._scheduled[0].when() < now + loop._clock_resolution:
         delays.note_expired(now, partial(list_loop_deadlines, loop), engine.next_deadline() - engine.now())
     if delays.expiries is not None:
-        _follow_deliveries(delays.expiries, loop, now + loop._clock_resolution)
+        delays.expiries.begin_iteration(loop, _list_due_deliveries(loop, now + loop._clock_resolution))
     if len(events) > 1 and delays.reverses_sockets():
         events.reverse()
     return events

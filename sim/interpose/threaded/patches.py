@@ -57,7 +57,7 @@ PATCHES: tuple[Patch | Toggle, ...] = (
     Patch(asyncio.BaseEventLoop, "_run_once", asyncio_api.run_once),
     Patch(BaseSelectorEventLoop, "call_soon", asyncio_iterations.call_soon),
     Patch(asyncio.events, "TimerHandle", asyncio_api.TimerHandle),
-    Patch(asyncio.CancelledError, "__init__", asyncio_delays.init_cancellation),
+    Patch(asyncio.CancelledError, "__init__", asyncio_delays.CancellationInit()),
     Patch(asyncio.tasks, "Task", asyncio_api.Task),
     *asyncio_api.patch_eager_tasks(),
     Patch(vars(asyncio.tasks)["_GatheringFuture"], "__hash__", threading_api.hash_by_age),

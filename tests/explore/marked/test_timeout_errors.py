@@ -142,6 +142,35 @@ async def own_guard_around_gather(seconds):
         await asyncio.gather(asyncio.sleep(seconds), asyncio.wait_for(asyncio.sleep(seconds), 30))
 
 
+async def own_guard_around_nested_gathers(seconds):
+    async def work():
+        await asyncio.gather(asyncio.sleep(seconds), asyncio.sleep(0), return_exceptions=True)
+
+    with limit():
+        await asyncio.gather(work(), work())
+
+
+async def own_timer_is_restarted_by_children(seconds):
+    loop, task = asyncio.get_running_loop(), asyncio.current_task()
+    timer = loop.call_later(0.5, task.cancel)
+
+    async def work():
+        nonlocal timer
+        try:
+            await asyncio.sleep(seconds)
+        finally:
+            timer.cancel()
+            timer = loop.call_later(0.5, task.cancel)
+
+    try:
+        async with asyncio.TaskGroup() as group:
+            group.create_task(work())
+    except asyncio.CancelledError:
+        raise SlowError from None
+    finally:
+        timer.cancel()
+
+
 async def bare_cancellation(seconds):
     timer = asyncio.get_running_loop().call_later(0.5, asyncio.current_task().cancel)
     await asyncio.sleep(seconds)
@@ -199,6 +228,7 @@ GUARDS += [result_is_tested, scope_is_tested_on_trio, block_has_not_returned_on_
 GUARDS += [own_guard_expires_twice, own_guard_around_others, own_guard_around_guarded_cleanup, own_guard_before_guarded_cleanup]
 GUARDS += [own_timer_is_set_again_for_the_cleanup, own_timer_after_a_lock, own_timer_of_a_child]
 GUARDS += [own_guard_around_a_child_with_slow_cleanup, own_guard_around_a_task_group, own_guard_around_gather]
+GUARDS += [own_guard_around_nested_gathers, own_timer_is_restarted_by_children]
 
 
 def mark_on_its_loop(test, **arguments):
