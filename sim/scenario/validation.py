@@ -13,6 +13,7 @@ from dataclasses import fields, is_dataclass
 from difflib import SequenceMatcher, get_close_matches
 from importlib.util import find_spec
 from math import prod
+from types import FunctionType, NoneType
 from weakref import WeakSet
 
 from ...properties.verdict import Property
@@ -55,6 +56,9 @@ SELECTORS = ("acknowledged", "surviving", "select", "pending")
 """The fields of built-in properties that may hold the name of an operation."""
 
 _HYPOTHESIS_MARKS = ("hypothesis_stateful_invariant", "hypothesis_stateful_rule", "hypothesis_stateful_initialize_rule")
+
+_NEVER_PROPERTIES = (type, str, int, float, NoneType, FunctionType, classmethod, staticmethod)
+"""The types of most class attributes.  Checking them against a protocol would take most of the time of a validation."""
 
 _valid: WeakSet[type[Scenario]] = WeakSet()
 
@@ -161,7 +165,7 @@ def list_properties_in(value: object) -> list[object]:
 
 def _is_property(value: object) -> bool:
     """Return True for a property.  Threads and servers also have `name` and `start`, and are excluded."""
-    if isinstance(value, type) or not isinstance(value, Property):
+    if isinstance(value, _NEVER_PROPERTIES) or not isinstance(value, Property):
         return False
     return not hasattr(value, "join") and not hasattr(value, "stop") and not inspect.iscoroutinefunction(value.start)
 

@@ -67,6 +67,11 @@ def _is_installed(name: str, module: object) -> bool:
     return type(file) is str and is_installed(file) and is_library(name)
 
 
+def _select_installed(modules: dict[str, object]) -> list[object]:
+    """Return the installed modules, without those that are listed under an alias."""
+    return [module for name, module in modules.items() if _is_installed(name, module) and find_module(module) == name]
+
+
 def _list_imports(module: object) -> set[str]:
     """Return the names of the modules from which a module has its globals."""
     names = {find_module(value) for value in list(globals_of(module).values()) if type(value) not in SCALARS}
@@ -163,19 +168,22 @@ class SharedState:
     def _add_packages(self, names: set[str]) -> None:
         if not names:
             return
-        loaded: dict[str, list[object]] = {}
+        loaded: dict[str, dict[str, object]] = {}
         for name, module in list(sys.modules.items()):
-            if _is_installed(name, module) and find_module(module) == name:
-                loaded.setdefault(name.partition(".")[0], []).append(module)
+            loaded.setdefault(name.partition(".")[0], {})[name] = module
         pending = sorted(names)
         while pending:
             name = pending.pop()
-            if name in loaded and name not in self._packages:
-                package = self._packages[name] = _packages.setdefault(name, _Package())
-                package.watch.accept()
-                for each in loaded[name]:
-                    package.add_module(each)
-                pending += package.list_imports()
+            if name in self._packages:
+                continue
+            modules = _select_installed(loaded.pop(name, {}))
+            if not modules:
+                continue
+            package = self._packages[name] = _packages.setdefault(name, _Package())
+            package.watch.accept()
+            for each in modules:
+                package.add_module(each)
+            pending += package.list_imports()
 
     def begin_run(self) -> None:
         """Note the changes that were made since the last run."""

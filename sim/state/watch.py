@@ -144,7 +144,8 @@ class StateWatch:
 
     def add_loaded(self, selects: Callable[[str], bool]) -> list[Holder]:
         """Watch the loaded modules whose names `selects` accepts, the user's first.  Return the new holders."""
-        names = sorted(filter(selects, list(sys.modules)), key=lambda name: not is_user_module(name))
+        unwatched = [name for name in filter(selects, list(sys.modules)) if id(globals_of(sys.modules[name])) not in self._seen]
+        names = sorted(unwatched, key=lambda name: not is_user_module(name))
         return [holder for name in names for holder in self.add_module(sys.modules[name])]
 
     def add_object(self, path: str, value: object) -> None:
