@@ -334,6 +334,7 @@ def test_memory_is_measured() -> None:
     assert (available_megabytes() or 1) > 0
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(("wider", "limit"), [(0.1, 0.2), (0.2, 0.1)])
 def test_handling_one_limit_is_not_interrupted_by_another(wider: float, limit: float) -> None:
     """A result must not be lost while the memory of a long search is freed."""

@@ -122,6 +122,7 @@ def test_fixed_failures_are_counted_and_the_campaign_continues(capsys: pytest.Ca
     assert "verdict valid" in out
 
 
+@pytest.mark.medium
 @pytest.mark.usefixtures("minute")
 def test_failures_of_other_mutants_budgets_and_scenarios_are_left_alone(capsys: pytest.CaptureFixture[str]) -> None:
     saved()

@@ -184,6 +184,7 @@ def test_a_failure_that_no_file_can_hold_is_reported(killpoint, monkeypatch):
     assert "unsaved: it does not read back" in failed.reason
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("offset", [0, *(content._WINDOW - cut for cut in (0, 3, len(WORD))), 3 * content._WINDOW])
 def test_a_secret_is_found_wherever_a_stream_is_cut(offset):
     assert content.find_content_secret([b" " * offset + WORD[:7].encode(), WORD[7:].encode()]) == "a secret from $BROKER_URL"

@@ -116,6 +116,7 @@ def test_an_unusable_seed_in_a_file_is_ignored(notes):
     assert read_hash_seed(Path("saved.json")) is None
 
 
+@pytest.mark.medium
 def test_a_secret_that_only_the_fresh_process_has_recognized_is_masked(tmp_path):
     source, saved = tmp_path / "refusing.py", tmp_path / "run.json"
     source.write_text(

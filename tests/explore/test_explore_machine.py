@@ -81,6 +81,7 @@ def test_a_correct_system_passes_with_as_many_schedules_as_asked_for() -> None:
     assert "vacuous" not in options.notes
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize(("nemesis", "is_noted"), [("late-messages", True), ("poisson", False)])
 def test_background_faults_are_noted(nemesis: str, *, is_noted: bool) -> None:
     options = ExploreOptions(examples=3, seed=1, nemesis=nemesis)

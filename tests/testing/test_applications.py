@@ -59,6 +59,7 @@ def test_a_script_overlaps_calls_and_outlasts_an_exit(site):
     assert run(finished.schedule, site).digest == finished.digest
 
 
+@pytest.mark.medium
 def test_a_restart_policy_does_not_undo_a_scripts_kill(site):
     with Cluster(site) as cluster:
         with pytest.raises(Unknown):

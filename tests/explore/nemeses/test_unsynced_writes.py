@@ -85,6 +85,7 @@ def draw_records(scenario, count):
     return (generate_named(scenario, 1, number, nemesis="unsynced-writes").record for number in range(count))
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("without", ["checksum", "snapshot sync", "lock"])
 def test_a_few_runs_find_a_missing_safeguard_and_the_whole_log_survives_them(without):
     record = next(record for record in draw_records(declare(without), 4) if record.failure)

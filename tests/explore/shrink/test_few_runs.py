@@ -76,6 +76,7 @@ def waits(monkeypatch):
     return seen
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("at", [0.15, 1.55, 3.85])
 def test_one_fault_among_thirty_is_isolated_in_twenty_runs(at):
     pauses = [Inject(number / 8, faults.Pause("b", duration=0.01)) for number in range(1, 30)]

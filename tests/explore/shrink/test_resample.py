@@ -131,6 +131,7 @@ def test_spaced_faults_hit_each_program_equally_often() -> None:
     assert 0.4 < struck.count("lock") / len(struck) < 0.6
 
 
+@pytest.mark.medium
 def test_the_train_template_repeats_the_decisive_call_and_sometimes_a_fault() -> None:
     decisive = Call(3.0, "c1", "audit")
     lengths = set()

@@ -108,6 +108,7 @@ def test_a_write_that_is_repeated_after_a_failover_is_found_again_with_restarts_
     assert any(record.failure is not None and record.failure.signature == failure.failure.signature for record in records)
 
 
+@pytest.mark.medium
 def test_the_evolutionary_search_tries_quick_failovers(failure):
     population = Population(failure, Gateways, (), 0)
     candidates = [population.propose()[1] for _ in range(100)]

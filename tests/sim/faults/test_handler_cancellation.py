@@ -236,6 +236,7 @@ def test_a_slot_that_a_cancelled_handler_leaks_is_found_with_its_line(make):
     assert f"cancelled {strike.cancelled.task} at test_handler_cancellation.py:{LEAKS_AT} in use_slot" in "\n".join(run_lines(record))
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("make", SERVERS)
 def test_a_server_that_releases_its_slot_passes(make):
     records = list(cancel_each_await(make(True), Noise(tasks=0.3, timers=0.3, jobs=0.3)))
