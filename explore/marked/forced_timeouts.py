@@ -95,7 +95,7 @@ def _judge_cancellation(chain: list[BaseException], frames: set[int], log: Expir
     unreported = [delivery for delivery in log.list_forced_deliveries(is_own) if not delivery.has_ended_before(chain[-1])]
     if not unreported:
         return Answer.NO
-    if any(site.tests_only_the_timer or delivery.has_caused(chain[-1]) for delivery in unreported if not delivery.is_overtaken):
+    if any(delivery.has_caused(chain[-1]) for delivery in unreported if not delivery.is_overtaken):
         return Answer.YES
     return Answer.PROBABLY
 

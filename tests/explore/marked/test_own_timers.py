@@ -85,6 +85,44 @@ def test_another_cancellation_is_reported_as_not_judged(test):
     assert gaps.list_unjudged()
 
 
+class LooseLimit:
+    def __init__(self, finish):
+        self.finish = finish
+
+    async def __aenter__(self):
+        self.task, self.expired = asyncio.current_task(), False
+        self.timer = asyncio.get_running_loop().call_later(0.5, self.on_timeout)
+
+    def on_timeout(self):
+        self.expired = True
+        self.task.cancel()
+
+    async def __aexit__(self, *_):
+        self.finish(self)
+        if self.expired:
+            raise SlowError
+
+
+def uncancel_first(guard):
+    guard.task.uncancel()
+    guard.timer.cancel()
+
+
+def leave_the_timer(_guard):
+    pass
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("finish", [uncancel_first, leave_the_timer])
+def test_a_guard_that_tests_its_flag_does_not_hide_a_hang(finish):
+    async def test():
+        async with asyncio.timeout(30), LooseLimit(finish):
+            await retry_after_a_leak()
+
+    failed, gaps = search(mark(test), 40)
+    assert failed is not None or gaps.list_unjudged()
+
+
 def test_a_timer_that_was_due_but_never_fired_excuses_nothing():
     async def test():
         loop = asyncio.get_running_loop()
