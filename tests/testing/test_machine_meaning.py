@@ -97,10 +97,19 @@ def find_file():
         (st.binary(), lambda value: len(value) > 1, bytes(2)),
         (st.dates(), lambda value: value.year > 2040, date(2041, 1, 1)),
         (st.decimals(0, 99, places=1), lambda value: value > 3, Decimal("3.1")),
-        (st.dictionaries(st.sampled_from(Colour), st.text()), lambda value: Colour.BLUE in value, {Colour.BLUE: ""}),
     ],
 )
 def test_hypothesis_shrinks_an_argument_of_any_strategy(strategy, is_bad, expected):
+    assert shrink_argument(strategy, is_bad) == expected
+
+
+def test_hypothesis_shrinks_the_values_of_a_dictionary():
+    shrunk = shrink_argument(st.dictionaries(st.sampled_from(Colour), st.text()), lambda value: Colour.BLUE in value)
+    assert Colour.BLUE in shrunk
+    assert set(shrunk.values()) == {""}  # Hypothesis alone also often keeps other keys
+
+
+def shrink_argument(strategy, is_bad):
     seen = []
 
     class Taking(Calm):
@@ -111,7 +120,7 @@ def test_hypothesis_shrinks_an_argument_of_any_strategy(strategy, is_bad, expect
 
     fail(Taking)
     assert killpoint.load(find_file()).comparison == "same failure"
-    assert seen[-1] == expected
+    return seen[-1]
 
 
 def test_the_values_of_a_random_and_of_a_function_are_shrunk_and_replayed():
