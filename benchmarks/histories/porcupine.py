@@ -90,10 +90,15 @@ def compare_speed(program: str, names: Sequence[str]) -> int:
             path = Path(folder) / "history"
             write_as(convert_history(case.specification, case.generate(case.size)), path, "porcupine")
             theirs = porcupine(program, [path], LIMIT)
-        verdict, seconds, megabytes = theirs[0] if theirs else ("out of memory", float("nan"), float("nan"))
-        different += verdict in ("valid", "invalid") and verdict != ours.status
-        told = f"{seconds:.3g}" if verdict in ("valid", "invalid") else f"{verdict}, {seconds:.0f}"
-        times = f"{seconds / ours.seconds:,.1f}"
+        if not theirs:
+            table.add_row(name, "out of memory", "", f"{ours.seconds:.3g}", "")
+            continue
+        verdict, seconds, megabytes = theirs[0]
+        told, times = f"{seconds:.3g}", f"{seconds / ours.seconds:,.1f}"
+        if verdict in ("valid", "invalid"):
+            different += verdict != ours.status
+        else:
+            told, times = f"{verdict}, {seconds:.0f}", f"over {times}"
         table.add_row(name, told, f"{megabytes:,.0f}", f"{ours.seconds:.3g}", times)
     return different
 
