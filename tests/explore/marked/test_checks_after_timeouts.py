@@ -293,7 +293,7 @@ async def helper_raises_in_the_sound_case(pool):
 
 
 async def helper_raises_in_the_broken_case(pool):
-    """A correct test, whose runs take the same steps as those of the previous one."""
+    """A correct test that takes the same steps as the previous function."""
     try:
         await pool.use_briefly()
     except TimeoutError:
