@@ -22,12 +22,12 @@ from ..sim.fault import FaultMix
 from ..sim.faults import chosen
 from ..sim.interpose import escapes
 from ..sim.scenario import Scenario
+from .crashes.script import FUNCTIONS, is_script, load_script
+from .states import StateSpace
 from .support.user_modules import module_of, short_path
 
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoint
-
-    from .states import StateSpace
 
 __all__ = ["UnknownScenarioError", "find_scenario", "find_space", "module_of", "reference_to", "refers_to", "scenario_names", "with_faults"]
 __all__ += ["with_persistence"]
@@ -90,8 +90,6 @@ def find_space(reference: str) -> Callable[..., StateSpace[Any]]:
         )
 
     found = _load_or_explain("state space", reference, load)
-    from .states import StateSpace  # noqa: PLC0415
-
     if not (isinstance(found, type) and issubclass(found, StateSpace)):
         raise UnknownScenarioError(f"{reference!r} is not a StateSpace class but {found!r}")
     return found
@@ -160,7 +158,7 @@ def refers_to(reference: str, scenario: type[Scenario], near: Path) -> bool:
     if reference == reference_to(scenario):
         return True
     source, functions = _split_script(reference)
-    name = ",".join(functions or ("main", "check"))
+    name = ",".join(functions)
     if not source.endswith(".py"):
         source, _, name = reference.rpartition(":")
     own, own_name = scenario._kp_private_hooks().definition()
@@ -170,10 +168,10 @@ def refers_to(reference: str, scenario: type[Scenario], near: Path) -> bool:
     return next((place.resolve() for place in places if place.is_file()), None) == Path(own).resolve()
 
 
-def _split_script(reference: str) -> tuple[str, tuple[str, str] | None]:
-    """Return the file that a reference means if it names a plain script, and the two function names if it gives any."""
+def _split_script(reference: str) -> tuple[str, tuple[str, str]]:
+    """Return the file and the two function names that a reference means if it names a plain script."""
     named = re.fullmatch(r"(.+\.py):(\w+),(\w+)", reference)
-    return (named[1], (named[2], named[3])) if named else (reference.removesuffix(SCRIPT), None)
+    return (named[1], (named[2], named[3])) if named else (reference.removesuffix(SCRIPT), FUNCTIONS)
 
 
 def _load(reference: str) -> object:
@@ -184,12 +182,9 @@ def _load(reference: str) -> object:
     if ".py::" in reference:
         return _load_test(reference)
     file, functions = _split_script(reference)
-    if file.endswith(".py"):
-        from .crashes.script import FUNCTIONS, is_script, load_script  # noqa: PLC0415
-
-        if is_script(file, functions or FUNCTIONS):
-            return load_script(file, functions or FUNCTIONS)
-    if functions is not None:
+    if file.endswith(".py") and is_script(file, functions):
+        return load_script(file, functions)
+    if functions != FUNCTIONS:
         problem = f"{file} does not define both {' and '.join(functions)} with `def` at its top level"
         raise UnknownScenarioError(problem if Path(file).is_file() else f"there is no file {file}")
     if ":" not in reference and reference.endswith(".py"):

@@ -10,7 +10,6 @@ import gc
 import os
 import sys
 from importlib import import_module
-from types import ModuleType
 from typing import TYPE_CHECKING
 
 from . import _unpatched, _unrewritten
@@ -146,7 +145,7 @@ if os.path.isfile(os.path.join(__path__[0], "sim")):  # noqa: PTH113, PTH118  # 
     __path__.append(os.path.dirname(__path__[0]))  # noqa: PTH120
 
 
-def _import_part(name: str) -> ModuleType:
+def _import_part(name: str) -> object:
     """Import a module without the garbage collector.  Its passes over the new classes and functions would find nothing."""
     was_enabled = gc.isenabled()
     gc.disable()

@@ -34,6 +34,7 @@ from ...sim.threaded import calling_thread
 from ..support.errors import NemesisRefusedError
 from ..support.reasons import CheckEvidence, pattern_of
 from .imports import script_imports
+from .process_script import ScriptProcess
 from .script_engine import advance_while, async_functions, join_threads, uses_asyncio
 from .script_schedules import ENDED, draw_schedule, find_points
 
@@ -250,8 +251,6 @@ def _make_script_class(path: str, source: str, functions: tuple[str, str]) -> ty
 
     host: Callable[..., object] = trio_host if functions[0] in on_trio else threaded_host
     if _read_setting(tree, "process") is True:
-        from .process_script import ScriptProcess  # noqa: PLC0415  # few scripts need it
-
         host = ScriptProcess(Path(code.co_filename), (package, str(root), *functions, "asyncio" if on_asyncio else "trio"), _report_outcome)
     members: dict[str, object] = {"hosts": {re.sub(r"\W+", "-", name) or "script": host}, "source": source, "file": path}
     members |= {"name": name, "__module__": __name__, "waive": _read_setting(tree, "waive")}

@@ -15,7 +15,7 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial, reduce
 from pathlib import Path, PurePosixPath
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Protocol, cast
+from typing import Any, Literal, NamedTuple, Protocol
 from weakref import WeakKeyDictionary
 
 from ...properties._secrets.masking import note_arguments, note_file, note_settings
@@ -25,7 +25,6 @@ from ..interpose import current as running
 from ..interpose.filesystem.host_files import files_of
 from ..interpose.filesystem.project_files import ProjectFiles
 from ..machine import Machine, SimHost
-from ..processes import ProcessProgram
 from ..scenario import ScenarioError
 from ..threaded.context import as_real_thread
 from ..threaded.engine import ThreadEngine
@@ -33,10 +32,8 @@ from .command import COMMAND_NAME, Command
 from .env_file import read_env_files
 from .interpreter_state import InterpreterState
 from .output_roles import compile_roles, observe_role
+from .process_app import ProcessApp
 from .sources import find_sources
-
-if TYPE_CHECKING:
-    from .process_app import ProcessApp
 
 __all__ = ["App", "AppRunner", "Launch", "app", "list_settings", "list_started_apps"]
 
@@ -142,8 +139,6 @@ def app(
         return App(replace(command, roles=patterns))
     if any("/" in pattern.rstrip("/") for pattern in hide):
         raise ScenarioError("app(): with process=True, `hide` applies only to names in the working directory, so it cannot have a '/'")
-    from .process_app import ProcessApp  # noqa: PLC0415
-
     return ProcessApp(replace(command, prepare=_resolve_prepare(prepare, folder), roles=patterns))
 
 
@@ -151,8 +146,8 @@ def list_settings(program: object) -> list[object]:
     """Return the arguments, the values of the variables and the content of the files that `app` has given a program, if any."""
     if type(program) is App:
         command = program._command
-    elif issubclass(type(program), ProcessProgram) and cast("ProcessProgram", program).is_app:
-        command = cast("ProcessApp", program).command
+    elif type(program) is ProcessApp:
+        command = program.command
     else:
         return []
     return [*command.args, *command.env.values(), *command.files.values()]

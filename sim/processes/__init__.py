@@ -15,7 +15,7 @@
 | `call_tracing.py` | passes a question about calls, lines or exceptions to their Python code |
 | `failures.py` | judges their exceptions |
 | `stuck.py`, `runtimes.py` | notice a process that keeps its turn, and an executable that cannot run |
-| `sampling.py`, `profiling.py` | find out where such a process is, and what a host spends its time on |
+| `sampling.py` | finds out where such a process is |
 | `traps.py`, `guards.py` | find out what the kernel can trap and enforce |
 | `folders.py`, `real_files.py`, `instance.py` | keep a machine's files across restarts |
 | `shadow.py`, `changes.py` | repeat an app's changes on its simulated disk, which has the files' times and decides power losses |
@@ -25,16 +25,14 @@
 | `setup.py`, `tracing.py`, `file_states.py`, `read_cache.py` | run a command before the runs, and keep its result |
 | `guest/` | runs inside the Python processes of an app |
 
-The rest of the simulator uses only the names below, `Machine.processes` and `Machine.instance`.  None of those names imports the engine,
-which a test without a process host never needs.
+The rest of the simulator uses only the names below, `Machine.processes` and `Machine.instance`.
 """
 
 from .call_tracing import TracedHost, list_call_numbers
 from .edits import HELPERS, Mark, apply_edits, take_marks
-from .errors import PROCESS_YIELDS, SERVER_YIELDS
+from .engine import PROCESS_YIELDS, SERVER_YIELDS, find_work
 from .faults import find_refusal, list_refused_kinds
 from .guards import list_missing_guards
-from .profiling import find_work
 from .program import ProcessProgram, find_process_hosts, prepare_process_hosts
 from .scheduling_points import LONGEST_DELAY, read_scheduling_points
 

@@ -6,11 +6,7 @@ from pathlib import PurePosixPath
 
 from ..base.user_errors import AuthorError
 
-__all__ = ["PROCESS_YIELDS", "SERVER_YIELDS", "HostKilledError", "ServerError", "SpinError", "StuckError", "UnsupportedProgramError"]
-
-SERVER_YIELDS = "ServerYields"
-PROCESS_YIELDS = "ProcessYields"
-"""The name of the verdict of a run in which an app could not be simulated."""
+__all__ = ["HostKilledError", "ServerError", "SpinError", "StuckError", "UnsupportedProgramError"]
 
 
 class ServerError(AuthorError):

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from .. import faults
 from ..disk import CAPACITY
+from .instance import Instance
 from .program import ProcessProgram
 
 if TYPE_CHECKING:
@@ -30,8 +31,6 @@ def find_refusal(fault: Fault, world: World) -> str | None:
     names = [machine.name for machine in world.resolve_several(fault.target, world.strike_action)]
     if isinstance(fault, faults.DiskSwap):
         names.append(fault.other)
-    from .instance import Instance  # noqa: PLC0415
-
     for machine in hosts:
         if machine.name not in names:
             continue

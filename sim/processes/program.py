@@ -12,12 +12,13 @@ from typing import TYPE_CHECKING, ClassVar
 from ...properties._support.renamed import keep_old_names
 from ..engines.watchdog import watchdog
 from ..machine import SimHost
+from .engine import LockstepEngine
 from .errors import ServerError
+from .shortages import explaining_shortages
 
 if TYPE_CHECKING:
     from ..machine import Machine
     from ..scenario import Scenario
-    from .engine import LockstepEngine
 
 __all__ = ["ProcessProgram", "describe_status", "find_process_hosts", "prepare_process_hosts"]
 
@@ -73,8 +74,6 @@ class ProcessProgram(ABC):
 
     def create_engine(self, machine: Machine) -> LockstepEngine:
         """Return the engine for a new incarnation."""
-        from .engine import LockstepEngine  # noqa: PLC0415
-
         return LockstepEngine(machine, self)
 
     def __call__(self, host: object) -> None:
@@ -118,8 +117,6 @@ def prepare_process_hosts(scenario: Scenario | type[Scenario], without: Collecti
     hosts = [(name, program) for name, program in hosts if program not in without]
     if hosts:
         programs = {**scenario.hosts, **scenario.outsiders, **scenario.spares}
-        from .shortages import explaining_shortages  # noqa: PLC0415
-
         for name, program in sorted(hosts, key=lambda host: host[1].is_app):
             with explaining_shortages(name):
                 program.prepare_among(name, programs, scenario.loop)

@@ -25,6 +25,7 @@ from typing import Any, NamedTuple
 from ...properties._secrets.content import has_configured_secret
 from ..base.c_library import find_cache_folder
 from .file_states import ABSENT, Input, read_inputs, read_state
+from .fork_server import build_preload
 
 __all__ = ["Entry", "ReadCache", "list_used_inputs"]
 
@@ -70,8 +71,6 @@ class ReadCache:
         guest = [read_state(str(path)) for path in sorted(_GUEST.glob("*.py"))]
         above = [os.path.relpath(root, project) if _is_inside(project, root) else None for root in self._roots]
         numbers = {root: f"\0{number}" for number, root in enumerate(self._roots)}
-        from .fork_server import build_preload  # noqa: PLC0415
-
         library = build_preload().name if has_processes else ""
         self.name = _hash((_FORMAT, _replace_roots(key, numbers), above, guest, sys.version, sys.base_prefix, library))
         self._file = find_cache_folder(shelf) / f"{self.name}-{_hash(self._roots)}.zip"

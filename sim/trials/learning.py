@@ -13,7 +13,7 @@ from contextlib import ExitStack, suppress
 from functools import partial
 from itertools import count
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple, cast
+from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
 import msgspec
@@ -22,7 +22,9 @@ from ...properties.history import Value
 from ..apps.app_hosts import TrialSession, list_programs, open_trial
 from ..apps.command import Command
 from ..apps.probe import Probe
+from ..apps.process_app import ProcessApp, is_learning, learning_imports
 from ..apps.sources import find_sources
+from ..apps.zygotes import Preload, plan_preload
 from ..processes import ProcessProgram, find_process_hosts, prepare_process_hosts
 from ..processes.file_states import read_inputs
 from ..processes.read_cache import Entry
@@ -32,10 +34,6 @@ from ..scenario.placeholders import fill
 from ..schedule import Call
 from ..state.packages import is_user_module
 from ..state.watch import find_module
-
-if TYPE_CHECKING:
-    from ..apps.process_app import ProcessApp
-    from ..apps.zygotes import Preload
 
 __all__ = ["list_sources", "prepare_hosts"]
 
@@ -64,8 +62,6 @@ def prepare_hosts(scenario: Scenario, open_session: Callable[..., TrialSession])
         prepare_process_hosts(scenario)
         return
     prepare_process_hosts(scenario, without=[program for _, program in apps])
-    from ..apps.process_app import is_learning  # noqa: PLC0415
-
     if is_learning():
         return
     preloads = _find_preloads(_find_declared(type(scenario)), [program.command.identify() for _, program in apps], open_session)
@@ -78,8 +74,7 @@ def prepare_hosts(scenario: Scenario, open_session: Callable[..., TrialSession])
 
 
 def _list_apps(scenario: Scenario) -> list[tuple[str, ProcessApp]]:
-    apps = [(name, cast("ProcessApp", each)) for name, each in find_process_hosts(scenario) if each.is_app]
-    return [(name, each) for name, each in apps if each.command.preload]
+    return [(name, each) for name, each in find_process_hosts(scenario) if isinstance(each, ProcessApp) and each.command.preload]
 
 
 def _find_declared(kind: type[Scenario]) -> type[Scenario]:
@@ -110,9 +105,6 @@ def _load_or_learn(scenario: Scenario, open_session: Callable[..., TrialSession]
     key = _build_key(scenario)
     caches = {app: command.open_cache(key) for app, command in commands.items()}
     stored = {app: entry for app, cache in caches.items() if (entry := cache.load()) is not None}
-    from ..apps.process_app import learning_imports  # noqa: PLC0415
-    from ..apps.zygotes import Preload, plan_preload  # noqa: PLC0415
-
     if len(stored) == len(caches):
         with suppress(msgspec.ValidationError):
             return {app: msgspec.convert(entry.data, Preload | None) for app, entry in stored.items()}

@@ -16,27 +16,25 @@ import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any
 
 import msgspec
 
 from ..apps.app_hosts import TrialSession
+from ..apps.process_app import ProcessApp
 from ..base.c_library import BuildError
 from ..base.read_log import ReadLog, logging_reads
-from ..processes import ProcessProgram, find_process_hosts
+from ..processes import find_process_hosts
 from ..processes.file_states import read_inputs
 from ..processes.guest.killpoint_edits import VARIABLE as EDITS
 from ..processes.read_cache import Entry, ReadCache, list_used_inputs
 from ..processes.tracing import is_trace_complete
 from ..scenario import Scenario
 from ..scenario.validation import first_scenario_problem
+from ..servers import ServerProgram
 from .identity import digest_value
 from .inputs import list_inputs, list_module_files
 from .learning import prepare_hosts
-
-if TYPE_CHECKING:
-    from ..apps.process_app import ProcessApp
-    from ..servers import ServerProgram
 
 __all__ = ["MeasurementCache"]
 
@@ -124,19 +122,16 @@ class MeasurementCache:
         return None
 
     def _is_log_complete(self) -> bool:
-        return self._log.is_repeatable and all(is_trace_complete(notes, app.command.list_real_paths) for app, notes in self._list_notes())
-
-    def _list_notes(self) -> Iterator[tuple[ProcessApp, Any]]:
-        for program, notes in self._log.notes.items():
-            if isinstance(program, ProcessProgram) and program.is_app:
-                yield cast("ProcessApp", program), notes
+        apps = [(program, notes) for program, notes in self._log.notes.items() if isinstance(program, ProcessApp)]
+        return self._log.is_repeatable and all(is_trace_complete(notes, program.command.list_real_paths) for program, notes in apps)
 
     def _list_paths(self) -> Iterator[tuple[str, bool]]:
         """Yield each real path on which the measurements depend, and whether it was listed."""
         yield from self._log.paths
         yield from list_used_inputs()
-        for app, notes in self._list_notes():
-            yield from app.command.list_dependencies(notes)
+        for program, notes in self._log.notes.items():
+            if isinstance(program, ProcessApp):
+                yield from program.command.list_dependencies(notes)
         for folder in sys.path:  # a new name may be a module, or another version of a package
             yield str(Path(folder).absolute()), True
         for _, file in list_module_files():  # even another test's module may patch the program
@@ -145,5 +140,5 @@ class MeasurementCache:
             for path in list_inputs(kind):
                 yield path, False
             for _, server in find_process_hosts(kind):
-                if not server.is_app:
-                    yield str(cast("ServerProgram", server).find_executable()), False
+                if isinstance(server, ServerProgram):
+                    yield str(server.find_executable()), False

@@ -13,7 +13,6 @@ No checker applies to a subclass that changes a built-in model's behavior (see `
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from functools import lru_cache
 from typing import NamedTuple, TypeAlias
 
 from msgspec.structs import replace
@@ -51,6 +50,12 @@ def decide_register(specification: Register | CasRegister, operations: Sequence[
         return cas_checker.conflict(specification, operations)
     return found
 
+
+METHODS = tuple(
+    Method(type(checker.instance), fast.method, fast.load(), fast.compiled)
+    for checker in BUILT_IN.values()
+    if (fast := checker.specialized) is not None
+)
 
 MANY = 200_000
 """The number of operations above which loading compiled code pays off."""
@@ -117,28 +122,8 @@ def method(specification: Specification) -> str:
 
 def _choose_checker(specification: Specification) -> Method | None:
     given = type(specification)
-    for candidate in _list_methods(given):
+    for candidate in METHODS:
         kind = candidate.kind
-        if given is kind or not overridden(given, kind):
+        if given is kind or (issubclass(given, kind) and not overridden(given, kind)):
             return candidate
     return None
-
-
-@lru_cache(maxsize=64)
-def _list_methods(given: type[Specification]) -> tuple[Method, ...]:
-    """Return the checkers of a class and its bases.  They are found by name, so that no other model or checker is imported."""
-    names = {base.__name__ for base in given.__mro__}
-    methods = []
-    for checker in BUILT_IN.values():
-        fast = checker.specialized
-        if fast is not None and str(checker.model).rpartition(":")[2] in names and issubclass(given, type(checker.instance)):
-            methods.append(Method(type(checker.instance), fast.method, fast.load(), fast.compiled))
-    return tuple(methods)
-
-
-def __getattr__(name: str) -> object:
-    """Return `METHODS`, the released list of all checkers.  It imports each."""
-    if name != "METHODS":
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    kinds: dict[type, None] = dict.fromkeys(type(checker.instance) for checker in BUILT_IN.values() if checker.specialized is not None)
-    return tuple(dict.fromkeys(method for kind in kinds for method in _list_methods(kind)))
