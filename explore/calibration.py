@@ -20,7 +20,7 @@ from dataclasses import dataclass, field
 from functools import cached_property, partial
 from math import inf
 from random import Random
-from typing import TYPE_CHECKING, NamedTuple, TypeVar, cast
+from typing import NamedTuple, TypeVar, cast
 from weakref import ref
 
 import msgspec
@@ -37,15 +37,13 @@ from ..sim.scenario import Scenario
 from ..sim.scenario.intent import read_jobs
 from ..sim.schedule import UNLIMITED, Call, Inject, Place, Schedule
 from ..sim.session import Session, await_release, run
+from ..sim.trials.measurements import MeasurementCache
 from ..sim.workload.duration import await_programs, find_returned, is_server
 from .inspection.cost import is_expensive, is_protocol
 from .inspection.elections import SETTLED, USUAL, await_first, await_successor, let_settle, measure_outage
 from .inspection.reloading import find_reloaded
 from .inspection.scratch import drop_scratch_work
 from .inspection.work_limit import apply_within, choose_most_work, run_within
-
-if TYPE_CHECKING:
-    from ..sim.trials.measurements import MeasurementCache
 
 __all__ = [
     "RUNS",
@@ -351,8 +349,6 @@ class Calibration:
     def _open_cache(self, mutant: str | None = None) -> MeasurementCache | None:
         """Return the stored measurements, or None for a scenario that is measured faster than its files are compared."""
         if mutant not in self._caches and is_expensive(self.scenario):
-            from ..sim.trials.measurements import MeasurementCache  # noqa: PLC0415
-
             self._caches[mutant] = MeasurementCache(lambda: dict.fromkeys([self.scenario, self.scenario.mutant(mutant)]), Session)
         return self._caches.get(mutant)
 

@@ -14,6 +14,7 @@ from ...report.wire import decode_base64_json, list_entries
 from ...sim.engines.debugging import ignoring_breakpoints
 from ...sim.record import Record
 from ...sim.scenario import Scenario
+from ...sim.servers.contents import read_contents
 from ...sim.session import Session
 from .longer_calm import run_with_calm
 from .story.items import OFFSET, count_words, enlarge_values, is_small, list_lost_items
@@ -64,8 +65,6 @@ def _find_held(record: Record, scenario: type[Scenario]) -> tuple[HeldItem, ...]
         for action in schedule.actions:
             session.apply(action)
         lost_again = list_lost_items(session.conclude())
-        from ...sim.servers.contents import read_contents  # noqa: PLC0415
-
         contents = read_contents(session.world)
     held = []
     for container in contents:

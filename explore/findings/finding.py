@@ -36,7 +36,9 @@ from ...sim.scenario import Scenario
 from ...sim.scenario.hash_seed import OWN_SEED
 from ..campaign.abandon import SPARE, RunAbandoned, abandon_after
 from ..campaign.check_timeout import seconds_in
+from ..determinism.compare import find_divergence
 from ..determinism.confirm import Confirmation, confirm_meanwhile, needs_this_process
+from ..determinism.report import summarize_divergence
 from ..explain.failed_start import list_crash_cause
 from ..explain.failure import EXT4_LIMIT, FailureReport, command_lines, explain_failure
 from ..shrink.ordering import size
@@ -346,9 +348,6 @@ def _limit_diagnosis(stop: Callable[[], bool]) -> Callable[[], bool]:
 
 def add_first_difference(report: FailureReport, reference: str, path: Path, stop: Callable[[], bool]) -> FailureReport:
     """Compare replays of a file in fresh processes, and return the report with their first difference and its remedy."""
-    from ..determinism.compare import find_divergence  # noqa: PLC0415
-    from ..determinism.report import summarize_divergence  # noqa: PLC0415
-
     lines = summarize_divergence(find_divergence(reference, path, _limit_diagnosis(stop)))
     return msgspec.structs.replace(report, warnings=(*report.warnings, *lines))
 

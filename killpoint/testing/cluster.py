@@ -16,7 +16,7 @@ from math import isfinite
 from pathlib import Path
 from random import Random
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Self
+from typing import Any, Self
 
 from msgspec.structs import replace
 
@@ -30,6 +30,7 @@ from ..properties.graph import GrowingGraph, HistoryGraph
 from ..properties.history import Complete, History, Invoke, Outcome, Value
 from ..properties.verdict import Status
 from ..report.text import strike_text
+from ..run import Run
 from ..sim.apps.reloading import may_start_apps
 from ..sim.base.doubts import list_waived
 from ..sim.engines import NO_REFUSAL
@@ -49,9 +50,6 @@ from .errors import ClusterError, PropertyFailedError, UndecidedError, is_failur
 from .guard_warnings import warn_about_guards
 from .script_gaps import note_undecided, report_script_doubts
 from .scripts import is_final_attempt, save_script, script_path
-
-if TYPE_CHECKING:
-    from ..run import Run
 
 __all__ = ["Cluster", "PendingCall", "ReadOnlyAction", "find_reference"]
 
@@ -101,14 +99,8 @@ class PendingCall:
             Unknown: it timed out or lost its connection, so it may or may not have taken effect.
             PropertyFailedError: a property was violated meanwhile.
         """
-        self._advance()
-        return self._take_result()
-
-    def _advance(self) -> None:
         if not self.done:
             self._cluster._kp_run_until(lambda: self.done, self._timeout + 1.0)
-
-    def _take_result(self) -> Value:
         if self._complete is None:
             raise Unknown(f"{self.operation} of {self.client} has not ended: its client is paused, or the run is over")
         if self._complete.outcome is not Outcome.OK:
@@ -290,12 +282,7 @@ class Cluster:
             ScenarioError: there is no such operation or client, or the arguments do not fit.
             ClusterError: the client stayed busy, down or paused.
         """
-        if getattr(self.start, "__func__", None) is not _START:  # an override must see the real library, and each violation
-            return self.start(operation, *values, client=client, **arguments).wait()
-        with self._kp_join_advances():
-            pending = self.start(operation, *values, client=client, **arguments)
-            pending._advance()
-        return pending._take_result()
+        return self.start(operation, *values, client=client, **arguments).wait()
 
     def start(self, operation: str, /, *values: Value, client: str | None = None, **arguments: Value) -> PendingCall:
         """Invoke an operation without waiting for it, so that faults and other operations can overlap it.
@@ -636,8 +623,6 @@ class Cluster:
             ClusterError: a fault was still waiting for its `at`.
         """
         self._kp_conclude()
-        from ..run import Run  # noqa: PLC0415
-
         return Run(self._kp_finish(), self.scenario)
 
     def save(self, path: str | Path) -> Path:
@@ -796,6 +781,3 @@ def _duration(seconds: float) -> float:
     if not (isfinite(seconds) and seconds >= 0):
         raise ValueError(f"{seconds!r} is not a duration: give virtual seconds from 0 up")
     return seconds
-
-
-_START = Cluster.start

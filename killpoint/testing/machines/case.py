@@ -15,6 +15,8 @@ from hypothesis import settings as Settings  # noqa: N812  # the attribute below
 from ...explore.campaign.abandon import RunAbandoned, enforce_ctrl_c
 from ...explore.campaign.check_timeout import CheckTimer, check_time_limit, monitor_checks
 from ...explore.campaign.failed_call import save_failed_call
+from ...explore.determinism.compare import check_determinism
+from ...explore.determinism.report import divergence_lines
 from ...explore.generate import generate
 from ...explore.storage.schedule_files import prepare_folder
 from ...explore.support.options import current
@@ -186,8 +188,5 @@ def _check_determinism(kind: type[MachineCore], config: Config) -> NotDeterminis
     """Run some schedules in two different processes, if `--killpoint-determinism` asks for that."""
     if not config.options.determinism:
         return None
-    from ...explore.determinism.compare import check_determinism  # noqa: PLC0415
-    from ...explore.determinism.report import divergence_lines  # noqa: PLC0415
-
     report = check_determinism(kind.reference, schedules=config.options.determinism, seed=config.seed, mutant=kind.mutant)
     return NotDeterministicError("\n".join(divergence_lines(kind.reference, report))) if report.divergence is not None else None
