@@ -7,15 +7,32 @@ read -ra pythons <<<"$(python3 .ci/declared.py pythons)"
 test_folders=(sim explore model project processes cli testing servers plugin report properties)
 
 # Two workers take these parts in order.  The tests come after `readme`, whose tests they leave out, and the long ones come first.
-one_core_parts=(readme static "${pythons[@]/#/python-}" lowest notebooks tests-other "${test_folders[@]/#/tests-}" search sanitizers distribution manual)
+one_core_parts=(readme "python-${pythons[-1]}" lowest static notebooks tests-other "${test_folders[@]/#/tests-}" search distribution manual)
 two_core_parts=(real-time)
 
 usual='not nightly'
 if [ -n "${NIGHTLY:-}" ]; then
     usual='slow or not slow'
-    one_core_parts+=(arm)
+    older_pythons=("${pythons[@]:0:${#pythons[@]}-1}")
+    one_core_parts+=("${older_pythons[@]/#/python-}" sanitizers mistakes arm)
 fi
 parts=("${one_core_parts[@]}" "${two_core_parts[@]}")
+
+# Prints the group of a part.  The GitHub workflow has one job for each group.  A nightly part is long enough for its own job.
+find_group() {
+    if [ -n "${NIGHTLY:-}" ]; then
+        echo "$1"
+        return
+    fi
+    case $1 in
+        readme | distribution | manual | notebooks | static) echo product ;;
+        python-* | lowest) echo versions ;;
+        tests-sim | tests-processes | tests-servers | tests-model | real-time) echo simulator ;;
+        tests-explore | tests-testing | tests-plugin | search) echo exploration ;;
+        *) echo rest ;;
+    esac
+}
+mapfile -t groups < <(for part in "${parts[@]}"; do find_group "$part"; done | sort --unique)
 
 # The extras that the simulator's tests need.  They skip the third-party servers that are not installed.
 sim_extras=test,sqlite,statehouse,shardex
@@ -62,13 +79,16 @@ copy_checkout() {
 }
 
 # Runs the README's commands in a copy of the checkout, because they create `.venv` and save a failure.
+# The quick tests run as an ordinary user, because root passes every check of permissions.
 check_readme() {
-    local commands
+    local commands home=$scratch/home
     need tools
     mapfile -t commands < <(grep '^python3 -m venv' README.md)
     [ "${#commands[@]}" -eq 2 ]
-    copy_checkout "$scratch/clone"
-    cd "$scratch/clone"
+    umask 022
+    mkdir "$home"
+    copy_checkout "$home/clone"
+    cd "$home/clone"
     export PATH=$scratch/tools/bin:$PATH PIP_COMPILE=0 NIGHTLY=''
     printf '$ %s\n' "${commands[0]}"
     expect 1 bash -c "${commands[0]}" | tee "$scratch/example.log"
@@ -77,7 +97,9 @@ check_readme() {
     expect 1 grep '^warning \[' "$scratch/invariants.log"
     grep -q '^statehouse was skipped, because it needs the extra' "$scratch/invariants.log"
     printf '$ %s\n' "${commands[1]}"
-    bash -c "${commands[1]} --junitxml='$scratch/outcomes-readme-quick'"
+    bash -c "${commands[1]% && *}"
+    as_ordinary_user "$home" bash -c ". .venv/bin/activate && ${commands[1]##* && } --junitxml='$home/outcomes'"
+    cp "$home/outcomes" "$scratch/outcomes-readme-quick"
     touch "$scratch/readme.passed"
 }
 
@@ -112,24 +134,10 @@ check_real_time() {
     real_time_tests "$usual" "${paths[@]}" tests/releases
 }
 
-# Runs the README's tests in the named environment as an ordinary user, because root passes every check of permissions.
-# That user may be unable to enter the checkout, so the environment and the tests use a copy.
-run_readme_tests() {
-    local home=$scratch/home-$1
-    umask 022
-    mkdir "$home"
-    copy_checkout "$home/clone"
-    cd "$home/clone"
-    make_environment "$1" "$2" -e '.[quick]'
-    NIGHTLY='' as_ordinary_user "$home" "$scratch/$1/bin/pytest" -q -m 'not slow' --junitxml="$home/outcomes"
-    cp "$home/outcomes" "$scratch/outcomes-quick-$1"
-    cd "$root"
-}
-
 # Runs the tests that depend on the interpreter's internals or its standard library, with another version of Python.
-# The newest version runs all the README's tests first.
+# At night, the newest version runs all the README's tests too.
 check_python() {
-    local interpreter packages=() newest_tests=() unless_passed=() pytest=$scratch/$1/bin/pytest
+    local interpreter packages=() newest_tests=() pytest=$scratch/$1/bin/pytest
     need tools
     if [ "$1" != "${pythons[-1]}" ] && [ "$1" = "$("$scratch/tools/bin/python" -c 'import sys; print("%d.%d" % sys.version_info[:2])')" ]; then
         echo "The main environment has Python $1, so the parts tests-* cover it."
@@ -143,20 +151,18 @@ check_python() {
         packages=('httpx[http2]' 'hypercorn[trio]' trio-websocket websockets aiohttp fastapi uvicorn flask requests waitress sqlalchemy aiosqlite psutil)
         newest_tests=(tests/conformance tests/thirdparty tests/cli/test_cli_debug{,_threads}.py)
         newest_tests+=(tests/sim/disk/test_sim_file_system.py)  # `mmap.flush` has flags only there
-        unless_passed=(-o pythonpath=tests -p passed_tests "--passed-in=$scratch/outcomes-quick-$1")
-        run_readme_tests "$1" "$interpreter"
-        add_packages "$1" -e . "${packages[@]}"
-    else
-        make_environment "$1" "$interpreter" -e ".[$sim_extras]" trustme
     fi
+    make_environment "$1" "$interpreter" -e '.[quick]' "${packages[@]}"
     use_programs
     if [ -n "${NIGHTLY:-}" ]; then
-        NIGHTLY='' recorded "$pytest" -q -m 'medium or not slow' tests/sim "${newest_tests[@]}" "${unless_passed[@]}"
+        NIGHTLY='' recorded "$pytest" -q -m 'medium or not slow' tests/sim "${newest_tests[@]}"
+        if [ "$1" = "${pythons[-1]}" ]; then
+            NIGHTLY='' recorded "$pytest" -q -m 'not slow' --ignore=tests/sim
+        fi
         recorded "$pytest" -q tests/fingerprints tests/processes/test_process_trees.py
     else
-        recorded "$pytest" -q -m 'not slow' tests/sim/{engines,interpose,threaded,test_shared_state.py} "${newest_tests[@]}" "${unless_passed[@]}"
-        recorded "$pytest" -q -m "$usual" tests/fingerprints tests/processes/test_process_trees.py tests/sim/test_python_versions.py tests/explore/test_generated_answers.py \
-            "${unless_passed[@]}"
+        recorded "$pytest" -q -m 'not slow' tests/sim/{engines,interpose,threaded,test_shared_state.py} "${newest_tests[@]}"
+        recorded "$pytest" -q -m "$usual" tests/fingerprints tests/processes/test_process_trees.py tests/sim/test_python_versions.py tests/explore/test_generated_answers.py
     fi
 }
 
@@ -184,6 +190,12 @@ check_lowest() {
 check_search() {
     use_dev
     python -m benchmarks.search.work --against benchmarks/search/results/reference.json protocols production bundled/{civictrust,shardex,statehouse}
+}
+
+# Makes each listed mistake in the code that decides a result, and demands that a test fails.
+check_mistakes() {
+    use_everything
+    python -m benchmarks.suite.mistakes
 }
 
 # Compiles the preloaded library with warnings as errors, and runs it under the sanitizers.

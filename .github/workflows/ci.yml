@@ -15,26 +15,27 @@ env:
   NIGHTLY: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '1' || '' }}
 
 jobs:
-  # A change gets one job with all regular parts.  At night, each part is its own job.
+  # Each group of parts gets one job.  At night, each part is its own group.
   plan:
     runs-on: ubuntu-latest
     outputs:
-      parts: ${{ steps.list.outputs.parts || '[""]' }}
+      groups: ${{ steps.list.outputs.groups }}
     steps:
       - uses: actions/checkout@v4
       - id: list
-        if: env.NIGHTLY
-        run: echo "parts=$(.ci/run --list | jq --raw-input --null-input --compact-output '[inputs]')" >>"$GITHUB_OUTPUT"
+        run: |
+          .ci/run --groups >"$RUNNER_TEMP/groups"
+          echo "groups=$(jq --raw-input --null-input --compact-output '[inputs]' "$RUNNER_TEMP/groups")" >>"$GITHUB_OUTPUT"
 
   check:
     needs: plan
     strategy:
       fail-fast: false
       matrix:
-        part: ${{ fromJSON(needs.plan.outputs.parts) }}
-    name: ${{ matrix.part || 'check' }}
+        group: ${{ fromJSON(needs.plan.outputs.groups) }}
+    name: ${{ matrix.group }}
     runs-on: ubuntu-latest
-    timeout-minutes: ${{ matrix.part && 180 || 60 }}
+    timeout-minutes: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && 180 || 40 }}
     steps:
       - uses: actions/checkout@v4
         with:
@@ -53,7 +54,7 @@ jobs:
         run: >-
           sudo apt-get install --yes --no-install-recommends
           mariadb-server zookeeper mosquitto nginx-light memcached haproxy nodejs etcd-server nats-server rabbitmq-server iproute2 qemu-user
-      - run: .ci/run ${{ matrix.part }}
+      - run: .ci/run ${{ matrix.group }}
 
   platforms:
     strategy:

@@ -31,8 +31,8 @@ def run(tmp_path):
         file.write(PARTS)
     subprocess.run(["git", "init", "-q"], cwd=tmp_path, check=True)
 
-    def run(*arguments, broken=""):
-        environment = os.environ | {"BROKEN": broken}
+    def run(*arguments, broken="", **variables):
+        environment = os.environ | {"BROKEN": broken, "CI": "", "NIGHTLY": ""} | variables
         return subprocess.run(["bash", tmp_path / ".ci/run", *arguments], env=environment, capture_output=True, text=True, check=False)
 
     return run
@@ -53,6 +53,39 @@ def test_every_part_runs_once_and_stops_at_its_first_error(run, broken, code):
 def test_a_part_runs_alone_and_a_wrong_name_is_refused(run):
     assert list_runs(run("manual")) == ["manual"]
     assert run("manual", "manul").returncode == 2
+
+
+def test_only_the_failed_parts_are_repeated_until_none_is_left(run):
+    assert run(broken="static").returncode == 1
+    again = run("--failed", broken="static")
+    assert (list_runs(again), again.returncode) == (["static"], 1)
+    repaired = run("--failed")
+    assert (list_runs(repaired), repaired.returncode) == (["static"], 0)
+    assert "nothing was run" in run("--failed").stdout
+    run("manual", broken="manual")
+    assert list_runs(run("--failed")) == ["manual"]
+
+
+def test_a_part_that_has_not_run_counts_as_failed(run):
+    run("manual")
+    assert list_runs(run("--failed")) == sorted(set(run("--list").stdout.split()) - {"manual"})
+
+
+def test_ci_runs_all_parts_despite_earlier_results(run):
+    run(broken="static")
+    assert list_runs(run("--failed", CI="true")) == sorted(run("--list").stdout.split())
+
+
+@pytest.mark.parametrize("nightly", ["", "1"])
+def test_the_groups_together_have_every_part_once(run, nightly):
+    groups = run("--groups", NIGHTLY=nightly).stdout.split()
+    assert len(groups) > 1
+    assert list_runs(run(*groups, NIGHTLY=nightly)) == sorted(run("--list", NIGHTLY=nightly).stdout.split())
+
+
+def test_the_night_adds_the_other_pythons_the_sanitizers_and_the_mistakes(run):
+    added = set(run("--list", NIGHTLY="1").stdout.split()) - set(run("--list").stdout.split())
+    assert {"python-3.12", "sanitizers", "mistakes"} <= added
 
 
 def test_the_ordinary_user_is_not_root_and_can_write_at_home():
