@@ -21,12 +21,15 @@ from typing import Any, NamedTuple
 from .encodings import list_decoded, unquote
 from .secret_patterns import (
     MASK,
+    find_holder,
     find_in_text,
     find_in_value,
     find_locations,
     find_random_words,
+    is_collection_name,
     is_distinctive,
     is_random,
+    is_secret_name,
     is_secret_setting,
     split_lines,
 )
@@ -48,6 +51,7 @@ __all__ = [
     "note_hidden",
     "note_labels",
     "note_settings",
+    "note_stored",
     "note_text",
     "note_variable",
     "show_secrets",
@@ -71,6 +75,7 @@ _PLACEHOLDERS = ("password", "postgres", "secret", "default", "example", "testin
 """Passwords of test set-ups that are ordinary words in reports."""
 _ELLIPSES = ("...", "\u2026", " ...", " \u2026", "... ", "\u2026 ")
 _ELLIPSIS = re.compile(r" ?(?:\.\.\.|\u2026)")
+_QUOTED_WORD = re.compile(rf"""(['"])([^'"]{{{_SHORTEST},16}})(?=\1)""")
 _RESERVED = re.compile(rb"[^\w.~-]")
 _LABEL = re.compile(rf"{re.escape(MASK)}[0-9a-f]{{{_LABEL_DIGITS}}}")
 _LAYERS = 2
@@ -85,6 +90,7 @@ class _Secrets:
         self.are_shown = os.environ.get(VARIABLE) == "1"
         self.configured: dict[str, str] = {}
         self.seen: dict[str, str] = {}
+        self.weak: dict[str, str] = {}
 
 
 class _Match(NamedTuple):
@@ -185,6 +191,23 @@ def note_variable(name: object, value: object) -> None:
             _note_seen(value[start:end])
 
 
+def note_stored(names: Sequence[str], value: str | bytes) -> None:
+    """Remember a string of the program if a name on the way to it marks it as secret, as in `("api_keys", "eu")`.
+
+    A weak secret directly under such a name is masked only where it is a whole string, because it is also an ordinary word.
+    """
+    holder = find_holder(names)
+    if not holder:
+        return
+    text = _decode(value) if isinstance(value, bytes) else value
+    note_variable(holder, text)
+    is_direct = is_secret_name(names[-1]) or is_collection_name(names[-2] if names[1:] else "")
+    is_weak = len(text) >= _SHORTEST and not is_distinctive(text) and text not in _PLACEHOLDERS
+    if is_direct and is_weak and find_in_value(holder, text) == [(0, len(text))]:
+        _secrets.weak[text] = _choose_label(text)
+        _forget_oldest(_secrets.weak)
+
+
 def note_text(text: str) -> None:
     """Remember the secrets in text that may not be shown itself, such as the headers of a request."""
     for start, end in find_in_text(text):
@@ -222,6 +245,9 @@ def _find_secrets(text: str, name: str = "", layers: int = _LAYERS) -> list[_Mat
         _note_seen(text[start:end])
         matches.append(_Match(start, end, _choose_label(text[start:end])))
     matches += _skip_locations(text, list(_find_known(text)))
+    if _secrets.weak:
+        words = (found for found in _QUOTED_WORD.finditer(text) if found[2] in _secrets.weak)
+        matches += [_Match(*found.span(2), _secrets.weak[found[2]]) for found in words]
     if layers:
         matches += _find_encoded(text, layers - 1)
     return matches
@@ -300,8 +326,12 @@ def _note_seen(secret: str, *, is_certain: bool = False) -> None:
     if not is_certain and not is_distinctive(secret):
         return
     _remember(secret, _secrets.seen)
-    for oldest in list(_secrets.seen)[:-_MOST_SEEN]:
-        _secrets.seen.pop(oldest, None)
+    _forget_oldest(_secrets.seen)
+
+
+def _forget_oldest(labels: dict[str, str]) -> None:
+    for oldest in list(labels)[:-_MOST_SEEN]:
+        labels.pop(oldest, None)
 
 
 def _remember(secret: str, labels: dict[str, str]) -> None:

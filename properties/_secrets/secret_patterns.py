@@ -3,18 +3,21 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import lru_cache
 
 __all__ = [
     "MASK",
     "Span",
+    "find_holder",
     "find_in_text",
     "find_in_value",
     "find_locations",
     "find_random_words",
+    "is_collection_name",
     "is_distinctive",
     "is_random",
+    "is_secret_name",
     "is_secret_setting",
     "split_lines",
 ]
@@ -42,6 +45,14 @@ _ORDINARY_NAME = re.compile(
     r"""(?:^|_)(?:fenc(?:e|ing)|lock|lease|leader|idempotency|cache|partition|routing|shard|sort|primary|queue|public|page)_(?:key|token)
       | _(?:addr|address|endpoint)$
       | _(?:file|path|dir|sock|url|uri|host|port|name|user|username|header|prefix|type|mode|method|backend|algorithm|ttl|timeout)$""",
+    re.VERBOSE,
+)
+_COLLECTION = re.compile(r"(?:(?<!credential)s|s?_(?:by_\w+|map|list|table|dict))$")
+"""The end of a name such as `api_keys` or `password_by_user`.  `credentials` are usually the fields of one login."""
+_PUBLIC_FIELD = re.compile(
+    r"""(?:^|_)(?: ids? | name | user | username | login | email | host | url | uri | path | database | region | scopes?
+                 | type | kind | status | algorithm | issuer | subject | holder | at | public_key
+        )$""",
     re.VERBOSE,
 )
 _FILE_PATH = re.compile(r"/(?:[\w.@ -]+/)+[\w.-]+\.[a-z][a-z\d]{1,5}")
@@ -131,6 +142,33 @@ def is_secret_setting(name: str, value: str) -> bool:
     if _SECRET_NAME.search(name):
         return True
     return _SETTING_NAME.search(name) is not None and not _ORDINARY_NAME.search(name) and is_distinctive(value)
+
+
+def is_secret_name(name: str) -> bool:
+    """Return True if a name suggests a secret, or a collection of secrets."""
+    return _may_name_secret(name) or is_collection_name(name)
+
+
+def is_collection_name(name: str) -> bool:
+    """Return True for a name such as `api_keys`."""
+    singular = _make_singular(name)
+    return singular != _normalize(name) and _may_name_secret(singular)
+
+
+def find_holder(names: Sequence[str]) -> str:
+    """Return the name, in the singular, of the innermost container that makes a string a secret, or "".
+
+    `names` leads from a variable to the string, and has "" for a position.  A field such as `user` or `id` is public, unless it is a key
+    in a collection of secrets.
+    """
+    for place in reversed(range(len(names))):
+        name = names[place]
+        if is_secret_name(name):
+            return name if _may_name_secret(name) else _make_singular(name)
+        is_key = place > 0 and is_collection_name(names[place - 1])
+        if not is_key and _PUBLIC_FIELD.search(_normalize(name)):
+            break
+    return ""
 
 
 def find_random_words(text: str) -> list[str]:
@@ -255,6 +293,11 @@ def _may_name_secret(name: str) -> bool:
     if _SECRET_NAME.search(name) or name.endswith("cookie"):
         return True
     return _TOKEN_NAME.search(name) is not None and not _ORDINARY_NAME.search(name)
+
+
+@lru_cache(maxsize=1024)
+def _make_singular(name: str) -> str:
+    return _COLLECTION.sub("", _normalize(name))
 
 
 def _get_content(found: re.Match[str]) -> Span:
