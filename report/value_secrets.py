@@ -10,11 +10,12 @@ from types import MappingProxyType, MemberDescriptorType
 from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
-from ..properties._secrets.masking import note_hidden, note_variable
+from ..properties._secrets.masking import note_hidden, note_stored, note_variable
 from ..properties._secrets.secret_patterns import is_distinctive
 from ..sim.processes.guest.killpoint_hiding import Hiding, find_hiding
+from ..sim.processes.guest.killpoint_secrets import list_named_strings
 
-__all__ = ["Part", "list_parts", "note_value_secrets", "read_attributes"]
+__all__ = ["Part", "list_parts", "note_named_secrets", "note_value_secrets", "read_attributes"]
 
 _MOST_NOTED = 200
 """The parts of a value that `note_value_secrets` reads.  It bounds the cost."""
@@ -30,8 +31,15 @@ class Part(NamedTuple):
     is_hidden: bool = False
 
 
+def note_named_secrets(value: object, name: str = "") -> None:
+    """Remember the strings that a value stores under a secret's name, which may be its own.  None of the program's code runs."""
+    for names, text in list_named_strings(value, name):
+        note_stored(names, text)
+
+
 def note_value_secrets(value: object, name: str = "") -> None:
     """Remember the strings in a value that a name or a `repr` marks as secret, so that they are masked where they stand alone."""
+    note_named_secrets(value, name)
     for part in islice(list_parts(value, name), _MOST_NOTED):
         note_variable(part.name, part.value)
         if part.is_hidden:

@@ -38,7 +38,8 @@ Other packages import only the following modules, and from each only the names t
   `state.packages`, `trials.inputs`.
 - To inspect the running code: `engines.driving`, `engines.spins`.
 - To start other processes: `base.proxies`.
-- To keep private data out of shared files: `base.c_library`, `interpose.filesystem.project_files`, `processes.guest.killpoint_hiding`.
+- To keep private data out of shared files: `base.c_library`, `interpose.filesystem.project_files`, `processes.guest.killpoint_hiding`,
+  `processes.guest.killpoint_secrets`.
 - To read its bytecode and frames: `cpython.bytecode`, `cpython.line_accesses`, `cpython.opcodes`, `cpython.operands`,
   `cpython.names`, `cpython.switch_points`.
 

@@ -17,10 +17,10 @@ from typing import Any
 import msgspec
 
 from ..explore.support.user_modules import short_path
-from ..properties._secrets.masking import mask, mask_bytes, note_variable
+from ..properties._secrets.masking import mask, mask_bytes
 from ..properties.history import Value, render
 from ..report.formatting import clean, instant
-from ..report.value_secrets import read_attributes
+from ..report.value_secrets import note_named_secrets, read_attributes
 from ..sim.base.frames import is_program
 from ..sim.disk import DiskImage
 from ..sim.engines.stacks import StackEntry, TaskStack, task_stacks
@@ -243,7 +243,7 @@ def _capture_variables(local: Mapping[str, object]) -> _Variables:
     """Describe the locals and, breadth first, the values inside them."""
     variables = _Variables()
     for name, value in local.items():
-        note_variable(name, value)
+        note_named_secrets(value, name)
     for name, value in local.items():
         variables[clean(name)] = _describe(value, name)
         if _is_own(value) and type(value).__repr__ is object.__repr__:

@@ -11,8 +11,8 @@ from enum import Enum
 from itertools import chain
 from typing import Any, NamedTuple
 
-from ....properties._secrets.masking import LONGEST_SECRET, are_secrets_shown, mask, mask_bytes, note_variable
-from ....properties._secrets.secret_patterns import MASK
+from ....properties._secrets.masking import LONGEST_SECRET, are_secrets_shown, mask, mask_bytes, note_stored
+from ....properties._secrets.secret_patterns import MASK, is_secret_name
 from ....properties.rendering import is_unreadable, render_bytes
 from ....report.formatting import clean, short
 from ....sim.cpython.operands import EMPTY
@@ -274,7 +274,17 @@ def _mask_text(text: str | bytes) -> str | bytes:
 
 def _note_entries(entries: Iterable[tuple[object, object]]) -> None:
     for name, value in entries:
-        note_variable(name, value)
+        if isinstance(name, str) and is_secret_name(name):
+            _note_strings((name,), value)
+
+
+def _note_strings(names: tuple[str, ...], snapshot: object) -> None:
+    if isinstance(snapshot, str | bytes):
+        note_stored(names, snapshot)
+    elif isinstance(snapshot, Node):
+        for item in snapshot.items:
+            name, value = item if snapshot.kind in ("dict", "object") else ("", item)
+            _note_strings((*names, name if isinstance(name, str) else ""), value)
 
 
 def describe_change(name: str, old: object, new: object) -> str:

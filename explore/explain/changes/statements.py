@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from functools import cached_property, lru_cache
 from typing import Any
 
+from ....properties._secrets.aliases import list_aliases
 from ..recording import MUTATORS
 
 __all__ = ["REFLECTION", "Path", "Statement", "index_statements"]
@@ -103,6 +104,11 @@ class Statement:
     def operands(self) -> tuple[Path, ...]:
         """The variables that it mentions."""
         return tuple(dict.fromkeys(path for part in self.parts for path in _list_paths(part)))
+
+    @cached_property
+    def aliases(self) -> list[tuple[Path, str]]:
+        """The variables in which it has a secret under another name, each with the secret's name."""
+        return [alias for part in self.parts for alias in list_aliases(part)]
 
     @cached_property
     def reflected(self) -> list[Path]:

@@ -15,12 +15,13 @@ from functools import cache, cached_property
 from types import CodeType, FrameType, TracebackType
 from typing import Any
 
-from ....properties._secrets.masking import note_variable
-from ....properties._secrets.secret_patterns import find_in_value
+from ....properties._secrets.secret_patterns import is_secret_name
 from ....report.failures.story import SourceLine
+from ....report.value_secrets import note_named_secrets
 from ....sim.base.frames import is_installed, is_module
 from ....sim.base.run_options import RunOptions
 from ....sim.cpython.bytecode import find_start, is_leaving_handler, is_return, is_yield
+from ....sim.processes.guest.killpoint_secrets import list_code_names
 from ....sim.record import DEATHS, Record
 from ....sim.recording.trace import TraceEvent
 from ....sim.rerun import Observer
@@ -46,9 +47,9 @@ def _is_call(code: CodeType) -> bool:
     return code.co_name == "<module>" or (code.co_name[0] != "<" and bool(code.co_flags & inspect.CO_OPTIMIZED))
 
 
-@cache
-def _is_secret(name: str) -> bool:
-    return bool(find_in_value(name, "any-long-text-4Zq8x7Lm2"))
+def _list_starts(statement: Statement) -> list[Path]:
+    """Return the operands of a statement, and the objects that they are attributes of."""
+    return list(dict.fromkeys(path[:end] for path in statement.operands for end in range(1, len(path) + 1)))
 
 
 def _index_file(file: str) -> dict[int, Statement]:
@@ -68,7 +69,7 @@ class Function:
         self.is_import = code.co_name == "<module>" and is_installed(code.co_filename)
         starred = (code.co_flags & (inspect.CO_VARARGS | inspect.CO_VARKEYWORDS)).bit_count()
         self.parameters = code.co_varnames[: code.co_argcount + code.co_kwonlyargcount + starred]
-        self.secrets = [name for name in self.parameters if _is_secret(name)]
+        self.secrets = [name for name in self.parameters if is_secret_name(name)]
         self.may_meet_object = self.parameters[:1] == ("self",)
 
     @cached_property
@@ -77,20 +78,27 @@ class Function:
         return self._index(self.code.co_filename)
 
     @cached_property
-    def secret_paths(self) -> list[Path]:
-        """The variables and attributes with the name of a secret, which it may pass on under another name."""
-        code = self.code
-        names = {name for name in (*code.co_names, *code.co_varnames, *code.co_cellvars, *code.co_freevars) if _is_secret(name)}
-        if not names:
-            return []
-        statements = dict.fromkeys(self.statements[line] for _, _, line in code.co_lines() if line in self.statements)
-        starts = (path[:end] for each in statements for path in each.operands for end in range(1, len(path) + 1))
-        return list(dict.fromkeys(path for path in starts if path[-1] in names))
+    def names_secret(self) -> bool:
+        """Whether a variable, an attribute or a key in its code has the name of a secret."""
+        return any(map(is_secret_name, list_code_names(self.code)))
+
+    @cached_property
+    def secret_paths(self) -> list[tuple[Path, str]]:
+        """The variables and attributes that hold a secret, each with the secret's name."""
+        statements = dict.fromkeys(self.statements[line] for _, _, line in self.code.co_lines() if line in self.statements)
+        named = [(path, path[-1]) for each in statements for path in _list_starts(each) if is_secret_name(path[-1])]
+        aliases = [alias for each in statements for alias in each.aliases]
+        return list(dict.fromkeys(named + aliases))
 
     def note_secrets(self, frame: FrameType) -> None:
-        """Remember the current values of the secrets that it mentions."""
-        for path in self.secret_paths:
-            note_variable(path[-1], self.scope.find(frame, path).value)
+        """Remember the current values of the secrets that it mentions, and those inside the operands of its running statement."""
+        if not self.names_secret:
+            return
+        if statement := self.statements.get(frame.f_lineno):
+            for path in _list_starts(statement):
+                note_named_secrets(self.scope.find(frame, path).value)
+        for path, name in self.secret_paths:
+            note_named_secrets(self.scope.find(frame, path).value, name)
 
     def locate(self, line: int) -> SourceLine:
         """Return one of the function's lines."""
@@ -290,7 +298,7 @@ class Tracer(Observer):
         if function.may_meet_object:
             function.may_meet_object = self.identities.meet(frame, function.code)
         for name in function.secrets:
-            note_variable(name, function.scope.find(frame, (name,)).value)
+            note_named_secrets(function.scope.find(frame, (name,)).value, name)
         self._listener.enter(frame, call)
         return call
 
@@ -330,6 +338,8 @@ class Tracer(Observer):
         if raised and is_yield(code, offset) and offset not in (call.thrown or ()):
             return
         call.function.note_secrets(frame)
+        if call.function.names_secret:
+            note_named_secrets(result)
         if call.function.parameters[:1] == ("self",):  # a wrapper's methods take and return its content
             self.layouts.note_hidden(call.function.scope.find(frame, ("self",)).value)
         self._listener.leave(frame, call, result, raised=raised)

@@ -54,6 +54,8 @@ class _Listing(SeenCall):
 
 def take_operands(frame: FrameType, function: Function, statement: Statement, values: Values) -> Named:
     """Copy the variables that a statement mentions."""
+    for alias, name in statement.aliases:
+        values.note_secret(function.scope.find(frame, alias).value, name)
     found = {}
     for operand in statement.operands:
         path = operand
@@ -63,7 +65,7 @@ def take_operands(frame: FrameType, function: Function, statement: Statement, va
             continue
         if place.kind == "global" and issubclass(type(place.value), type | FunctionType | ModuleType):
             continue
-        snapshot = values.take(place.value)
+        snapshot = values.take(place.value, path[-1])
         if not is_opaque(snapshot) or path[0] not in frame.f_globals:
             found[".".join(path)] = snapshot
     return tuple(found.items())

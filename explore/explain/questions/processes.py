@@ -11,7 +11,7 @@ from functools import cache, partial
 from types import SimpleNamespace
 from typing import Any
 
-from ....properties._secrets.masking import are_secrets_shown, note_hidden, note_variable
+from ....properties._secrets.masking import are_secrets_shown, note_hidden, note_stored
 from ....report.formatting import short
 from ....sim.cpython.operands import EMPTY
 from ....sim.processes import TracedHost, list_call_numbers
@@ -94,7 +94,7 @@ class ProcessEvents:
         elif event == "function":
             self._find_function(*fields)
         elif event == "secret":
-            note_variable(*fields)
+            note_stored(*fields)
         elif event == "hidden":
             note_hidden(*fields)
         elif event == "untraced":

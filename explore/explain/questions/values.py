@@ -8,9 +8,10 @@ from itertools import islice
 from types import FrameType, FunctionType, MethodType
 from typing import Any
 
-from ....properties._secrets.masking import LONGEST_SECRET, mask, mask_bytes
+from ....properties._secrets.masking import LONGEST_SECRET, mask, mask_bytes, note_text
 from ....properties.rendering import abbreviate_literals
 from ....report.formatting import short
+from ....report.value_secrets import note_named_secrets
 from ..changes.snapshots import RUNTIME, Copier, Node, format_part, format_snapshot
 from ..changes.tracer import Call, Tracer
 from ..recording import get_type_name
@@ -47,7 +48,15 @@ class Values(Copier):
         if type(value) is Formatted:
             return value
         self.work = 0
+        note_named_secrets(value, name)
         return self.copy(value, 1 if name == "self" and not self._full else _DEEPEST)
+
+    def note_secret(self, value: object, name: str) -> None:
+        """Remember the strings in a value that has the name of a secret."""
+        if type(value) is Formatted:
+            note_text(f"{name}={value}")
+        else:
+            note_named_secrets(value, name)
 
     def take_arguments(self, frame: FrameType, call: Call) -> Named:
         """Copy the arguments of a call that starts."""

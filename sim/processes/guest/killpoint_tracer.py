@@ -37,6 +37,7 @@ if TYPE_CHECKING or __package__:
         format_message,
         note,
     )
+    from .killpoint_secrets import MAY_BE_SECRET, list_code_names, list_named_strings
     from .killpoint_values import Values, address_of, list_fields
 else:
     from killpoint_notes import (
@@ -54,6 +55,7 @@ else:
         format_message,
         note,
     )
+    from killpoint_secrets import MAY_BE_SECRET, list_code_names, list_named_strings
     from killpoint_values import Values, address_of, list_fields
 
 _UNTRACED = (os.path.dirname(os.__file__) + "/", "<frozen ", "<attrs ")  # noqa: PTH120
@@ -66,7 +68,6 @@ _UNWINDING = [dis.opmap.get(name) for name in ("PUSH_EXC_INFO", "CLEANUP_THROW",
 """These three must match `cpython/bytecode.py`."""
 _IS_FUNCTION, _STARRED = 0b1, 0b1100
 """The flags of a function's code, and of code with `*args` and `**kwargs`."""
-_MAY_BE_SECRET = re.compile(r"(?i)pass|pwd|secret|token|auth|cred|cookie|(?:api|access|private|signing)_?key")
 _OUTSIDE, _DROPPED = -1, -2
 _MOST_CALLERS = 6
 _MOST_REPEATS = 20
@@ -79,8 +80,13 @@ def _send(*fields: object) -> None:
 
 
 @lru_cache(256)
-def _send_secret(name: str, value: str | bytes) -> None:
-    _send("secret", name, value if isinstance(value, str) else value.decode(errors="replace"))
+def _send_secret(names: tuple[str, ...], value: str | bytes) -> None:
+    _send("secret", names, value if isinstance(value, str) else value.decode(errors="replace"))
+
+
+def _send_secrets_in(value: object, name: str) -> None:
+    for names, text in list_named_strings(value, name):
+        _send_secret(names, text[: 2 * LONGEST])
 
 
 @lru_cache(256)
@@ -117,23 +123,38 @@ def _list_spans(code: CodeType) -> dict[int, set[int]]:
 
 
 @cache
-def _list_secret_paths(code: CodeType) -> list[list[str]]:
-    """Return the variables and attributes in a function whose names suggest a secret."""
-    if not any(map(_MAY_BE_SECRET.search, (*code.co_names, *code.co_varnames, *code.co_cellvars, *code.co_freevars))):
-        return []
+def _names_secret(code: CodeType) -> bool:
+    return any(map(MAY_BE_SECRET.search, list_code_names(code)))
+
+
+@cache
+def _list_secret_paths(code: CodeType) -> list[tuple[list[str], str]]:
+    """Return the variables and attributes in a function that may hold a secret, each with the secret's name."""
     paths = (path for line in _list_variables(code).values() for path in line)
-    return [path[:end] for path in paths for end, name in enumerate(path, 1) if _MAY_BE_SECRET.search(name)]
+    found = [(path[:end], name) for path in paths for end, name in enumerate(path, 1) if MAY_BE_SECRET.search(name)]
+    key = ""
+    for each in dis.get_instructions(code):  # as in `word = read()["password"]`, or with `get`
+        if each.opname.startswith("STORE_FAST") and key:
+            found.append(([each.argval[0] if isinstance(each.argval, tuple) else each.argval], key))
+        if each.opname in ("LOAD_CONST", "LOAD_ATTR"):
+            key = each.argval if isinstance(each.argval, str) and MAY_BE_SECRET.search(each.argval) else ""
+        elif each.opname not in ("BINARY_SUBSCR", "BINARY_OP", "PRECALL", "CALL"):
+            key = ""
+    return found
 
 
 def _send_secrets_of(frame: FrameType, values: Values) -> None:
     """Send the secrets that a call may pass on under another name."""
-    for path in _list_secret_paths(frame.f_code):
+    if not _names_secret(frame.f_code):
+        return
+    running = _list_variables(frame.f_code).get(frame.f_lineno, ())
+    operands = [(path[:end], "") for path in running for end in range(1, len(path) + 1)]
+    for path, name in _list_secret_paths(frame.f_code) + operands:
         value: Any = frame.f_locals.get(path[0], frame.f_globals.get(path[0]))
         for attribute in path[1:]:
             values.note_hidden(value)
             value = list_fields(value).get(attribute)
-        if type(value) in (str, bytes):
-            _send_secret(path[-1], value[: 2 * LONGEST])
+        _send_secrets_in(value, name)
 
 
 def _find_caller(frame: FrameType) -> Any:
@@ -156,6 +177,12 @@ def _ignore(*_arguments: object) -> None:
     return None
 
 
+def _await_result(_state: object, _frame: FrameType, event: str, argument: object) -> None:
+    """Send the secrets in the result of a call that has no row."""
+    if event == "return":
+        _send_secrets_in(argument, "")
+
+
 class _Function:
     """The facts about a code object that each of its calls needs."""
 
@@ -173,8 +200,9 @@ class _Function:
         self.is_subject = f".{code.co_qualname}".replace(".<locals>", "").endswith(f".{subject}")
         self.is_included = only in file
         self.parameters = code.co_varnames[: code.co_argcount + code.co_kwonlyargcount + (code.co_flags & _STARRED).bit_count()]
-        self.secrets = list(filter(_MAY_BE_SECRET.search, self.parameters))
+        self.secrets = list(filter(MAY_BE_SECRET.search, self.parameters))
         self.has_extras = self.is_finalizer or self.is_import or self.is_constructor or bool(self.secrets)
+        self.rest: Any = _await_result if self.is_traced and _names_secret(code) else _ignore
         self.key = file, code.co_qualname, code.co_firstlineno
 
 
@@ -205,6 +233,8 @@ class _Call:
             if instruction not in _YIELDS or frame.f_lasti in self._errors:
                 if frame.f_code.co_name == "__init__":  # a wrapper's content is among the arguments
                     self.tracer.values.note_hidden(frame.f_locals.get("self"))
+                _send_secrets_of(frame, self.tracer.values)
+                _send_secrets_in(argument, "")
                 result = "" if self.tracer.kind == "errors" else self.tracer.values.format(argument)
                 self._send("leave", frame, result, instruction not in _RETURNS, self.hidden)
 
@@ -275,7 +305,7 @@ class _Tracer:
         is_root = words[IS_OPEN] if self._wants_all else function.is_subject or number == self._subject
         if is_root or (self._has_roots and words[IS_OPEN]):
             return self._place(frame, function, number, is_root=is_root)
-        return MethodType(self.rest, (number, None, _OUTSIDE))
+        return MethodType(function.rest if self.rest is _ignore else self.rest, (number, None, _OUTSIDE))
 
     def _add_function(self, code: CodeType) -> _Function:
         function = self._functions[address_of(code)] = _Function(code, self._subject, self._only)
@@ -290,8 +320,7 @@ class _Tracer:
             self._words[OBJECTS] += 1
             self.values.set_label(value, f"{self._host}.{self._words[OBJECTS]}")
         for name in function.secrets:
-            if type(variables.get(name)) in (str, bytes):
-                _send_secret(name, variables[name][: 2 * LONGEST])
+            _send_secrets_in(variables.get(name), name)
 
     def _place(self, frame: FrameType, function: _Function, number: int, *, is_root: object) -> Any:
         """Return the trace function of a call that may belong to the answer."""
@@ -304,18 +333,18 @@ class _Tracer:
                 _send("callee", function.key, number, (above.pid, above.number))
             level = _OUTSIDE
         if level == _OUTSIDE and not is_root:
-            return MethodType(_ignore, (number, None, _OUTSIDE))
+            return MethodType(function.rest, (number, None, _OUTSIDE))
         if level == _OUTSIDE:
             level, self._has_roots = 0, True
         if not function.is_included and (above is not None or self._wants_all):
-            return MethodType(_ignore, (number, above, level))
+            return MethodType(function.rest, (number, above, level))
         if level != _DROPPED and not self._words[FULL_LEVELS] >> min(level, LAST_LEVEL) & 1:
             return self._begin(frame, number, above, level)
         if above is not None:
             above.hidden += 1
         elif level == 0:
             self._words[OMITTED] += self._words[IS_OPEN]
-        return MethodType(_ignore, (number, above, _DROPPED))
+        return MethodType(function.rest, (number, above, _DROPPED))
 
     def _begin(self, frame: FrameType, number: int, above: _Call | None, level: int) -> Any:
         """Send the start of a call, and return its trace function.  The root of a tree is sent with its callers."""
@@ -330,6 +359,8 @@ class _Tracer:
                 self._note_hidden_in(holder)
                 holder = _find_caller(holder)
             variables = frame.f_locals
+            for name in function.parameters:
+                _send_secrets_in(variables.get(name), name)
             arguments = self.values.format_arguments({name: variables.get(name) for name in function.parameters})
         if self.kind == "lines":
             frame.f_trace_lines = True
@@ -359,6 +390,7 @@ class _Tracer:
 
     def read_variables(self, frame: FrameType, lines: set[int]) -> dict[str, str]:
         """Return the values that some lines name.  A path ends before a method or a property."""
+        _send_secrets_of(frame, self.values)
         found, variables = {}, frame.f_locals
         paths = _list_variables(frame.f_code)
         for name, *attributes in (path for line in lines for path in paths.get(line, ())):
@@ -373,6 +405,7 @@ class _Tracer:
                     break
                 path.append(attribute)
                 value = fields[attribute]
+            _send_secrets_in(value, path[-1])
             found[".".join(path)] = self.values.format(value)
         return found
 
