@@ -1,4 +1,4 @@
-"""Warn about the retried and the skipped tests of a CI run that passed.  The arguments are its JUnit files.
+"""Warn about the retried, the skipped and the too costly tests of a CI run that passed.  The arguments are its JUnit files.
 
 A skip counts only if the test ran in no environment, so a test for another version of Python causes no warning.
 """
@@ -10,12 +10,14 @@ from xml.etree import ElementTree as ET
 
 
 def list_warnings(paths: list[str]) -> Iterator[str]:
-    """Yield a warning for each retried test, and one for each reason to skip."""
-    ran, failed, reasons = set(), set(), {}
+    """Yield a warning for each retried or costly test, and one for each reason to skip."""
+    ran, failed, reasons, costs = set(), set(), {}, {}
     for path in paths:
         for case in ET.parse(path).iter("testcase"):
             module = case.attrib["classname"]  # empty if a whole module was skipped, which is then the name
             name = f"{module}::{case.attrib['name']}".removeprefix("::")
+            for cost in case.iterfind("properties/property[@name='too_costly']"):
+                costs[name] = cost.attrib["value"]
             skip = case.find("skipped")
             if any(child.tag in ("failure", "error") for child in case):
                 failed.add(name)
@@ -25,6 +27,8 @@ def list_warnings(paths: list[str]) -> Iterator[str]:
                 reasons[name] = skip.attrib["message"] if module else skip.text
     for name in sorted(failed):
         yield f"{name} failed at first, and was retried"
+    for name, seconds in sorted(costs.items()):
+        yield f"{name} took {seconds} CPU s: make it cheaper, or mark it `nightly`"
     skipped = defaultdict(list)
     for name in sorted(reasons.keys() - ran):
         skipped[reasons[name]].append(name)

@@ -25,7 +25,7 @@ ROOT = Path(__file__).resolve().parents[1]
 REASONS = "tests/releases/differences.toml"
 KINDS = ("corrected result", "leak", "wording", "drawn schedules", "internal")
 SOURCE = ("killpoint", "explore", "model", "properties", "real", "report", "sim", "_killpoint_pytest.py")
-HARNESS = ("tests/conftest.py", "tests/extras.py", "tests/late_rewriting.py")
+HARNESS = ("tests/conftest.py", "tests/cpu_times.py", "tests/extras.py", "tests/late_rewriting.py")
 """These files tune the suite through internal names, so they must match the source."""
 PUBLIC_TESTS = re.compile(
     r"tests/(testing|plugin|cli|analysis|examples|releases|properties/(workloads|invariants|run_properties|models))/"

@@ -14,6 +14,7 @@ from collections.abc import Generator, Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
+import cpu_times
 import extras
 import late_rewriting
 import pytest
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
 
 
 def pytest_configure(config: pytest.Config) -> None:
+    config.pluginmanager.register(cpu_times)
     config.pluginmanager.register(extras)
     config.pluginmanager.register(late_rewriting)
     _share_bytecode(config)
@@ -129,12 +131,11 @@ def without_director(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture(autouse=True)
 def only_slow_tests_run_long(request: pytest.FixtureRequest) -> Iterator[None]:
-    """Keep long runs out of the default searches of quick and medium tests without the marker `long_runs`.  One can take seconds."""
+    """Keep long runs out of the default searches of tests without the marker `long_runs`, which `slow` implies.  One can take seconds."""
     from killpoint.explore.nemeses.default import LONG, find_share
 
     with pytest.MonkeyPatch.context() as patch:
-        is_quick = request.node.get_closest_marker("medium") or not request.node.get_closest_marker("slow")
-        if is_quick and not request.node.get_closest_marker("long_runs"):
+        if not request.node.get_closest_marker("long_runs"):
             patch.setattr(find_share(LONG), "share", 0)
         yield
 
@@ -154,13 +155,19 @@ def pytest_make_collect_report(collector: pytest.Collector) -> Generator[None, o
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Add the implied markers.  Run the explorations first, so that no worker is left with a long test at the end."""
     for item in items:
-        if item.get_closest_marker("real_time") is not None:
-            item.add_marker(pytest.mark.slow)
-        if item.get_closest_marker("slow") is not None and not _is_smoke_test(item):
-            item.add_marker(pytest.mark.nightly)
-        if item.get_closest_marker("medium") is not None:  # last, because these tests are never left to the nightly run
-            item.add_marker(pytest.mark.slow)
+        _add_implied_markers(item)
     items.sort(key=lambda item: "invariants" not in item.nodeid.lower())
+
+
+def _add_implied_markers(item: pytest.Item) -> None:
+    names = {mark.name for mark in item.iter_markers()}
+    is_slow = bool(names & {"slow", "real_time"})
+    if is_slow and "medium" not in names:
+        item.add_marker(pytest.mark.long_runs)
+    if is_slow and not _is_smoke_test(item):
+        item.add_marker(pytest.mark.nightly)
+    if names & {"real_time", "medium", "nightly"}:
+        item.add_marker(pytest.mark.slow)
 
 
 def _is_smoke_test(item: pytest.Item) -> bool:

@@ -59,6 +59,28 @@ def test_the_warnings_name_a_retry_and_the_tests_that_ran_nowhere(tmp_path):
     assert capability == "WARNING: skipped test_some::test_trap[1] and 1 more: cannot trap"
 
 
+COSTLY = """
+import os, pytest
+
+@pytest.mark.parametrize("seconds", [1, pytest.param(1, marks=pytest.mark.medium), pytest.param(9, marks=pytest.mark.medium)], ids="abc")
+def test_cheap_or_not(seconds):
+    os.times.seconds += seconds
+
+@pytest.mark.smoke
+def test_telling():
+    os.times.seconds += 9
+
+os.times = lambda: (0, 0, os.times.seconds, 0, 0)
+os.times.seconds = 0
+"""
+
+
+def test_the_warnings_name_a_medium_test_above_the_ceiling(tmp_path):
+    (tmp_path / "test_costly.py").write_text(COSTLY)
+    done = run_steps(tmp_path, 'PYTHONPATH="$root/tests" recorded pytest -p cpu_times test_costly.py')
+    assert done.stderr == "WARNING: test_costly::test_cheap_or_not[c] took 9.0 CPU s: make it cheaper, or mark it `nightly`\n"
+
+
 def test_a_second_failure_ends_the_run(tmp_path):
     assert run_steps(tmp_path, "FAILURES=2 real_time_tests 'not nightly'").returncode == 1
     assert (tmp_path / "tries").read_text() == "xx"
