@@ -61,10 +61,12 @@ _WAIT_SHARE, _LEAST = 1 / 3, 5.0
 _BRIEF_STORY = 15.0
 """Seconds of real time for the story when shrinking is off.  The value is a judgement."""
 
-_HEIGHT = 34
-"""The lines of a short report besides its schedule.  With a few actions, the commands and the summary of the search, a failure takes 50."""
-_ROOMS = {"violation": 14, "raised": 7, "story": 16, "races": 20, "output": 6, "files": 12, "causes": 12, "notes": 10}
-"""The most lines of each section that may be cut.  The schedule and the places are not among them."""
+_HEIGHT = 24
+"""The lines of a short report besides its schedule and "Where to look"."""
+_LOOK_ENDS = 66
+"""The line by which "Where to look" should end."""
+_ROOMS = {"places": 34, "violation": 14, "raised": 7, "story": 16, "races": 20, "output": 6, "files": 12, "causes": 12, "notes": 10}
+"""The most lines of each section that may be cut.  The schedule is not among them."""
 _CUTS = (
     {"output": 3, "files": 5, "raised": 5, "violation": 10, "notes": 6, "races": 12, "story": MAIN_ROWS + 2},
     {"files": 2, "output": 1, "story": MAIN_ROWS, "raised": 3, "notes": 4, "causes": 7, "races": 9, "violation": 8},
@@ -133,7 +135,10 @@ class FailureReport(msgspec.Struct, frozen=True):
         if self.failed_start:
             del sections["places"], sections["story"], sections["raised"], sections["output"]
         parts = {name: fit(_ROOMS.get(name, 0)) for name, fit in sections.items()}
-        height = _HEIGHT + len(parts["schedule"])
+        above = len(parts.get("violation", ())) + len(parts["schedule"])
+        if "places" in parts and above + len(parts["places"]) > _LOOK_ENDS:
+            parts["places"] = sections["places"](_LOOK_ENDS - above)
+        height = _HEIGHT + len(parts["schedule"]) + max(len(parts.get("places", ())), _ROOMS["places"] // 3)
         for name, least in chain.from_iterable(cuts.items() for cuts in _CUTS):
             room = min(len(parts.get(name, ())), _ROOMS[name])
             while room > least and sum(map(len, parts.values())) > height:
@@ -162,7 +167,7 @@ class FailureReport(msgspec.Struct, frozen=True):
             "violation": partial(fit_violation, record),
             "asserted": lambda _room: fit_lines(assertion_lines(self.story), 4),
             "schedule": lambda _room: actions,
-            "places": lambda _room: place_lines(self.story),
+            "places": partial(place_lines, self.story),
             "raised": partial(fit_exceptions, self.story),
             "story": partial(fit_story, story) if story else partial(fit_lines, statement_report_lines(table)),
             "races": partial(fit_races, self.race_report),

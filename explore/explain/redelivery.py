@@ -16,8 +16,8 @@ from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.servers.contents import read_contents
 from ...sim.session import Session
+from .items import OFFSET, count_words, enlarge_values, is_small, list_lost_items
 from .longer_calm import run_with_calm
-from .story.items import OFFSET, count_words, enlarge_values, is_small, list_lost_items
 from .story.locks import find_stale_locks
 
 __all__ = ["explain_redelivery"]

@@ -24,7 +24,7 @@ COMMANDS = {
     "main commands": {
         "explore": "run random schedules until a property fails",
         "replay": "rerun a saved schedule and show its events",
-        "ask": "ask a replay for its calls, lines, writes, errors or traffic",
+        "ask": "ask a replay for its trace, calls, lines, writes, errors or traffic",
         "crashes": "try a crash at every injection point of a run",
         "check": "check a recorded history against a model",
     },
@@ -335,7 +335,8 @@ def _add_replay_options(command: _Parser) -> None:
 def _add_ask_options(command: _Parser) -> None:
     command.add_argument("file", type=Path, metavar="FILE", help="a schedule file")
     command.add_argument("question", metavar="QUESTION", help="calls, lines, writes, errors or traffic")
-    subjects = "for calls and lines, a function or the number of a call; for writes, a variable or file; for traffic, one or two hosts"
+    subjects = "for trace, an operation, a client or the id of a call; for calls and lines, a function or the number of a call; "
+    subjects += "for writes, a variable or file; for traffic, one or two hosts"
     command.add_argument("subjects", nargs="*", default=[], metavar="SUBJECT", help=subjects)
     command.add_argument("--host", metavar="NAME", help="ask about this host only")
     command.add_argument("--since", metavar="T", help="start at virtual time T (3.2s, 350ms)")

@@ -13,7 +13,7 @@ import msgspec
 
 from ..explore.campaign.abandon import abandon_runs
 from ..properties._support.phrases import escape_unprintable
-from ..report.answers.rows import Answer, AnswerRow, CallRow, ErrorRow, LineRow, TrafficRow, WriteRow
+from ..report.answers.rows import Answer, AnswerRow, CallRow, ErrorRow, LineRow, TraceRow, TrafficRow, WriteRow
 from ..report.answers.text import format_rows
 from ..report.failures.fitting import wrap_lines
 from ..report.failures.story import Story
@@ -87,7 +87,7 @@ def _format_answer(request: Request, answer: Answer, saved: Failure | None, opti
     lines: list[str] = []
     shown = 0
     for group in format_rows(answer.rows, full=request.full):
-        if lines and request.limit is None and request.question != "lines" and len(lines) + len(group) > _ROOM:
+        if lines and request.limit is None and request.question not in ("lines", "trace") and len(lines) + len(group) > _ROOM:
             break
         lines += group
         shown += 1
@@ -98,7 +98,11 @@ def _format_answer(request: Request, answer: Answer, saved: Failure | None, opti
     notes = [*answer.notes, _compare(answer, saved)]
     if any(isinstance(row, LineRow) and not row.count for row in answer.rows):
         notes.insert(0, "A line with - did not run.")
-    lines = [*(lines or [f"No {request.question} to show."]), "", *wrap_lines(clean(note, 2000) for note in notes)]
+    lines = [
+        *(lines or [f"No {'requests' if request.question == 'trace' else request.question} to show."]),
+        "",
+        *wrap_lines(clean(note, 2000) for note in notes),
+    ]
     further = [*_suggest_scopes(request, answer.rows[:shown], omitted), *_suggest_details(request, answer.rows[:shown])]
     if is_cut or (request.question == "traffic" and shown and not request.full):
         further.append(("Uncut", replace(request, full=True)))
@@ -121,7 +125,10 @@ def _suggest_scopes(request: Request, rows: Sequence[AnswerRow], omitted: int) -
         yield "Narrower", replace(request, host=hosts.most_common(1)[0][0])
     elif len(links) > 1:
         yield "Narrower", replace(request, host=None, subjects=links.most_common(1)[0][0])
-    times = [f"{row.time:.6f}" for row in rows if not isinstance(row, LineRow | ErrorRow)]  # a period would add routine errors
+    if request.question == "trace" and not request.subjects:
+        ids = [row.operation for row in rows if isinstance(row, TraceRow) and row.operation is not None]
+        yield from (("Narrower", replace(request, subjects=(number,))) for number in ids[-1:])
+    times = [f"{row.time:.6f}" for row in rows if not isinstance(row, LineRow | ErrorRow | TraceRow)]  # a period would add routine errors
     if times and times[-1] not in (times[0], request.since, request.until):
         yield "Later", replace(request, since=times[-1])
     yield "All rows", replace(request, limit=0)
@@ -132,6 +139,8 @@ def _suggest_details(request: Request, rows: Sequence[AnswerRow]) -> Iterator[tu
     calls = [row for row in rows if isinstance(row, CallRow)]
     places = [row.handlers[-1].call for row in rows if isinstance(row, ErrorRow) and row.handlers]
     places += [row.call for row in reversed(rows) if isinstance(row, WriteRow)]
+    # The last function that a request has called, which has often decided its answer.
+    places += [row.call for row in reversed(rows) if isinstance(row, TraceRow) and row.ended is not None]
     numbers = [number for number in places if number is not None]
     if request.question == "lines" and calls:
         yield "Calls", Request("calls", (calls[0].number,))

@@ -19,8 +19,8 @@ from typing import Any, NamedTuple, cast
 
 from ..report.diagrams.spacetime_data import evidence_items
 from ..report.failures.story import Story, StoryRow
+from ..report.failures.wrong_answer import find_wrong_answer
 from ..report.formatting import clean, event_text, instant
-from ..report.segments import is_bare, segment_of
 from ..sim.base.frames import is_program
 from ..sim.cpython.opcodes import is_suspending
 from ..sim.engines.debugging import call_as_debugger, ignoring_breakpoints, instrument
@@ -287,12 +287,6 @@ def break_at(record: Record, scenario: type[Scenario], time: float, host: str | 
 # -- stopping at the failure --------------------------------------------------------------------------
 
 
-def _is_bare_segment(event: TraceEvent) -> bool:
-    """Return True for a TCP segment without data.  By the time that a server closes a connection, its handler has returned."""
-    segment = segment_of(event.detail)
-    return segment is not None and is_bare(segment)
-
-
 def _find_failure(record: Record) -> tuple[TraceEvent | None, str]:
     """Return the event to stop at, and its description.  The event is None if the verdict names none."""
     trace = record.trace or ()
@@ -300,14 +294,9 @@ def _find_failure(record: Record) -> tuple[TraceEvent | None, str]:
     if decisive is None:
         return None, "the run ends"
     event, operation = decisive.event, decisive.operation
-    if operation is not None and event.kind == "complete" and not operation.pending:
-        # The client only reports the wrong answer.  The state that explains it is in the host that sent the answer.
-        since = [other for other in trace if operation.invoked < other.index < event.index]
-        received = [other for other in since if other.kind == "deliver" and other.host == event.host]
-        answer = next((other.cause for other in reversed(received) if not _is_bare_segment(other)), None)
-        send = next((other for other in since if other.index == answer), None)
-        if send is not None:
-            return send, f"{send.host} sends the answer that completes the failing {operation.function}: {event_text(send)}"
+    if send := find_wrong_answer(record):
+        effect = "accepts the forgery" if operation is None else f"completes the failing {operation.function}"
+        return send, f"{send.host} sends the answer that {effect}: {event_text(send)}"
     if event.kind == "crash":
         return event, f"{event.host} crashes with {event.detail.get('error')}: {event.detail.get('message')}"
     return event, f"the violation shows: {' '.join(filter(None, (event.host, event.kind, event_text(event))))}"

@@ -8,8 +8,8 @@ from typing import Any
 
 from ..properties._secrets.masking import mask
 from ..properties._support.phrases import escape_unprintable
-from ..report.answers.rows import Answer, AnswerRow, CallRow, ErrorRow, LineRow, TrafficRow, WriteRow
-from ..report.answers.text import describe_call, describe_handlers, describe_outcome, format_values
+from ..report.answers.rows import Answer, AnswerRow, CallRow, ErrorRow, LineRow, TraceRow, TrafficRow, WriteRow
+from ..report.answers.text import describe_call, describe_handlers, describe_outcome, describe_step, format_values
 from ..report.formatting import clean, format_count
 from ..tables import Table
 
@@ -21,6 +21,7 @@ _COLUMNS = {
     "writes": ("time", "host", "owner", "change", "source", "call", "callers"),
     "errors": ("time", "host", "error", "message", "count", "origin", "call", "handlers"),
     "traffic": ("time", "sender", "receiver", "connection", "kind", "text", "size", "state", "arrived", "data"),
+    "trace": ("time", "host", "kind", "step", "outcome", "count", "source", "call", "operation"),
 }
 
 
@@ -81,5 +82,7 @@ def _list_cells(kind: str, row: AnswerRow) -> tuple[object, ...]:
             return row.time, row.host, row.owner, row.change, source, row.call, " < ".join(map(str, row.stack[1:4]))
         case ErrorRow():
             return row.time, row.host, row.kind, row.message, row.count, str(row.origin or ""), row.call, "; ".join(describe_handlers(row))
+        case TraceRow():
+            return row.time, row.host, row.kind, describe_step(row), row.outcome, row.count, str(row.source or ""), row.call, row.operation
         case TrafficRow():
             return tuple(getattr(row, name) for name in _COLUMNS[kind])

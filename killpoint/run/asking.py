@@ -12,6 +12,7 @@ from ..explore.explain.questions.calls import answer_calls
 from ..explore.explain.questions.errors import answer_errors
 from ..explore.explain.questions.lines import answer_lines
 from ..explore.explain.questions.question import Answer, Question, QuestionError, describe_nearest
+from ..explore.explain.questions.trace import answer_trace
 from ..explore.explain.questions.traffic import answer_traffic
 from ..explore.explain.questions.writes import answer_writes
 from ..report.answers.masking import mask_rows
@@ -29,8 +30,16 @@ from .times import parse_time
 
 __all__ = ["Request", "ask", "describe_replay"]
 
-_ANSWERS = {"calls": answer_calls, "lines": answer_lines, "writes": answer_writes, "errors": answer_errors, "traffic": answer_traffic}
+_ANSWERS = {
+    "trace": answer_trace,
+    "calls": answer_calls,
+    "lines": answer_lines,
+    "writes": answer_writes,
+    "errors": answer_errors,
+    "traffic": answer_traffic,
+}
 _SUBJECTS = {
+    "trace": (0, 1, "at most one operation, client or id of a call"),
     "calls": (0, 1, "at most one function or number of a call"),
     "lines": (1, 1, "one function or number of a call, as `calls` lists them"),
     "writes": (1, 1, "the name of one attribute, variable or file"),
@@ -38,7 +47,9 @@ _SUBJECTS = {
     "traffic": (0, 2, "at most two hosts"),
 }
 """The fewest and the most subjects of each question."""
-_APPLIES_TO = {"only": ("calls", "lines", "writes", "errors"), "depth": ("calls",)}
+_APPLIES_TO = {"only": ("calls", "lines", "writes", "errors"), "depth": ("calls", "trace")}
+_TRACE_ROWS = 200
+"""The default limit of `trace`, whose trees are of little use in part."""
 _MOST_FAILURES = 3
 """The further failed probes that end an overview of a stall.  A question with a subject sees more, since the subject may get stuck later."""
 _MILLISECOND_ROUNDING, _MICROSECOND_ROUNDING = 5.00001e-4, 5.01e-7
@@ -86,7 +97,7 @@ def ask(
         has_run = True
         question = _check(request, hosts)
     program = dict(find_process_hosts(variant)).get(question.host or "")
-    if program is not None and not program.is_app and question.kind != "traffic":
+    if program is not None and not program.is_app and question.kind not in ("traffic", "trace"):
         raise QuestionError(
             f"{question.host} is a real server, which has no Python code: ask for its `traffic`, or name a host that calls it"
         )
@@ -107,7 +118,7 @@ def ask(
 def _replay(question: Question, schedule: Schedule, scenario: type[Scenario], horizon: Horizon, *, has_run: bool) -> Answer:
     """Answer a question from the part of the run before `horizon`."""
     question = replace(question, options=RunOptions(horizon=horizon))
-    if not has_run and question.kind != "traffic":
+    if not has_run and question.kind not in ("traffic", "trace"):
         # The first run of a process fills the caches of libraries.  Those calls would shift the numbers of all later ones.
         with ignoring_breakpoints():
             rerun(schedule, scenario, Observer(), question.options)
@@ -140,7 +151,9 @@ def _check(request: Request, hosts: Sequence[str]) -> Question:
     if since is not None and until is not None and since > until:
         raise QuestionError(f"the period from {request.since} to {request.until} is empty: give a later `until`")
     question = Question(kind, subjects, request.host, since, until, request.only, request.depth, full=request.full)
-    return question if request.limit is None else replace(question, limit=request.limit)
+    if request.limit is not None:
+        return replace(question, limit=request.limit)
+    return replace(question, limit=_TRACE_ROWS) if kind == "trace" else question
 
 
 def _check_options(request: Request) -> None:
@@ -158,7 +171,7 @@ def _check_options(request: Request) -> None:
 
 
 def _parse_subject(kind: str, subject: object) -> str | int:
-    if kind in ("calls", "lines") and re.fullmatch("#?[0-9]{1,18}", str(subject)):
+    if kind in ("calls", "lines", "trace") and re.fullmatch("#?[0-9]{1,18}", str(subject)):
         return int(str(subject).removeprefix("#"))
     if not isinstance(subject, str) or not subject:
         raise QuestionError(f"`{kind}` takes {_SUBJECTS[kind][2]}, not {subject!r}")

@@ -430,16 +430,16 @@ class Run:
         """Answer a question about the run, as `killpoint ask` does.  This replays the schedule once.
 
         Args:
-            question: `"calls"`, `"lines"`, `"writes"`, `"errors"` or `"traffic"`.
-            *subjects: For calls and lines, a function or the number of a call.  For writes, a variable or file.  For traffic, one or two
-                hosts.
+            question: `"trace"`, `"calls"`, `"lines"`, `"writes"`, `"errors"` or `"traffic"`.
+            *subjects: For trace, an operation, a client or the id of a call in the history.  For calls and lines, a function or the
+                number of a call.  For writes, a variable or file.  For traffic, one or two hosts.
             host: Ask about this host only.
             since: The start of the period, such as `0.35` or `"350 ms"`.
             until: The end of the period.
             row: Take the host and the time from this row of the story.
             only: Show only code whose path contains this string.
             depth: The levels of calls to show.
-            limit: The most rows, or 0 for all.  The default is 30.
+            limit: The most rows, or 0 for all.  The default is 30, and 200 for trace.
             full: Show values uncut, and the bytes of traffic.
 
         Returns:

@@ -18,7 +18,7 @@ from ..report.failures.places import place_lines
 from ..report.failures.races import RaceReport, race_report_lines
 from ..report.failures.sections import fit_schedule
 from ..report.failures.statements import statement_report_html
-from ..report.failures.story import Story, fact_lines, story_lines
+from ..report.failures.story import CodePlace, Story, fact_lines, story_lines
 from ..report.failures.story_graph import build_story_graph
 from ..report.failures.story_html import story_html
 from ..report.text import timeline_lines, verdict_lines
@@ -31,6 +31,9 @@ if TYPE_CHECKING:
     from ..properties.graph import HistoryGraph
 
 __all__ = ["Explanation", "Timeline"]
+
+_PRE = '<pre style="font-family: ui-monospace, Menlo, Consolas, monospace; white-space: pre-wrap">'
+"""A notebook that is exported to HTML gives a bare `pre` the font of its text."""
 
 
 class Timeline:
@@ -102,6 +105,11 @@ class Explanation:
                     graph.nodes["event", index].setdefault("row", number)
 
     @property
+    def places(self) -> tuple[CodePlace, ...]:
+        """The functions of "Where to look", each with its `function`, `source`, `host` and `facts`."""
+        return self.story.places
+
+    @property
     def story_graph(self) -> nx.MultiDiGraph[int]:
         """The story as a networkx graph of row numbers.  A path leads from each row to the rows that it could have influenced.
 
@@ -133,5 +141,5 @@ class Explanation:
     def _repr_html_(self) -> str:
         verdict = "\n".join([*verdict_lines(self.verdict, self._record.history), *self._list_actions()])
         remarks = "\n".join(self._list_remarks())
-        parts = f"<pre>{escape(verdict)}</pre>{story_html(self.story)}{statement_report_html(self.statements)}"
-        return f'{parts}<pre style="white-space: pre-wrap">{escape(remarks)}</pre>'
+        parts = f"{_PRE}{escape(verdict)}</pre>{story_html(self.story)}{statement_report_html(self.statements)}"
+        return f"{parts}{_PRE}{escape(remarks)}</pre>"

@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from typing import Literal
 
 from ...sim.record import Record
-from ..failures.story import SourceLine
+from ..failures.story import SourceLine, TraceRow
 
-__all__ = ["Answer", "AnswerRow", "CallRow", "ErrorRow", "Handler", "LineRow", "TrafficRow", "WriteRow"]
+__all__ = ["Answer", "AnswerRow", "CallRow", "ErrorRow", "Handler", "LineRow", "TraceRow", "TrafficRow", "WriteRow"]
 
 
 @dataclass(slots=True)
@@ -107,7 +107,7 @@ class TrafficRow:
     data: bytes | None = None
 
 
-AnswerRow = CallRow | LineRow | WriteRow | ErrorRow | TrafficRow
+AnswerRow = CallRow | LineRow | WriteRow | ErrorRow | TrafficRow | TraceRow
 
 
 @dataclass(frozen=True, slots=True)

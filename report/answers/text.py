@@ -8,9 +8,9 @@ from collections.abc import Sequence
 from ...properties._support.phrases import escape_unprintable
 from ..failures.story import SourceLine
 from ..formatting import format_count, reword_loss, short
-from .rows import AnswerRow, CallRow, ErrorRow, LineRow, TrafficRow, WriteRow
+from .rows import AnswerRow, CallRow, ErrorRow, LineRow, TraceRow, TrafficRow, WriteRow
 
-__all__ = ["describe_call", "describe_handlers", "describe_outcome", "format_rows", "format_values"]
+__all__ = ["describe_call", "describe_handlers", "describe_outcome", "describe_step", "format_rows", "format_values"]
 
 _WIDTH = 150
 _SHORTEST = 16
@@ -34,7 +34,7 @@ def format_rows(rows: Sequence[AnswerRow], *, full: bool) -> list[list[str]]:
     return formatted
 
 
-def _name_hosts(row: CallRow | WriteRow | ErrorRow | TrafficRow) -> str:
+def _name_hosts(row: CallRow | WriteRow | ErrorRow | TrafficRow | TraceRow) -> str:
     if isinstance(row, TrafficRow):
         return f"{row.sender} > {row.receiver}" if row.receiver else row.sender
     return row.host or ""
@@ -54,6 +54,8 @@ def _format_row(row: AnswerRow, room: int | None) -> list[str]:
             return [_cut(text, room) + _note_count(row.count), *origin, *describe_handlers(row)]
         case TrafficRow():
             return _format_traffic(row, room)
+        case TraceRow():
+            return [_format_step(row, room)]
 
 
 def _cut(text: str, room: int | None, used: int = 0) -> str:
@@ -117,6 +119,21 @@ def _format_call(row: CallRow, room: int | None) -> str:
     outcome = describe_outcome(row)
     call = describe_call(row, None if room is None else room - len(end) - min(len(outcome) + 1, room // 3))
     return f"{call} {_cut(outcome, room, min(len(call + end) + 1, 2 * (room or 0) // 3))}{end}"
+
+
+def describe_step(row: TraceRow) -> str:
+    """Return the indented text of a row of a request tree."""
+    return " " * row.depth + (f"from {row.sender}: {row.text}" if row.sender else row.text)
+
+
+def _format_step(row: TraceRow, room: int | None) -> str:
+    end = _note_count(row.count)
+    if row.operation is not None:
+        end += f"  (call {row.operation})"
+    if row.source is not None:
+        end += f"  [{_locate(row.source, row.call).replace(f' {row.source.function}', '')}]"
+    text = _cut(describe_step(row), room, len(end) + min(len(row.outcome) + 1, (room or 0) // 3))
+    return f"{text} {_cut(row.outcome, room, len(text + end) + 1)}".rstrip() + end
 
 
 def _format_line(row: LineRow, room: int | None) -> str:

@@ -21,7 +21,7 @@ from ..wire.connections import Connection, read_connections
 from ..wire.text import HIDDEN
 from .rows import TrafficRow
 
-__all__ = ["Burst", "find_bursts_to_record", "read_traffic"]
+__all__ = ["Burst", "find_bursts_to_record", "read_sends", "read_traffic"]
 
 Burst = tuple[float, str, str]
 """The time, sender and receiver of segments."""
@@ -54,6 +54,11 @@ class _Message:
     fates: list[list[TraceEvent]] = field(default_factory=list)
     stream: _Stream | None = None
     end: int = 0
+    indices: list[int] = field(default_factory=list)
+
+    def __post_init__(self) -> None:
+        if self.send is not None:
+            self.indices.append(self.send.index)
 
     def find_context(self) -> tuple[int, list[TraceEvent]]:
         """Return the sends of the message's bytes and of the neighbours that masking needs, after the offset of the first."""
@@ -91,6 +96,23 @@ def read_traffic(
             row.text = row.text[:_LONGEST] + "\u2026"
         rows.append(row)
     return rows, len(messages) - len(rows)
+
+
+def read_sends(events: Sequence[TraceEvent]) -> Callable[[int], TrafficRow | None]:
+    """Return a function that decodes the row of a send, given its index.  It returns None for a retransmission."""
+    messages = {index: message for message in _list_messages(events, lambda _row: True) for index in message.indices}
+    servers = {send.index: connection for connection in read_connections(events) for send, _ in connection.sends}
+
+    def decode(index: int) -> TrafficRow | None:
+        message = messages.get(index)
+        if message is None or message.send is None:
+            return None
+        if not message.row.state:
+            message.row.state, message.row.arrived = _describe_fate(message.fates)
+            _decode(message, message.send, servers.get(message.send.index), full=False)
+        return message.row
+
+    return decode
 
 
 def _list_messages(events: Sequence[TraceEvent], covers: Callable[[TrafficRow], bool]) -> list[_Message]:
@@ -181,6 +203,7 @@ class _Reader:
         if latest is not None and continues and latest.row.size and row.size:
             latest.row.size += row.size
             latest.fates += message.fates
+            latest.indices += message.indices
             latest.end = message.end
         else:
             self._latest[connection] = message

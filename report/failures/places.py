@@ -1,4 +1,4 @@
-"""Format the places of a story: the functions at which to look first, each with its facts."""
+"""Format "Where to look": the places of a story, each with its facts, and its requests."""
 
 from __future__ import annotations
 
@@ -7,16 +7,29 @@ from pathlib import PurePath
 from ..cells import name_cells
 from ..formatting import clean, short
 from .fitting import WIDTH, abridge_line
+from .requests import request_lines
 from .story import CodePlace, Story
 
-__all__ = ["place_lines"]
+__all__ = ["HEADING", "format_places", "place_lines"]
+
+HEADING = "Where to look"
+_FEWEST_LINES = 12
+"""The lines that the requests keep, however many the places take."""
 
 
-def place_lines(story: Story | None) -> list[str]:
-    """Return a heading and a few lines for each place, or no lines."""
-    if story is None or not story.places:
+def place_lines(story: Story | None, room: int | None = None) -> list[str]:
+    """Return a heading, the places and the requests, or no lines.  Requests are left out to fit about `room` lines."""
+    if story is None:
         return []
-    return ["Where to look:", *(line for place in story.places for line in _describe(place))]
+    places = format_places(story)
+    requests = request_lines(story, None if room is None else max(room - len(places), _FEWEST_LINES))
+    lines = places + requests if story.begins_with_places else requests + places
+    return [f"{HEADING}:", *lines] if lines else []
+
+
+def format_places(story: Story) -> list[str]:
+    """Return a few lines for each place that is not merely a function of a request."""
+    return [line for place in story.places if not place.is_in_tree for line in _describe(place)]
 
 
 def _describe(place: CodePlace) -> list[str]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection
+from dataclasses import dataclass
 from pathlib import PurePath
 
 from msgspec import Struct
@@ -16,21 +17,22 @@ from .statements import StatementReport, statement_report_lines
 
 __all__ = [
     "MAIN_ROWS",
-    "PLACES",
     "CodePlace",
     "ExecutedLine",
     "RaisedError",
+    "RequestRow",
     "SourceLine",
     "Story",
     "StoryRow",
+    "TraceRow",
     "fact_lines",
     "fit_story",
     "story_heading",
     "story_lines",
 ]
 
-MAIN_ROWS, PLACES = 6, 3
-"""The rows and the places of a short report."""
+MAIN_ROWS = 6
+"""The rows of a short report."""
 _REACTION = 32
 """The columns for the reaction of a long row, which are enough for the sender and the type of a message."""
 _FRAMES = 3
@@ -91,6 +93,44 @@ class CodePlace(Struct, frozen=True):
     call: int | None = None
     """The number of its call, which the question `lines` takes."""
     lines: tuple[ExecutedLine, ...] = ()
+    is_in_tree: bool = False
+    """Whether it is only a function of a request, which a report names in that row."""
+
+
+@dataclass(slots=True)
+class TraceRow:
+    """A row of a request tree, `depth` levels below its root."""
+
+    time: float
+    host: str
+    depth: int
+    kind: str
+    """`call`, `start`, `request`, `answer`, `function`, `change`, `disk`, `observation`, `read` or `remark`."""
+    text: str
+    outcome: str = ""
+    """The result, the answer or the loss."""
+    ended: float | None = None
+    source: SourceLine | None = None
+    call: int | None = None
+    """The number of a function's call, which the question `lines` takes."""
+    operation: int | None = None
+    """The id of a client's call in the history."""
+    sender: str = ""
+    count: int = 1
+    """The number of equal rows that it stands for."""
+
+
+@dataclass(slots=True, eq=False)
+class RequestRow(TraceRow):
+    """A call, a request or a start, with the `functions` that ran for it and its own `steps`."""
+
+    functions: tuple[str, ...] = ()
+    others: tuple[str, ...] = ()
+    """The other hosts that did the same."""
+    remark: str = ""
+    rank: int = 0
+    """The place of the row by importance, from 0.  A short report has the rows of the lowest ranks."""
+    steps: tuple[TraceRow, ...] = ()
 
 
 class StoryRow(Struct, frozen=True):
@@ -170,10 +210,19 @@ class Story(Struct, frozen=True):
     """The variables of the `assert` that crashed a host, with their values."""
     places: tuple[CodePlace, ...] = ()
     """The functions at which to look first.  Their facts are certain, but none of them need be at fault."""
+    requests: tuple[RequestRow, ...] = ()
+    """The request trees of the failure, each row before the rows below it."""
+    other_requests: int = 0
+    """The number of calls and requests that have no row."""
+    other_functions: tuple[str, ...] = ()
+    """The user's functions that ran outside these trees, the least called first."""
+    request_notes: tuple[str, ...] = ()
+    begins_with_places: bool = False
+    """Whether the places come before the requests, as for a crash or a stall."""
 
     def count_main_rows(self) -> int:
-        """Return the most rows of a short report.  They take the room of any missing places."""
-        return MAIN_ROWS + 2 * (PLACES - len(self.places))
+        """Return the most rows of a short report.  They take the room of a missing "Where to look"."""
+        return MAIN_ROWS if self.places or self.requests else 2 * MAIN_ROWS
 
     def list_main_rows(self, limit: int | None = None) -> list[tuple[int, StoryRow]]:
         """Return the `limit` most important rows with their numbers, in time order."""

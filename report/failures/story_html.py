@@ -13,7 +13,8 @@ from textwrap import dedent
 from ...properties._secrets.masking import mask
 from ..formatting import clean, format_count, seconds
 from ..page import asset, escape_html
-from .places import place_lines
+from .places import HEADING, format_places
+from .requests_html import requests_html
 from .story import SourceLine, Story, StoryRow, story_heading
 
 __all__ = ["story_html"]
@@ -34,20 +35,26 @@ def story_html(story: Story | None, until: float = inf) -> str:
     if story is None:
         return ""
     notes = "".join(f'<p class="facts">{_escape(note)}</p>' for note in story.notes)
-    places = escape_html("\n".join(place_lines(story)))
-    places = f'<pre class="places">{places}</pre>' if places else ""
+    places = f"<style>{asset('story.css')}</style>{_format_where_to_look(story)}"
     rows = {number: row for number, row in enumerate(story.rows, 1) if row.time <= until}
     if not rows:
-        return places + notes
+        return (places if story.places or story.requests else "") + notes
     extra = rows.keys() - {number for number, _ in story.list_main_rows()}
     body = "".join(_format_row(number, row, is_extra=number in extra) for number, row in rows.items())
     more = f' <label><input type="checkbox"> show {format_count(len(extra), "more row")}</label>' if extra else ""
     times = max(len(seconds(row.time)) for row in rows.values())
     hosts = max(len(row.name_hosts()) for row in rows.values())
     return (
-        f'<style>{asset("story.css")}</style>{places}<details open class="story-rows" style="--times:{times}ch;--hosts:{hosts}ch">'
+        f'{places}<details open class="story-rows" style="--times:{times}ch;--hosts:{hosts}ch">'
         f"<summary>{story_heading(story)}{more}</summary>{body}{notes}</details>"
     )
+
+
+def _format_where_to_look(story: Story) -> str:
+    places = escape_html("\n".join(format_places(story)))
+    places = f'<pre class="places">{places}</pre>' if places else ""
+    body = places + requests_html(story) if story.begins_with_places else requests_html(story) + places
+    return f'<details open class="where-to-look"><summary>{HEADING}</summary>{body}</details>' if body else ""
 
 
 def _format_row(number: int, row: StoryRow, *, is_extra: bool) -> str:

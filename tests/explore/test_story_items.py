@@ -8,8 +8,8 @@ import pytest
 import trio
 
 from killpoint import Call, Scenario, Schedule, operation, unique
+from killpoint.explore.explain.items import find_items
 from killpoint.explore.explain.story import build_story
-from killpoint.explore.explain.story.items import find_items
 from killpoint.properties import Converges, Evidence, NoDuplicates
 from killpoint.sim.session import run
 

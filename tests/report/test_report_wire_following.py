@@ -13,8 +13,8 @@ import pytest
 from wire_traces import Wire, command, done
 
 from killpoint import Call, Scenario, Schedule, operation, unique
+from killpoint.explore.explain.items import Items
 from killpoint.explore.explain.story import build_story
-from killpoint.explore.explain.story.items import Items
 from killpoint.explore.explain.story.selection import Context
 from killpoint.explore.explain.story.statements import propose_statements
 from killpoint.properties import NoDuplicates

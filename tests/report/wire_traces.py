@@ -3,7 +3,7 @@
 import struct
 from types import SimpleNamespace
 
-from killpoint.explore.explain.story.items import Items
+from killpoint.explore.explain.items import Items
 from killpoint.explore.explain.story.selection import Context, select_rows
 from killpoint.explore.explain.story.statements import list_shown_values, propose_statements
 from killpoint.properties.verdict import Evidence, Status, Verdict

@@ -10,7 +10,7 @@ import inspect
 import linecache
 import sys
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import cache, cached_property
 from types import CodeType, FrameType, TracebackType
 from typing import Any
@@ -35,7 +35,10 @@ from .identities import CREATING_MODULES, Identities
 from .places import Layouts, Scope
 from .statements import Path, Statement, index_statements
 
-__all__ = ["Call", "Function", "Listener", "Tracer"]
+__all__ = ["Call", "Function", "Hook", "Listener", "Tracer"]
+
+Hook = Callable[[FrameType], Any]
+"""Looks at a frame of untraced code that starts or resumes.  It may return a trace function for that frame."""
 
 _WORLD = vars(sys.modules[World.__module__])
 _LONGEST_SLICE = 1_000_000
@@ -169,6 +172,20 @@ class Tracer(Observer):
         self._index = cache(_index_file)
         self._skipped: set[object] = set()
         self._error: Exception | None = None
+        self._hooks: dict[int, Hook] = {}
+        self._hooked_files: set[str] = set()
+
+    def add_hooks(self, hooks: Mapping[CodeType, Hook]) -> None:
+        """Call a hook for each call of some untraced functions, on any host or on none.  Call this before the run."""
+        self._hooks |= {id(code): hook for code, hook in hooks.items()}
+        self._hooked_files.update(code.co_filename for code in hooks)
+
+    def guard(self, function: Callable[..., object], *arguments: object) -> None:
+        """Call a function from the trace function of a hook.  An exception ends the tracing, and does not reach the host."""
+        try:
+            function(*arguments)
+        except Exception as error:  # noqa: BLE001
+            self._give_up(error)
 
     def run(self, listener: Listener, schedule: Schedule, scenario: type[Scenario], options: RunOptions) -> Record | None:
         """Run a schedule.  Return None if the scenario's own code fails."""
@@ -258,6 +275,11 @@ class Tracer(Observer):
         code = frame.f_code
         function = self.functions.get(id(code))
         if function is None and not self._is_traced(code.co_filename):
+            if code.co_filename in self._hooked_files and not self.is_over:
+                hook = self._hooks.get(id(code))
+                if hook is not None and self.world is not None and not self.world.stopped:
+                    return hook(frame)
+                return self.identities.watch(frame, code) if self.is_live() and is_module(code.co_filename, *CREATING_MODULES) else None
             file = frame.f_globals.get("__file__")
             if type(file) is str and not self._is_traced(file) and not is_module(file, *CREATING_MODULES):
                 self._skipped.add(file)

@@ -2,12 +2,11 @@
 
 | module | job |
 | --- | --- |
-| `items.py` | find the violation's keys and values, and where they occur |
 | `selection.py` | the `Candidate` rows, and the choice among them |
 | `events.py` | candidates from the trace: faults, calls, roles, connections and messages |
 | `reactions.py`, `details.py` | candidates from the changes, decisions, writes and messages of the hosts' code |
 | `statements.py`, `requests.py`, `processes.py` | candidates from SQL and Redis, HTTP, and the scheduling points of process hosts |
-| `facts.py`, `places.py` | collect facts about stacks, and choose the functions at which to look |
+| `facts.py`, `places.py` | trace the code, and list the requests and the functions at which to look |
 | `locks.py` | name the locks that are never released |
 | `amnesia.py` | find a forgotten variable with which the run passes |
 | `build.py` | make the runs, and list the `SOURCES` of candidates |

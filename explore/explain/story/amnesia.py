@@ -15,6 +15,7 @@ from types import FrameType
 from typing import NamedTuple
 
 from ....properties.verdict import Status
+from ....report.failures.requests import shorten_apart
 from ....report.formatting import seconds
 from ....report.segments import carries_data
 from ....sim.base.run_options import BRIEF, FULL
@@ -31,6 +32,8 @@ __all__ = ["Forgotten", "find_amnesia"]
 
 _RECOVERY = 0.25
 """The longest recovery, in virtual seconds.  It ends earlier when the host first sends or receives."""
+_COMPARED, _SHOWN = 4000, 70
+"""The characters of a value that are compared, and those that are shown."""
 
 
 class Forgotten(NamedTuple):
@@ -45,10 +48,12 @@ class Forgotten(NamedTuple):
     def describe(self) -> str:
         """State the result of the trial."""
         written, reset = self.written, self.reset
+        values = [format_snapshot(change.new, _COMPARED) for change in (written, reset)]
+        old, new = (shorten_apart(value, values, _SHOWN) for value in values)
         return (
             f"The run passes if {written.host} keeps {written.variable} across its restart at {seconds(self.restart.time)}. "
-            f"It was {format_snapshot(written.new)}, last written at {' < '.join(map(str, written.stack[:2]))}. "
-            f"The restart left it {format_snapshot(reset.new)} at {reset.stack[0]}."
+            f"It was {old}, last written at {' < '.join(map(str, written.stack[:2]))}. "
+            f"The restart left it {new} at {reset.stack[0]}."
         )
 
 

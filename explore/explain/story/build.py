@@ -2,23 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 from math import inf
 
 from msgspec.structs import replace
 
 from ....properties.history import Complete, Incident
-from ....report.failures.story import CodePlace, Story
+from ....report.failures.story import Story
 from ....report.failures.story_connections import drop_wake_ups
 from ....report.run_secrets import note_run_secrets
 from ....sim.record import Record
 from ....sim.rerun import Observer, describe_mismatch, find_limit
 from ....sim.scenario import Scenario
 from ..changes.recorder import ChangeRecorder, Recording, record_changes
+from ..items import find_items, follow_items
 from ..recording import observe_run
 from .amnesia import find_amnesia
 from .events import propose_calls, propose_connections, propose_events, propose_faults, propose_messages
-from .items import find_items, follow_items
 from .locks import describe_stale_locks
 from .places import examine_code
 from .processes import propose_scheduling_points
@@ -68,17 +68,18 @@ def build_story(record: Record, scenario: type[Scenario], stop: Callable[[], boo
     if record.failure is None or not record.digest:
         return Story()
     if stop():
-        return _build_rows(record, scenario, stop, limit, ())
-    places, exceptions, traced = examine_code(record, scenario, _find_end(record), stop)  # first, because time may run out
-    story = replace(_build_rows(record, scenario, stop, limit, places), places=places, exceptions=exceptions)
-    if places and traced is not None and traced.digest != record.digest:
+        return _build_rows(record, scenario, stop, limit)
+    found, traced = examine_code(record, scenario, _find_end(record), stop)  # first, because time may run out
+    told = _build_rows(record, scenario, stop, limit)
+    story = replace(
+        found, rows=told.rows, facts=told.facts, notes=told.notes, events=told.events, values=told.values, asserted=told.asserted
+    )
+    if found.places and traced is not None and traced.digest != record.digest:
         story = replace(story, notes=(*story.notes, _OTHER_PLACES.format(describe_mismatch(traced))))
     return story
 
 
-def _build_rows(
-    record: Record, scenario: type[Scenario], stop: Callable[[], bool], limit: int | None, places: Sequence[CodePlace]
-) -> Story:
+def _build_rows(record: Record, scenario: type[Scenario], stop: Callable[[], bool], limit: int | None) -> Story:
     notes: list[str] = []
     named = _find_named_events(record)
     length = len(record.trace) if record.trace else record.statistics.events
@@ -99,7 +100,7 @@ def _build_rows(
             return _tell_other_run(again, scenario, limit, has_variables=bool(others))
     if not record.trace:
         return Story(notes=(_NO_TRACE.format(describe_mismatch(again, _DIFFERED)),))
-    return replace(_tell(record, scenario, recording, stop, limit, places), notes=tuple(notes))
+    return replace(_tell(record, scenario, recording, stop, limit), notes=tuple(notes))
 
 
 def _fails_alike(one: Record, other: Record) -> bool:
@@ -115,7 +116,7 @@ def _tell_other_run(record: Record, scenario: type[Scenario], limit: int | None,
         record = recording.record
     else:
         recording = None
-    return replace(_tell(record, scenario, recording, lambda: True, limit, ()), notes=(_OTHER_RUN.format(describe_mismatch(record)),))
+    return replace(_tell(record, scenario, recording, lambda: True, limit), notes=(_OTHER_RUN.format(describe_mismatch(record)),))
 
 
 def _tell(
@@ -124,7 +125,6 @@ def _tell(
     recording: Recording | None,
     stop: Callable[[], bool],
     limit: int | None,
-    places: Sequence[CodePlace],
 ) -> Story:
     """Return the story of a traced run, without notes."""
     assert record.trace
@@ -136,7 +136,7 @@ def _tell(
     facts = [] if recording is None else _run_trials(context, recording, scenario, stop)
     facts += describe_stale_locks(context.trace)
     candidates = [candidate for source in SOURCES for candidate in source(context)]
-    rows = select_rows(candidates if limit is None else fold_hosts(fold_starts(context, candidates)), limit, places)
+    rows = select_rows(candidates if limit is None else fold_hosts(fold_starts(context, candidates)), limit)
     story = Story(tuple(rows), tuple(facts), (), len(record.trace), list_shown_values(context))
     if recording is not None and trace[-1].detail.get("error") == "AssertionError":
         story = replace(story, asserted=recording.asserted.get(trace[-1].host, ""))

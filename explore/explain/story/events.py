@@ -27,7 +27,7 @@ from ....report.text import action_text, sites_text
 from ....sim.record import is_stall
 from ....sim.recording.trace import ServerSegment, TraceEvent
 from ....sim.schedule import Inject
-from .items import count_words
+from ..items import count_words
 from .selection import ESSENTIAL, FAULT, ITEM, RARE, Candidate, Context
 
 __all__ = ["propose_calls", "propose_connections", "propose_events", "propose_faults", "propose_messages"]

@@ -15,7 +15,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from ....properties.history import Operation
-from ....report.failures.story import CodePlace, SourceLine, StoryRow
+from ....report.failures.story import SourceLine, StoryRow
 from ....report.failures.story_connections import ConnectionRow, describe_connections
 from ....report.formatting import seconds
 from ....report.messages import Arrow, arrows
@@ -26,7 +26,7 @@ from ....sim.record import Record
 from ....sim.recording.trace import TraceEvent
 from ..changes import Change, Recording
 from ..changes.recorder import Output
-from .items import Items
+from ..items import Items
 
 __all__ = ["ESSENTIAL", "FAULT", "ITEM", "LAST_TOUCH", "RARE", "Candidate", "Context", "fold_hosts", "fold_starts", "select_rows"]
 
@@ -116,7 +116,7 @@ class Context:
         return tuple(line for line in self.stacks.get(index, ()) if not is_installed(line.file))
 
 
-def select_rows(candidates: Sequence[Candidate], limit: int | None, places: Sequence[CodePlace] = ()) -> list[StoryRow]:
+def select_rows(candidates: Sequence[Candidate], limit: int | None) -> list[StoryRow]:
     """Return at most `limit` rows in the order of time, or all for None.  A row is left out if chosen rows have all of its events."""
     uses: Counter[Hashable] = Counter()
     shown: set[int] = set()
@@ -142,26 +142,20 @@ def select_rows(candidates: Sequence[Candidate], limit: int | None, places: Sequ
         shown.update(row.events)
         said.add((row.host, row.text))
         uses.update(topics.keys())
-    ranks = {place: rank for rank, place in enumerate(_rank_rows(chosen, candidates, places))}
+    ranks = {place: rank for rank, place in enumerate(_rank_rows(chosen, candidates))}
     rows = [replace(candidates[place].row, rank=ranks[place]) for place in sorted(chosen)]
     return sorted(rows, key=lambda row: (row.time, row.index))
 
 
-def _rank_rows(chosen: Sequence[int], candidates: Sequence[Candidate], places: Sequence[CodePlace]) -> list[int]:
-    """Return the chosen candidates by importance: in the order of their choice, but with some last.
-
-    Those are the rows beyond `_QUOTAS`, and the rows about the variables of a function that is not among the `places`.
-    """
-    functions = {(each.source.file, each.source.function) for each in places}
+def _rank_rows(chosen: Sequence[int], candidates: Sequence[Candidate]) -> list[int]:
+    """Return the chosen candidates by importance: in the order of their choice, but with the rows beyond `_QUOTAS` last."""
     counts: Counter[str] = Counter()
     first, last = [], []
     for place in chosen:
         row, topics = candidates[place]
         counts[row.kind] += 1
         is_surplus = counts[row.kind] > _QUOTAS.get(row.kind, inf) and LAST_TOUCH not in topics
-        is_about_variable = row.kind in ("change", "decision") and max(topics.values()) < FAULT
-        is_stray = is_about_variable and bool(places) and functions.isdisjoint((line.file, line.function) for line in row.stack)
-        if is_surplus or is_stray or row.text == "calm":  # the schedule shows when the faults end
+        if is_surplus or row.text == "calm":  # the schedule shows when the faults end
             last.append(place)
         else:
             first.append(place)

@@ -13,16 +13,16 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from ....properties.history import Operation, Value
-from ....properties.verdict import flatten_items
-from ....sim.record import Record
-from ....sim.scenario import Scenario
-from ....sim.scenario.unique_values import map_unique
-from ....sim.schedule import Call, Schedule
-from ...shrink.unroll import unroll_all
-from ..changes.places import Layouts
-from ..changes.recorder import Change, ChangeRecorder, Effect, Output, Recording
-from ..changes.snapshots import Copier, list_leaves
+from ...properties.history import Operation, Value
+from ...properties.verdict import flatten_items
+from ...sim.record import Record
+from ...sim.scenario import Scenario
+from ...sim.scenario.unique_values import map_unique
+from ...sim.schedule import Call, Schedule
+from ..shrink.unroll import unroll_all
+from .changes.places import Layouts
+from .changes.recorder import Change, ChangeRecorder, Effect, Output, Recording
+from .changes.snapshots import Copier, list_leaves
 
 __all__ = ["OFFSET", "Items", "count_words", "enlarge_values", "find_items", "follow_items", "is_small", "list_lost_items"]
 

@@ -1,0 +1,75 @@
+"""Answer `trace`: what the hosts did for the calls of the evidence, or for the calls that the user names."""
+
+from __future__ import annotations
+
+import sys
+
+from ....properties.history import Operation
+from ....sim.engines.debugging import ignoring_breakpoints
+from ....sim.record import Record
+from ....sim.rerun import Observer, rerun
+from ....sim.scenario import Scenario
+from ....sim.schedule import Schedule
+from ..spans.choice import choose_trees, list_wanted_events
+from ..spans.recorder import SpanInquiry
+from ..spans.rows import Formatter
+from ..spans.span import Span
+from .question import Answer, Question, QuestionError, TraceRow, describe_nearest
+
+__all__ = ["answer_trace"]
+
+_START_STEPS = 30
+"""The steps of a host's start, which include all of its background work, unless the question asks for all rows."""
+
+
+class _Trace(SpanInquiry):
+    def trace_processes(self, _machine: object) -> None:
+        """Leave a process host untraced, because its tasks cannot be followed."""
+
+
+def answer_trace(question: Question, schedule: Schedule, scenario: type[Scenario]) -> Answer:
+    """Return request trees in the order of time.  A plain replay comes first, because the verdict says which trees are wanted."""
+    with ignoring_breakpoints():
+        record = rerun(schedule, scenario, Observer(), question.options)
+    calls = _find_calls(question, record)
+    has_scope = (question.host, question.since, question.until) != (None, None, None)
+    wanted = {call.invoked for call in calls}
+    if has_scope:
+        wanted.update(event.index for event in record.trace or () if question.covers(event.host, event.time))
+    inquiry = _Trace(question, wanted or list_wanted_events(record))
+    traced = inquiry.replay(schedule, scenario)
+    if question.subjects:
+        roots = [span for span in inquiry.causes.spans if span.kind == "call" and span.index in {call.invoked for call in calls}]
+    elif has_scope:
+        roots = [span for span in inquiry.causes.spans if _is_first_in_scope(span, question)]
+    else:
+        related, others = choose_trees(record, inquiry)
+        has_calls = any(choice.root.kind != "start" for choice in related)
+        roots = [choice.root for choice in (related if has_calls else related + others)]
+    formatter = Formatter(inquiry, traced)
+    rows: list[TraceRow] = []
+    for root in sorted(roots, key=lambda root: root.index):
+        rows += formatter.list_tree(root, _START_STEPS if question.limit else sys.maxsize)
+    inquiry.notes += formatter.list_notes()
+    return inquiry.answer([row for row in rows if row.depth < (question.depth or sys.maxsize)], traced)
+
+
+def _find_calls(question: Question, record: Record) -> list[Operation]:
+    """Return the calls that the subject names: by their id, their operation or their client."""
+    if not question.subjects:
+        return []
+    [subject], operations = question.subjects, record.history.operations
+    hosts = {event.index: event.host for event in record.trace or () if event.kind == "invoke"}
+    calls = [each for each in operations if subject in (each.id, each.function, hosts.get(each.invoked))]
+    if not calls and isinstance(subject, int):
+        raise QuestionError(f"no call has the id {subject}; `trace` shows the id beside each call, and also takes an operation's name")
+    if not calls:
+        names = [*(each.function for each in operations), *map(str, hosts.values())]
+        raise QuestionError(f"no operation or client {subject!r} made a call{describe_nearest(subject, names)}")
+    return [each for each in calls if question.covers(hosts.get(each.invoked), each.invoked_at)]
+
+
+def _is_first_in_scope(span: Span, question: Question) -> bool:
+    """Return True if the question covers a cause, and no request or call above it."""
+    above = [cause for cause in span.list_causes()[1:] if cause.kind != "start"]
+    return question.covers(span.host, span.time) and not any(question.covers(cause.host, cause.time) for cause in above)

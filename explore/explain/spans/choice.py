@@ -1,0 +1,151 @@
+"""Choose the request trees that concern a failure, in a fixed order."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from itertools import chain
+from typing import NamedTuple
+
+from ....properties.history import Observe, Operation
+from ....report.formatting import body_text
+from ....sim.base.frames import is_installed
+from ....sim.record import Record
+from ..items import Items, find_items
+from .recorder import SpanInquiry
+from .span import Span
+
+__all__ = ["Choice", "choose_trees", "list_wanted_events"]
+
+_FIRST = 4
+"""The trees of each reason that come before those of the next reason."""
+
+
+class Choice(NamedTuple):
+    """The root of a tree.  `change` is the step of it whose variable a request of the evidence mentions."""
+
+    root: Span
+    change: Span | None = None
+
+
+def _list_calls(record: Record, items: Items) -> tuple[list[Operation], list[Operation]]:
+    """Return the calls of the evidence and the calls that passed its values, each from the last."""
+    evidence = record.failure.evidence if record.failure else None
+    operations = {operation.id: operation for operation in record.history.operations}
+    named = [operations[number] for number in reversed(evidence.operations if evidence else ()) if number in operations]
+    return named, [each for each in reversed(operations.values()) if items.has_value(each.argument)]
+
+
+def _list_events(record: Record) -> list[int]:
+    """Return the events of the evidence from the last.  The revocation on the host that accepted a forgery comes second."""
+    evidence = record.failure.evidence if record.failure else None
+    events = list(reversed(evidence.events if evidence else ()))
+    observations = [event for event in record.history if isinstance(event, Observe)]
+    for accepted in (event for event in observations if event.index in events[:1]):
+        match accepted.values.get("accepted"):
+            case (key, _):
+                host = accepted.values.get("presented_to", accepted.host)
+                events[1:1] = [event.index for event in observations if _revokes(event, host, key)][:1]
+    return events
+
+
+def _revokes(event: Observe, host: object, key: object) -> bool:
+    return (host, key) in (event.values.get("revoked_there"), (event.host, event.values.get("revoked")))
+
+
+def list_wanted_events(record: Record) -> frozenset[int]:
+    """Return the events whose surroundings a trace of a long run should keep."""
+    calls = [call for calls in _list_calls(record, find_items(record)) for call in calls[:_FIRST]]
+    last = record.trace[-1].index if record.trace else record.statistics.events
+    return frozenset([*(call.invoked for call in calls), *_list_events(record)[:_FIRST], last])
+
+
+def choose_trees(record: Record, inquiry: SpanInquiry) -> tuple[list[Choice], list[Choice]]:
+    """Return the trees that concern the failure, the most direct first, and the remaining calls from the last.
+
+    The order is: the evidence, the writers of its values, the restarts, and the last changes of the variables that those trees mention.
+    """
+    spans, items = inquiry.causes.spans, find_items(record)
+    calls = {span.index: span for span in spans if span.kind == "call"}
+    named, writers = ([calls[each.invoked] for each in some if each.invoked in calls] for some in _list_calls(record, items))
+    observed = list(_find_causes_of_events(record, inquiry))
+    restarts = [span for span in reversed(spans) if span.event is not None and span.event.kind == "restart"]
+    reasons = [named, observed, writers, _find_carriers(record, spans, items), restarts]
+    first = list(dict.fromkeys(_find_root(span) for spans in reasons for span in spans[:_FIRST]))
+    choices = {root: Choice(root) for root in first}
+    for change in _find_last_changes(first, spans)[: 2 * _FIRST]:
+        root = _find_root(_find_trigger(change))
+        choices.setdefault(root, Choice(root, change))
+    for root in map(_find_root, chain(named, observed, writers)):
+        choices.setdefault(root, Choice(root))
+    return list(choices.values()), [Choice(call) for call in reversed(calls.values()) if call not in choices]
+
+
+def _find_root(cause: Span) -> Span:
+    """Return the call above a cause, or else the first request of the background work that led to it."""
+    *inner, outermost = cause.list_causes()
+    return inner[-1] if inner and outermost.kind == "start" else outermost
+
+
+def _find_causes_of_events(record: Record, inquiry: SpanInquiry) -> Iterator[Span]:
+    """Yield the cause of each observation or crash of the evidence."""
+    hosts = {event.index: str(event.host) for event in record.history if getattr(event, "kind", "") == "crash"}
+    for index in _list_events(record):
+        if index in hosts and hosts[index] in inquiry.raising:
+            yield inquiry.raising[hosts[index]]
+        elif index in inquiry.outputs:
+            yield _find_trigger(inquiry.outputs[index])
+
+
+def _find_trigger(step: Span) -> Span:
+    """Return the cause of a step.  For background work, return the last request that its task had sent, if there is one."""
+    cause = step.cause
+    assert cause is not None
+    if cause.kind != "start":
+        return cause
+    # The thief's own frames are not traced, so each of its requests has another outermost function.
+    sent = [span for span in (step.callers or (cause,))[0].walk() if span.kind == "request" and span.index <= step.index]
+    return max(sent, key=lambda span: span.index, default=cause)
+
+
+def _find_carriers(record: Record, spans: Sequence[Span], items: Items) -> list[Span]:
+    """Return the first request of each link and function that has one of the violation's values and belongs to no call."""
+    sends = {event.index: event for event in record.trace or () if event.kind == "send"}
+    found: dict[object, Span] = {}
+    for span in spans if items.values else ():
+        if span.kind != "request" or span.list_causes()[-1].kind == "call":
+            continue
+        text = " ".join(body_text(sends[index].detail) for index in span.sends[:2] if index in sends)
+        if any(item in items.values and item not in record.hosts for item in items.find_in(text)):
+            found.setdefault((span.sender, span.host, *(each.seen.call.function for each in span.callers if each.seen)), span)
+    return list(found.values())
+
+
+def _find_last_changes(roots: Sequence[Span], spans: Sequence[Span]) -> list[Span]:
+    """Return the last change of each variable that the user's functions in some trees mention, if another tree has made it."""
+    changes: defaultdict[tuple[str, str], list[Span]] = defaultdict(list)
+    for step in sorted((step for span in spans for step in span.walk() if step.change), key=lambda step: step.index):
+        assert step.change is not None
+        if step.time > 0 and not isinstance(step.change.new, float):  # a float is usually a timer
+            changes[step.host, step.change.name.rpartition(".")[2]].append(step)
+    found: dict[Span, Span] = {}
+    for root in roots:
+        for function in _walk_own_functions(root):
+            assert function.seen is not None
+            code = function.seen.call.function.code
+            for name in (*code.co_names, *code.co_varnames, *code.co_cellvars, *code.co_freevars):
+                earlier = changes.get((function.host, name), [])
+                place = bisect_left(earlier, function.index, key=lambda step: step.index)
+                if place and (cause := earlier[place - 1].cause) is not None and _find_root(cause) not in roots:
+                    found.setdefault(_find_root(cause), earlier[place - 1])
+    return list(found.values())
+
+
+def _walk_own_functions(root: Span) -> Iterator[Span]:
+    """Yield the user's functions in a tree.  The requests of a start are trees of their own."""
+    for step in reversed(list(root.walk())):
+        if step.seen is not None and not is_installed(step.seen.call.function.code.co_filename):
+            yield step
+        elif step.kind == "request" and root.kind != "start":
+            yield from _walk_own_functions(step)

@@ -1,0 +1,123 @@
+"""Format the request trees of a story, with one row per request."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+
+from ..formatting import clean, format_count, seconds, short
+from ..wire.text import reveal_value
+from .fitting import WIDTH, wrap_line
+from .story import RequestRow, Story
+
+__all__ = ["describe_omissions", "name_hosts", "request_lines", "shorten_apart"]
+
+_CONTEXT = 24
+"""The most equal characters that are shown before the difference between two texts."""
+_FUNCTION_LINES = 3
+"""The most lines for the functions of one row, and for those of the omitted rows."""
+_DEEPEST = 8
+"""The levels that are indented."""
+_SHORTEST = 24
+"""The characters that the request and the answer each keep, however deep their row is."""
+
+
+def shorten_apart(text: str, others: Sequence[str], limit: int) -> str:
+    """Cut a masked text to `limit` characters.  If it would then look like another text, keep its start and their first difference."""
+    same = max((_count_common(text, other) for other in others if other != text), default=0)
+    if len(text) <= limit or same < limit * 3 // 4:
+        return short(text, limit)
+    head = text[: limit // 3].rstrip()
+    earliest = max(same - min(_CONTEXT, limit // 3), len(head))
+    start = text.rfind(" ", earliest, same) + 1 or earliest
+    return short(f"{head}\u2026 {text[start:]}", limit)
+
+
+def _count_common(text: str, other: str) -> int:
+    differences = (place for place, (one, two) in enumerate(zip(text, other, strict=False)) if one != two)
+    return next(differences, min(len(text), len(other)))
+
+
+def name_hosts(row: RequestRow) -> str:
+    """Return the hosts of a row, as in `n2, n3`.  A request that begins a tree also has its sender, as in `n1 > n2`."""
+    hosts = f"{row.host} +{len(row.others)}" if len(row.others) > 3 else ", ".join((row.host, *row.others))
+    return clean(f"{row.sender} > {hosts}" if row.sender else hosts, 60)
+
+
+def request_lines(story: Story, room: int | None) -> list[str]:
+    """Return the rows of the lowest ranks that fit `room` lines, or all rows for None.  The last lines say what is left out."""
+    lines: list[str] = []
+    for count in range(len(story.requests), 0, -1):
+        rows = [row for row in story.requests if row.rank < count]
+        lines = _format_rows(rows, story.values, None if room is None else _FUNCTION_LINES)
+        for note in describe_omissions(story, rows):
+            lines += _wrap(f"    {note}", None if room is None else _FUNCTION_LINES + 1, 6)
+        if room is None or len(lines) <= room:
+            break
+    return lines
+
+
+def describe_omissions(story: Story, shown: Sequence[RequestRow]) -> list[str]:
+    """Return sentences about the requests and the user's functions that are not among the rows `shown`."""
+    hidden = sorted((row for row in story.requests if row not in shown), key=lambda row: row.rank)
+    count = story.other_requests + sum(row.count for row in hidden if row.kind != "start")
+    named = {name for row in shown for name in row.functions}
+    functions = dict.fromkeys([*(name for row in hidden for name in row.functions), *story.other_functions])
+    names = ", ".join(name for name in functions if name not in named)
+    parts = [f"Left out: {format_count(count, 'other request')}."] if count else []
+    if names:
+        parts.append(f"Also ran: {names}.")
+    return [clean(note, 2000) for note in (*story.request_notes, " ".join(parts)) if note]
+
+
+def _format_rows(rows: Sequence[RequestRow], values: Sequence[str], most: int | None) -> list[str]:
+    times = max(len(seconds(row.time)) for row in rows)
+    texts, outcomes = [row.text for row in rows], [row.outcome for row in rows]
+    brief = _drop_classes(rows)
+    named: set[str] = set()
+    lines = []
+    for row in rows:
+        indent = f"    {seconds(row.time):>{times}}  {'  ' * min(row.depth, _DEEPEST)}"
+        start = f"{indent}{name_hosts(row)}  "
+        times_each = row.count // (1 + len(row.others))
+        end = f" ({times_each} times)" if times_each > 1 else ""
+        room = max(WIDTH - len(start + end) - 1, 2 * _SHORTEST)
+        text = _shorten(row.text, texts, values, max(room - len(row.outcome), room // 2))
+        outcome = _shorten_outcome(row.outcome, outcomes, values, room - len(text))
+        line = f"{start}{text} {outcome}".rstrip() + end
+        functions = ", ".join(brief[name] if name in named else name for name in row.functions)
+        named.update(row.functions)
+        margin = len(indent) + 2
+        if functions and len(line) + len(functions) + 4 <= WIDTH:
+            lines.append(f"{line}  [{clean(functions)}]")
+        else:
+            lines += [line, *(_wrap(f"{'':{margin}}[{clean(functions, 2000)}]", most, margin + 1) if functions else ())]
+        if row.remark:
+            lines += _wrap(f"{'':{margin}}{clean(row.remark)}", 2, margin + 2)
+    return lines
+
+
+def _drop_classes(rows: Sequence[RequestRow]) -> dict[str, str]:
+    """Return the name by which each function is repeated: without its class, unless that would be ambiguous."""
+    names = {name: name.rpartition(".")[2] for row in rows for name in row.functions}
+    counts = Counter(names.values())
+    return {name: last if counts[last] == 1 and not last.startswith("__") else name for name, last in names.items()}
+
+
+def _shorten(text: str, others: Sequence[str], values: Sequence[str], limit: int) -> str:
+    text = clean(text, 4000)
+    brief = shorten_apart(text, others, limit)
+    return brief if brief != short(text, limit) else reveal_value(brief, text, values, limit)
+
+
+def _shorten_outcome(outcome: str, others: Sequence[str], values: Sequence[str], limit: int) -> str:
+    """Cut an answer, but not the remark on its loss."""
+    answer, separator, fate = outcome.rpartition("  (")
+    if not separator:
+        return _shorten(outcome, others, values, limit)
+    return f"{_shorten(answer, [], values, max(limit - len(fate) - 2, 8))} ({clean(fate)}"
+
+
+def _wrap(line: str, most: int | None, indent: int) -> list[str]:
+    *lines, last = wrap_line(line, most, indent=indent)
+    return [*lines, short(last, WIDTH)]

@@ -1,0 +1,82 @@
+"""Render the request trees of a story as HTML that folds without a script.  Each row has a bar for its time, as in Jaeger."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import TypeVar
+
+from ..formatting import clean, seconds
+from ..page import escape_html
+from .requests import describe_omissions, name_hosts
+from .story import RequestRow, Story, TraceRow
+
+__all__ = ["requests_html"]
+
+_Row = TypeVar("_Row", bound=TraceRow)
+_OPEN_ROWS = 25
+"""The ranks of the rows that are visible at first."""
+
+
+def requests_html(story: Story) -> str:
+    """Return the trees with a note on what they leave out.  All text is masked and escaped."""
+    rows = story.requests
+    if not rows:
+        return ""
+    periods: list[tuple[float, float]] = []
+    for place, row in enumerate(rows):
+        if not row.depth:
+            tree = rows[place : _find_end(rows, place)]
+            period = row.time, max(max(each.time, each.ended or 0) for each in tree)
+        periods.append(period)
+
+    def format_request(place: int, inner: str) -> str:
+        is_open = any(each.rank < _OPEN_ROWS for each in rows[place : _find_end(rows, place)])
+        return _format_request(rows[place], periods[place], inner, is_open=is_open)
+
+    notes = "".join(f"<p>{escape_html(note)}</p>" for note in describe_omissions(story, rows))
+    return f'<div class="request-tree tex2jax_ignore mathjax_ignore">{_nest(rows, 0, len(rows), format_request)}{notes}</div>'
+
+
+def _find_end(rows: Sequence[TraceRow], place: int) -> int:
+    """Return the position after the last row below the row at `place`."""
+    return next((end for end in range(place + 1, len(rows)) if rows[end].depth <= rows[place].depth), len(rows))
+
+
+def _nest(rows: Sequence[_Row], start: int, stop: int, format_row: Callable[[int, str], str]) -> str:
+    parts = []
+    while start < stop:
+        end = _find_end(rows, start)
+        parts.append(format_row(start, _nest(rows, start + 1, end, format_row)))
+        start = end
+    return "".join(parts)
+
+
+def _format_request(row: RequestRow, period: tuple[float, float], inner: str, *, is_open: bool) -> str:
+    began, ended = period
+    scale = 100 / ((ended - began) or 1)
+    left, width = (row.time - began) * scale, ((row.ended or row.time) - row.time) * scale
+    bar = f'<span class="bar"><i style="margin-left:{min(left, 99):.1f}%;width:{width:.1f}%"></i></span>'
+    heading = f"<span><b>{escape_html(name_hosts(row))}</b> {_describe(row)}</span><time>{seconds(row.time)}</time>{bar}"
+    body = f"<p>{_escape(row.remark)}</p>" if row.remark else ""
+    if row.functions:
+        steps = _nest(row.steps, 0, len(row.steps), lambda place, below: _format_step(row.steps[place], below))
+        body += f'<details class="steps"><summary>{_escape(", ".join(row.functions))}</summary>{steps}</details>'
+    if not body and not inner:
+        return f'<div class="request"><div class="leaf">{heading}</div></div>'
+    return f'<details class="request"{" open" * is_open}><summary>{heading}</summary>{body}{inner}</details>'
+
+
+def _format_step(row: TraceRow, inner: str) -> str:
+    text = _describe(row) + (f" <small>{_escape(str(row.source))}</small>" if row.source else "")
+    if inner:
+        return f"<details open><summary>{text}</summary>{inner}</details>"
+    return f'<div class="leaf" data-step="{row.kind}">{text}</div>'
+
+
+def _describe(row: TraceRow) -> str:
+    count = f" ({row.count} in all)" if row.count > 1 else ""
+    return f"{_escape(row.text)} <em>{_escape(row.outcome)}</em>{count}"
+
+
+def _escape(text: str) -> str:
+    return escape_html(clean(text, 600))
