@@ -41,7 +41,7 @@ class ClientThreads:
         """Run an operation, and return its outcome, result and error text.  A plain operation runs on after its timeout."""
         future: Future[Ended]
         if inspect.iscoroutinefunction(spec.function):
-            running = execute_operation(scenario, spec, client, arguments, asyncio.timeout, TimeoutError)
+            running = execute_operation(scenario, spec, client, arguments, asyncio.timeout)
             future = asyncio.run_coroutine_threadsafe(running, self._start_loop())
             timeout = inf  # the loop applies the timeout
         else:

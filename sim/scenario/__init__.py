@@ -19,7 +19,7 @@ An operation has one of three outcomes:
 
 - `ok`: it returned.
 - `fail`: it raised `Failed`, so it certainly had no effect.
-- `info`: it raised `Unknown` or `trio.TooSlowError`, or timed out, so it may have had an effect.
+- `info`: it raised `Unknown`, `TimeoutError` or `trio.TooSlowError`, or timed out, so it may have had an effect.
 
 Any other exception is a bug in the client's code and fails the run.
 """

@@ -215,7 +215,7 @@ class Clients:
             if spec.name in self._blocking:
                 ended = await execute_in_thread(self._scenario, spec, host, arguments, is_abandoned, kept)
             else:
-                ended = await execute_operation(self._scenario, spec, host, arguments, limit, engine.timeout_type, is_abandoned)
+                ended = await execute_operation(self._scenario, spec, host, arguments, limit, is_abandoned)
             if client.machine.handle is not handle:  # the client was killed
                 return
             if ended[2] == "timed out" and handle is not None and (sender := handle.find_unread_sender(invoke.time)):

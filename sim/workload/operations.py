@@ -42,10 +42,9 @@ async def execute_operation(
     client: Any,
     arguments: Mapping[str, Value],
     within: TimeLimiter = _fail_after,
-    timeout_type: type[Exception] = trio.TooSlowError,
     is_abandoned: Callable[[], bool] = bool,
 ) -> Ended:
-    """Run an `async def` operation on a client.  `within` cancels it at its timeout, and raises `timeout_type`.
+    """Run an `async def` operation on a client.  `within` cancels it at its timeout, and raises a timeout error.
 
     If `is_abandoned()` is true at its end, the outcome is `info`, whatever it returned or raised.
 
@@ -58,7 +57,7 @@ async def execute_operation(
     except Exception as error:
         if is_abandoned():
             return _ABANDONED
-        if _is_outcome(error, timeout_type):
+        if _is_outcome(error):
             _note_timeout(error)
             return _classify(error)
         _advise_outcome(error)
@@ -101,7 +100,7 @@ def call_operation(scenario: Scenario, spec: OperationSpec, client: Any, argumen
     try:
         return OK, spec.function(scenario, client, **arguments), None
     except Exception as error:
-        if _is_outcome(error, TimeoutError):
+        if _is_outcome(error):
             _note_timeout(error)
             return _classify(error)
         _advise_outcome(error)
@@ -118,10 +117,10 @@ def revise_outcome(ended: Ended, calls: HttpCalls) -> Ended:
     return ended
 
 
-def _is_outcome(error: Exception, timeout_type: type[Exception]) -> bool:
+def _is_outcome(error: Exception) -> bool:
     if isinstance(error, ExceptionGroup):
-        return all(_is_outcome(member, timeout_type) for member in error.exceptions)
-    return isinstance(error, (Failed, Unknown, timeout_type))
+        return all(map(_is_outcome, error.exceptions))
+    return isinstance(error, Failed | Unknown | TimeoutError | trio.TooSlowError)
 
 
 def _note_timeout(error: BaseException) -> None:
