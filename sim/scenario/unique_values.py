@@ -13,7 +13,7 @@ from . import OperationSpec, Unique
 from .nested_values import map_leaves
 from .placeholders import fill_keys, find_layout
 
-__all__ = ["count_unused", "has_unique", "map_unique", "number_in_order", "renew_unique", "renumber_action"]
+__all__ = ["count_unused", "has_unique", "list_numbers", "map_unique", "number_in_order", "renew_unique", "renumber_action"]
 
 
 def has_unique(spec: OperationSpec) -> bool:
@@ -57,11 +57,14 @@ def renew_unique(spec: OperationSpec, arguments: Mapping[str, Value], numbers: I
 
 def count_unused(operations: Mapping[str, OperationSpec], actions: Iterable[Action]) -> Iterator[int]:
     """Return an iterator over the numbers above the highest `unique` value in the actions."""
-    highest = 0
+    return count(max([0, *list_numbers(operations, actions)]) + 1)
+
+
+def list_numbers(operations: Mapping[str, OperationSpec], actions: Iterable[Action]) -> Iterator[int]:
+    """Yield the number of each `unique` value in the actions."""
     for source, value in _list_arguments(operations, actions):
         for placeholder, leaf in _list_unique(source, value):
-            highest = max(highest, placeholder.parse_number(leaf))
-    return count(highest + 1)
+            yield placeholder.parse_number(leaf)
 
 
 def number_in_order(operations: Mapping[str, OperationSpec], actions: Sequence[Action]) -> tuple[Action, ...]:
