@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import count
@@ -72,12 +72,13 @@ class CallDrawer:
         self._operations = operations
         self._weights = weights
         self._is_write = [_is_write(spec) for spec in operations]
-        self._numbers = count(1)
+        self._numbers: Iterator[int] = count(1)
         self._subjects: dict[int, _Subject] = {}
 
-    def continue_after(self, unique: int, keys: KeyDrawer) -> None:
-        """Draw the later calls of a run that has used the `unique` numbers up to this one, and these keys."""
-        self._numbers, self.keys = count(unique + 1), keys
+    def continue_after(self, unique: int, keys: KeyDrawer, taken: Container[int]) -> None:
+        """Draw the later calls of a run that has used the `unique` numbers up to this one, the `taken` ones, and these keys."""
+        self._numbers = (number for number in count(unique + 1) if number not in taken)
+        self.keys = keys
 
     def collect_examples(self) -> None:
         """Draw once from each Hypothesis strategy.  The first draw runs Hypothesis, which must not happen in the middle of a run."""

@@ -11,7 +11,6 @@ import weakref
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import lru_cache
-from itertools import count
 from math import isfinite
 from pathlib import Path
 from random import Random
@@ -43,7 +42,7 @@ from ..sim.recovery import list_promises
 from ..sim.scenario import Failed, Scenario, ScenarioError, Unique, Unknown
 from ..sim.scenario.placeholders import fill
 from ..sim.scenario.schedule_validation import find_unknown_names, find_unknown_names_in
-from ..sim.scenario.unique_values import count_unused
+from ..sim.scenario.unique_values import list_numbers
 from ..sim.schedule import MODELS, QUORUM_SAFE, UNLIMITED, Action, Boundary, Call, Inject, Noise, Schedule, Trigger
 from ..sim.session import LINGER, Session, run
 from .errors import ClusterError, PropertyFailedError, UndecidedError, is_failure
@@ -211,6 +210,8 @@ class Cluster:
         self._kp_infer_budget = False
         self._kp_saves = True
         self._kp_unique = 0
+        self._kp_own_numbers: set[int] = set()
+        """The numbers that the caller has passed for `unique` arguments.  Counting on from one would meet the caller's next."""
         self._kp_awaited: list[int] = []
         self._kp_sought: dict[str, None] = {}
         """The names that `find` was asked for."""
@@ -240,25 +241,35 @@ class Cluster:
 
     def _kp_reserve_unique(self, *actions: Action) -> None:
         """Keep the `unique` values of these actions from being filled in again."""
-        self._kp_unique = max(self._kp_unique, next(count_unused(self._kp_session.operations, actions)) - 1)
+        numbers = set(list_numbers(self._kp_session.operations, actions))
+        self._kp_unique = max([self._kp_unique, *numbers - self._kp_own_numbers])
+
+    def _kp_count_unique(self) -> Iterator[int]:
+        """Yield the unused `unique` numbers, and reserve each."""
+        while True:
+            self._kp_unique += 1
+            if self._kp_unique not in self._kp_own_numbers:
+                yield self._kp_unique
+
+    def _kp_repeats_own_number(self, action: Action) -> bool:
+        """Return True if a generated action has a `unique` value that the caller has passed."""
+        return not self._kp_own_numbers.isdisjoint(list_numbers(self._kp_session.operations, [action]))
 
     def _kp_fill_unique(self, operation: str, given: Mapping[str, Value]) -> dict[str, Value]:
         """Return the arguments in the order of `@operation`, with their placeholders and the missing `unique` ones filled in."""
-        numbers, random = count(self._kp_unique + 1), Random(f"{self._kp_unique} {self.now}")
+        numbers, random = self._kp_count_unique(), Random(f"{self._kp_unique} {self.now}")
         given = {name: fill(drop_views(value), numbers, random.choice) for name, value in given.items()}
-        self._kp_unique = next(numbers) - 1
         operations = self._kp_session.operations
         declared = operations[operation].arguments if operation in operations else {}
+        passed = list_numbers(operations, [Call(self.now, "", operation, given)])
+        self._kp_own_numbers.update(number for number in passed if number > self._kp_unique)
         missing = [(name, description) for name, description in declared.items() if isinstance(description, Unique) and name not in given]
-        filled = {**given, **{name: each.make_value(number) for number, (name, each) in enumerate(missing, self._kp_unique + 1)}}
+        filled = {**given, **{name: each.make_value(next(numbers)) for name, each in missing}}
         return {name: filled[name] for name in (*declared, *filled) if name in filled}
 
     def _kp_fill_trigger(self, trigger: Trigger) -> Trigger:
         """Return the trigger with the `unique` arguments of its calls filled in and reserved."""
-        calls = []
-        for call in trigger.calls:
-            calls.append(replace(call, arguments=self._kp_fill_unique(call.operation, call.arguments)))
-            self._kp_reserve_unique(calls[-1])
+        calls = [replace(call, arguments=self._kp_fill_unique(call.operation, call.arguments)) for call in trigger.calls]
         return replace(trigger, calls=tuple(calls))
 
     # -- operations -------------------------------------------------------------------------------
@@ -316,7 +327,6 @@ class Cluster:
         if not self._kp_run_until(lambda: any(map(session.is_idle, clients)), longest + 1.0) and not session.stopped:
             raise ClusterError(f"{operation} cannot start, because {' and '.join(clients)} stayed busy, down or paused")
         action = Call(self.now, next(filter(session.is_idle, clients), clients[0]), operation, given)
-        self._kp_reserve_unique(action)
         position = len(session.world.event_log.history)
         self._kp_apply(action)
         action = session.last_call or action  # a load may have taken its `unique` value

@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Collection, Sequence
 from functools import lru_cache
-from itertools import count
 from math import ceil
 from typing import Any
 
@@ -81,9 +80,9 @@ class Follower:
         if fitted is None:
             return
         action = fitted
-        is_overtaken = cluster._kp_unique != self._unique
+        is_overtaken = cluster._kp_unique != self._unique or cluster._kp_repeats_own_number(action)
         if is_overtaken and self._may_renumber:  # `unique` values rise with time
-            action = renumber_action(cluster._kp_session.operations, action, count(cluster._kp_unique + 1))
+            action = renumber_action(cluster._kp_session.operations, action, cluster._kp_count_unique())
         cluster._kp_reserve_unique(action)
         if not is_overtaken:
             self._unique = cluster._kp_unique

@@ -352,7 +352,7 @@ class StandardSteps(MachineCore):
     def _kp_prepare_nemesis(self, nemesis: str, ctx: Context) -> None:
         """Let impaired hosts return, and let the context continue the calls of this run."""
         self._kp_undo_faults()
-        ctx.calls.continue_after(self.cluster._kp_unique, self._kp_key_drawer)
+        ctx.calls.continue_after(self.cluster._kp_unique, self._kp_key_drawer, self.cluster._kp_own_numbers)
         ctx.calls.collect_examples()
         self._kp_note_nemeses([nemesis])
 
@@ -406,7 +406,7 @@ class StandardSteps(MachineCore):
         ctx = make_lasting_context(type(self), cluster.schedule.seed)
         if ctx is None:
             return
-        ctx.calls.continue_after(cluster._kp_unique, self._kp_key_drawer)
+        ctx.calls.continue_after(cluster._kp_unique, self._kp_key_drawer, cluster._kp_own_numbers)
         actions = lasting_fault(ctx)
         if actions is not None:
             self._kp_end_with(drop_placeholders(actions))

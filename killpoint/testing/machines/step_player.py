@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections import Counter, deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from itertools import count
 from typing import Any
 
 from hypothesis.errors import HypothesisException
@@ -126,8 +125,9 @@ class StepPlayer(Player):
         self._applied_at[action.at] += 1
         session.advance_to(action.at)
         self.check_after_wait()
-        if 0 < next(count_unused(session.operations, [action])) - 1 <= self._rule_unique:  # a rule may have taken its value
-            action = renumber_action(session.operations, action, count(self._cluster._kp_unique + 1))
+        may_be_taken = 0 < next(count_unused(session.operations, [action])) - 1 <= self._rule_unique
+        if may_be_taken or self._cluster._kp_repeats_own_number(action):
+            action = renumber_action(session.operations, action, self._cluster._kp_count_unique())
         self._cluster._kp_reserve_unique(action)
         action = replace(action, at=max(action.at, session.now))
         if self._program is not None and not session.stopped:
