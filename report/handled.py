@@ -21,6 +21,7 @@ __all__ = [
     "label_error",
     "rejection_lines",
     "tail_lines",
+    "unanswered_lines",
 ]
 
 _SHOWN = 5
@@ -39,6 +40,8 @@ _MESSAGES = 3
 
 _HEADINGS = {
     Handling.RESTARTED: "Restarted",
+    Handling.FORKED: "Stopped after a twin or a rollback",
+    Handling.UNANSWERED: "Taken for a lost answer by the thief",
     Handling.REJECTED: "TLS",
     Handling.LOGGED: "Logged",
     Handling.UNRETRIEVED: "Never retrieved",
@@ -107,8 +110,17 @@ def difference_lines(record: Record) -> list[str]:
 
 def rejection_lines(record: Record) -> list[str]:
     """Return a line for each certificate that was rejected in a run.  If the program catches the error, it looks like lost data."""
-    counts = {label_error(error): error.times for error in record.errors if error.handling is Handling.REJECTED}
-    return describe_errors({Handling.REJECTED: counts})
+    return _describe_handled(record, Handling.REJECTED)
+
+
+def unanswered_lines(record: Record) -> list[str]:
+    """Return a line for each exception that the thief of a run took for a lost answer."""
+    return _describe_handled(record, Handling.UNANSWERED)
+
+
+def _describe_handled(record: Record, handling: Handling) -> list[str]:
+    counts = {label_error(error): error.times for error in record.errors if error.handling is handling}
+    return describe_errors({handling: counts})
 
 
 def tail_lines(record: Record) -> list[str]:

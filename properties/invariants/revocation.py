@@ -34,7 +34,8 @@ class RevocationEnforced:
 
     `KeyTheft` makes all these observations, and four more for a thief that speaks for other hosts: `stolen_key=(name, key)`,
     `revoked_there=(host, key)`, `meant_for=host` beside a signature, and `presented_to=host` beside an answer.  Such an answer counts from
-    the time of the signature.  Each of those hosts must reject a late token in some run.
+    the time of the signature.  Each of those hosts must reject a late token in some run.  It must also accept a forgery of each key in some
+    run, or its rejections show nothing.
 
     The verdict is `unknown` in these cases:
 
@@ -94,6 +95,9 @@ class _RevocationMonitor:
         self._stolen: list[tuple[int, Value, Value]] = []
         self._has_answered: dict[str, bool] = {}
         """Whether each host that a thief has asked has rejected a late token."""
+        self._key_names: dict[Value, Value] = {}
+        self._was_fooled: dict[tuple[str, Value], bool] = {}
+        """Whether each host that has answered a thief has accepted a forgery, by the key's name.  Ids may differ from run to run."""
         self._trusted: set[Value] = set()
         self._tested: set[Value] = set()
         self._uninformed: dict[tuple[str, Value], None] = {}
@@ -115,6 +119,7 @@ class _RevocationMonitor:
         prop = self._property
         if (item := _get_observed_item(event, "stolen_key")) is not None:
             self._stolen.append((event.index, *item))
+            self._key_names[item[1]] = item[0]
         if (item := _get_observed_item(event, "revoked_there")) is not None:
             self._learned.setdefault((str(item[0]), item[1]), event)
         if "meant_for" in event.values:
@@ -139,8 +144,14 @@ class _RevocationMonitor:
         elif event.kind == "remove":
             self._uninformed = {(host, key): None for host, key in self._uninformed if host != event.host}
 
-    def _note_rejection(self, item: tuple[Value, Value], event: Observe) -> None:
+    def _note_answer(self, key: Value, event: Observe, *, is_accepted: bool) -> None:
         self._verifiers.add(event.host)
+        if "presented_to" in event.values and key in self._key_names:
+            asked = event.host, self._key_names[key]
+            self._was_fooled[asked] = self._was_fooled.get(asked, False) or is_accepted
+
+    def _note_rejection(self, item: tuple[Value, Value], event: Observe) -> None:
+        self._note_answer(item[0], event, is_accepted=False)
         if self._is_signed_after(item, self._find_revocation(item, event)):
             self._tested.add(item[0])
             self._uninformed.pop((event.host, item[0]), None)
@@ -150,7 +161,7 @@ class _RevocationMonitor:
 
     def _judge_acceptance(self, item: tuple[Value, Value], event: Observe) -> Verdict | None:
         key = item[0]
-        self._verifiers.add(event.host)
+        self._note_answer(key, event, is_accepted=True)
         self._trusted.add(key)
         revocation = self._find_revocation(item, event)
         if revocation is not None and self._is_signed_after(item, revocation):
@@ -215,6 +226,8 @@ class _RevocationMonitor:
         if is_excused or self._tested:
             needs += (Need("a rejected token that was signed after a revocation", met=bool(self._tested)),)
         needs += tuple(Need(f"an answer of {host} after a revocation", met=met) for host, met in self._has_answered.items())
+        for (host, key), met in self._was_fooled.items():
+            needs += (Need(f"a forgery with the key {render(key)} that {host} accepts before the revocation", met=met),)
         return Judged(self._late_tokens, "revoked token", needs)
 
     def _list_coverage_gaps(self) -> Iterator[str]:

@@ -116,7 +116,7 @@ class Unreached(NamedTuple):
 
 
 class Handling(StrEnum):
-    """What became of an exception that did not end a host's program."""
+    """What became of an exception that did not count as a crash."""
 
     LOGGED = "logged"
     """The program caught it and logged it."""
@@ -138,6 +138,10 @@ class Handling(StrEnum):
     """Not an exception: `host.disk.write` left the end of a file's old content.  The path takes the place of the type."""
     RESTARTED = "restarted"
     """An app ended, and its restart policy applied.  The host and the cause take the place of the type."""
+    FORKED = "forked"
+    """It ended the program of a host that had a twin or an old disk.  The host and the exception's type take the place of the type."""
+    UNANSWERED = "unanswered"
+    """The thief of `KeyTheft` took it for a lost answer."""
     REJECTED = "rejected"
     """A TLS handshake failed because of a certificate.  The hosts and the reason take the place of the type."""
     DIFFERS = "differs"

@@ -19,8 +19,11 @@ from typing import TYPE_CHECKING, Any, ClassVar
 import trio
 
 from ...properties.history import Value
+from ..base.doubts import Doubt, Severity
 from ..engines.host_errors import NETWORK_ERRORS, is_among
+from ..recording.outcomes import Handling
 from . import Failed, Scenario, ScenarioError, Unknown
+from .readers import is_observation_read
 
 if TYPE_CHECKING:
     from ..world import World
@@ -31,6 +34,17 @@ _THIEF = "thief"
 _METHODS = ("steal", "present", "revoke")
 _NO_ANSWER = object()
 
+_NO_ANSWER_ERRORS = (*NETWORK_ERRORS, Failed, Unknown, trio.TooSlowError, "URLError", "IncompleteRead", "gaierror")
+
+_LATE_FORGERY: tuple[dict[str, Value], ...] = (
+    {"stolen_key": ("key", "key")},
+    {"revoked_there": ("verifier", "key")},
+    {"revoked": "key"},
+    {"signed": ("key", "forged-1"), "meant_for": "verifier"},
+    {"accepted": ("key", "forged-1"), "presented_to": "verifier"},
+)
+"""The observations of a thief whose forgery is accepted after the revocation."""
+
 _Plan = Generator[Callable[[], Any], Any, None]
 
 
@@ -38,7 +52,8 @@ class KeyTheft(Scenario):
     """A scenario whose keys an outsider named `thief` steals, uses and revokes.  Add `faults.key_compromise()` and `RevocationEnforced`.
 
     Override `steal`, `present` and `revoke`, all with `async def` or all without.  They run on that outsider, and need a timeout for each
-    request.  After a timeout, a connection error, `Failed` or `Unknown`, the call is repeated in the next round.
+    request.  After a timeout, a connection error, `Failed` or `Unknown`, the call is repeated in the next round.  So it is after a
+    library's own exception for one of these.  Reports name each such error.
 
     In each round, the thief presents a new forgery of each stolen key to each verifier.  That starts before the revocation, and continues
     until the run ends.  The thief reports everything that `RevocationEnforced` needs, so the system's hosts observe nothing.
@@ -104,12 +119,19 @@ class KeyTheft(Scenario):
 
     def compromise(self, world: World, key: str) -> tuple[str, ...]:
         """Let the thief steal a key in its next round."""
+        if "_kp_orders" not in vars(self) and hasattr(world, "event_log"):  # a real run has none
+            self._kp_check_judged(world)
         self._kp_give_order(world, key, is_noticed=False)
         return (_THIEF,)
 
     def notice(self, world: World, key: str) -> None:
         """Let the thief revoke the keys that it has stolen under this name."""
         self._kp_give_order(world, key, is_noticed=True)
+
+    def _kp_check_judged(self, world: World) -> None:
+        if not is_observation_read("accepted", (*self.properties, *self.liveness), _THIEF, _LATE_FORGERY):
+            message = "A key was stolen, but no property reads the thief's observation `accepted`, so no forgery can fail a run."
+            world.event_log.add_doubt(Doubt("theft-not-judged", Severity.WARNING, message, "Add RevocationEnforced() to `properties`."))
 
     def _kp_give_order(self, world: World, name: str, *, is_noticed: bool) -> None:
         if "_kp_orders" not in vars(self):  # the thief costs nothing until then
@@ -186,12 +208,23 @@ class _Thief:
             self._host.observe(**{"accepted" if answer else "rejected": (key, claim)}, presented_to=verifier)
 
 
-def _excuse(error: Exception) -> object:
-    if not is_among(
-        error, (*NETWORK_ERRORS, Failed, Unknown, trio.TooSlowError, "URLError", "TransportError", "IncompleteRead", "gaierror")
-    ):
+def _excuse(host: Any, error: Exception) -> object:
+    """Count an exception as a lost answer, or raise it again."""
+    if not _means_no_answer(error):
         raise error
+    host.world.errors.count(Handling.UNANSWERED, error)
     return _NO_ANSWER
+
+
+def _means_no_answer(error: BaseException) -> bool:
+    """Return True for a timeout or a network error, also if a library has wrapped it in a class of its own."""
+    if isinstance(error, BaseExceptionGroup):
+        return all(map(_means_no_answer, error.exceptions))
+    if is_among(error, _NO_ANSWER_ERRORS) or any("Timeout" in base.__name__ for base in type(error).__mro__):
+        return True
+    # A built-in exception without an explicit cause is a mistake in the handler of the first.
+    cause = error.__cause__ if type(error).__module__ == "builtins" else error.__cause__ or error.__context__
+    return cause is not None and cause is not error and _means_no_answer(cause)
 
 
 async def _run_async(host: Any) -> None:
@@ -202,7 +235,7 @@ async def _run_async(host: Any) -> None:
         try:
             result = await call()
         except Exception as error:  # noqa: BLE001  # any other is raised again
-            result = _excuse(error)
+            result = _excuse(host, error)
 
 
 def _run_blocking(host: Any) -> None:
@@ -213,4 +246,4 @@ def _run_blocking(host: Any) -> None:
         try:
             result = call()
         except Exception as error:  # noqa: BLE001  # any other is raised again
-            result = _excuse(error)
+            result = _excuse(host, error)
