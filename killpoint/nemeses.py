@@ -19,6 +19,7 @@ from .explore.nemeses.director.nemesis import chains, hand_overs, stale_leader
 from .explore.nemeses.double_crash import crash_pairs, double_crash
 from .explore.nemeses.evidence import read_again, stop_writing
 from .explore.nemeses.fault_pairs import fault_pairs
+from .explore.nemeses.forks import forks
 from .explore.nemeses.held_messages import held_messages
 from .explore.nemeses.key_theft import key_theft
 from .explore.nemeses.lasting_fault import lasting_fault
@@ -50,6 +51,7 @@ __all__ = [
     "fault_pairs",
     "first_of",
     "first_start",
+    "forks",
     "hand_overs",
     "held_messages",
     "key_theft",

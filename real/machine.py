@@ -57,7 +57,7 @@ class RealMachine:
         self.name = name
         self.role = role
         self.folder = folder
-        self.lost_durable_data = False
+        self.lost_durable_data = self.is_forked = False
         self.external_cuts = 0
         self.affected: Counter[str] = Counter()  # stays empty, because the supervisor cannot see inside a process
         self.paused = False

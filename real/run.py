@@ -29,7 +29,7 @@ from ..sim import codec
 from ..sim.apps.app_hosts import list_programs
 from ..sim.apps.entry import App
 from ..sim.base.marks import RECOVERY, skip
-from ..sim.fault import ANY
+from ..sim.fault import ANY, list_forks
 from ..sim.http.client import HttpCalls, Login
 from ..sim.injecting.membership import SPARE
 from ..sim.injecting.targeting import ArmedFault
@@ -120,6 +120,9 @@ def run_for_real(
         raise ScenarioError(f"{kind.label()} does not support real runs: `shared_localhost` works only in the simulator")
     if read_start(kind) is not None or schedule.wall_clock_start is not None:
         raise ScenarioError(f"{kind.label()} does not support real runs: `wall_clock_start` works only in the simulator")
+    injected = (action.fault.kind() for action in schedule.actions if isinstance(action, Inject))
+    if forks := list_forks((*kind.faults.names(), *injected)):
+        raise ScenarioError(f"{kind.label()} does not support real runs: the fault {forks[0]} works only in the simulator")
     if schedule.jobs is None:
         schedule = schedule.replace(jobs=read_jobs(kind))
     for name, set_up in kind._kp_list_set_ups().items():

@@ -63,6 +63,7 @@ class RealWorld(Membership[RealMachine]):
         self.clients = scenario.client_names()
         self.seed = seed
         self.tolerates = tolerates
+        self.max_faulty = scenario._kp_limit_faulty()
         self.scenario = scenario
         self.membership: Roster[RealMachine] = self  # faults reach `Roster` through this name
         self.diary = RealEventLog()

@@ -17,7 +17,8 @@ Other packages import only the following modules, and from each only the names t
 `__init__.py` alone.
 
 - To declare a system: `host`, `scenario`, `scenario.transactions`, `fault`, `faults`, `faults.contract`, `faults.disk`, `budget`,
-  `scenario.key_theft`, `fault_world`, `apps.entry`, `sqlite.connecting`, `servers`, `servers.pgbouncer`, `servers.postgres`, `servers.redis`.
+  `faults.forks`, `scenario.key_theft`, `fault_world`, `apps.entry`, `sqlite.connecting`, `servers`, `servers.pgbouncer`,
+  `servers.postgres`, `servers.redis`.
 - To validate it: `scenario.validation`, `scenario.settings`, `scenario.hash_seed`, `scenario.intent`, `scenario.schedule_validation`.
 - To choose the arguments of its calls: `scenario.argument_pools`, `scenario.keys`, `scenario.nested_values`, `scenario.placeholders`,
   `scenario.unique_values`, `workload.shared_arguments`, `base.hypothesis_generator`.

@@ -3,6 +3,8 @@
 A protocol promises progress while a majority of its hosts is up and connected.  Faults in a quorum-safe run stay within that limit, so the
 run can check liveness.  An unlimited run normally checks only safety.  The budget is checked when a fault is injected, not when it is
 planned, so it still holds after the shrinker has moved actions.
+
+A second limit bounds the hosts that break their promises.  It holds in unlimited runs too, because safety depends on it.
 """
 
 from __future__ import annotations
@@ -15,7 +17,7 @@ from .fault import FaultOutcome
 if TYPE_CHECKING:
     from .fault_world import FaultWorld, MachineT
 
-__all__ = ["affords", "impaired", "strike_hosts"]
+__all__ = ["affords", "affords_damage", "impaired", "strike_hosts"]
 
 
 def impaired(world: FaultWorld[MachineT]) -> frozenset[str]:
@@ -23,8 +25,11 @@ def impaired(world: FaultWorld[MachineT]) -> frozenset[str]:
 
     A host is impaired if it is down, shutting down, paused, short of CPU or memory, or has a faulty or damaged disk.  It is also impaired
     if it lacks a two-way link to a majority of the system, or if a partition cuts it off from outsiders or clients.  Jobs do not count.
+    A forked outsider impairs all hosts, because nothing replaces it and each may depend on it.
     """
     services = world.membership.services
+    if any(machine.is_forked and machine.role == "outsider" for machine in world.machines.values()):
+        return frozenset(services)
     majority = len(services) // 2 + 1
     unreachable: dict[str, set[str]] = {name: set() for name in services}
     for sender, to in world.network.cuts:
@@ -46,6 +51,19 @@ def impaired(world: FaultWorld[MachineT]) -> frozenset[str]:
 def affords(world: FaultWorld[MachineT], hosts: Sequence[str]) -> bool:
     """Return True if the budget allows impairing `hosts` in addition to those already impaired."""
     return world.tolerates is None or len(impaired(world) | (set(hosts) & set(world.membership.services))) <= world.tolerates
+
+
+def affords_damage(world: FaultWorld[MachineT], hosts: Sequence[str], *, is_fork: bool = False) -> bool:
+    """Return True if `hosts` may lose durable data or be forked, in addition to those that have.
+
+    A world without a limit allows any number until the first fork, and one host from then on.
+    """
+    limit = world.max_faulty
+    if limit is None:
+        if not is_fork and not any(machine.is_forked for machine in world.machines.values()):
+            return True
+        limit = 1
+    return len({name for name, machine in world.machines.items() if machine.lost_durable_data}.union(hosts)) <= limit
 
 
 def strike_hosts(world: FaultWorld[MachineT], machines: Sequence[MachineT], hit: Callable[[MachineT], str | None]) -> FaultOutcome:

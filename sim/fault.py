@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import re
 import warnings
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from math import inf
 from random import Random
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from .world import World
 
 __all__ = ["ANY", "AT_ONCE", "EFFECTS", "Cast", "Draw", "Fault", "FaultError", "FaultMix", "FaultOutcome"]
-__all__ += ["LimitedDraw", "downtime_of", "draw_from_mix", "duration_of", "log_uniform", "target_of", "vary_fault"]
+__all__ += ["LimitedDraw", "downtime_of", "draw_from_mix", "duration_of", "list_forks", "log_uniform", "target_of", "vary_fault"]
 
 EFFECTS = ("struck", "nothing", "over-budget")
 """The possible values of `FaultOutcome.effect`."""
@@ -43,7 +43,7 @@ _AT_LIMIT = 0.3
 
 
 class Cast(msgspec.Struct, frozen=True):
-    """The names in a scenario that faults can target: system hosts, roles, keys, versions, spares and external hosts."""
+    """The names in a scenario that faults can use: system hosts, roles, keys, versions, spares, external hosts and clients."""
 
     hosts: tuple[str, ...]
     roles: tuple[str, ...] = ()
@@ -51,6 +51,7 @@ class Cast(msgspec.Struct, frozen=True):
     versions: tuple[str, ...] = ()
     spares: tuple[str, ...] = ()
     outsiders: tuple[str, ...] = ()
+    clients: tuple[str, ...] = ()
 
     def _is_group(self, target: str) -> bool:
         """Return True if the target stands for a number of system hosts."""
@@ -90,7 +91,7 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     tags: ClassVar[Collection[str]] = ()
     """How nemeses use this kind.  `crash`: stops a host, which restarts when the fault ends.  `restart`: includes a restart among other
     effects.  `halt`: makes a host unresponsive without losing its memory.  `cut`: cuts links.  `delay`: slows a host or its messages.
-    `theft`: steals a key."""
+    `theft`: steals a key.  `fork`: gives a host a second history."""
 
     if_not_stored: ClassVar[Mapping[str, object]] = {}
     """For parameters that older schedule files lack, the value that keeps their meaning.  New files always store these parameters."""
@@ -180,6 +181,11 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         if self._kp_length_field is None or self._kp_measure_length() <= (limits.longest or inf):
             return self
         return msgspec.structs.replace(self, **{self._kp_length_field: limits.longest})
+
+
+def list_forks(kinds: Iterable[str]) -> list[str]:
+    """Return those of the kind names whose faults have the tag `fork`."""
+    return [name for name in kinds if "fork" in Fault.registry.get(name, Fault).tagged()]
 
 
 _Kind = TypeVar("_Kind", bound=Fault)

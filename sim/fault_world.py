@@ -53,6 +53,7 @@ class FaultMachine(Member, Protocol):
     slow: float
     external_cuts: int
     lost_durable_data: bool
+    is_forked: bool
     memory_limits: MemoryLimits
     disk_troubles: ActiveDiskEffects
     affected: Counter[str]
@@ -83,6 +84,7 @@ class FaultWorld(Protocol[MachineT]):
     scenario: Hooks | None
     membership: Roster[MachineT]
     tolerates: int | None
+    max_faulty: int | None
     fault_ends: FaultEnds
     strike_index: int | None
     strike_action: int

@@ -67,7 +67,7 @@ class UnknownHost(LookupError):  # noqa: N818  # what resolvers call it
 
 
 class _Network(Links, Protocol):
-    def send(self, machine: Machine, to: str, body: Value, form: int, request: int) -> None: ...
+    def send(self, machine: Machine, to: str, body: Value, form: int, request: int, copy: Machine | None) -> None: ...
 
 
 class MachineWorld(KernelWorld, Protocol):
@@ -106,7 +106,7 @@ class MachineWorld(KernelWorld, Protocol):
 
 
 class Machine:
-    """One machine of the world.  `role` is "system", "client", "outsider", "spare" or "removed"."""
+    """One machine of the world.  `role` is "system", "client", "outsider", "spare", "twin" or "removed"."""
 
     __slots__ = (
         *(
@@ -146,6 +146,11 @@ class Machine:
         self.disk: DiskImage = DiskImage(world.config.persistence)
         self.disk_troubles = ActiveDiskEffects()
         self.lost_durable_data = False  # whether a fault has destroyed data that was, or seemed, durable
+        self.is_forked = False  # whether it is a twin, or has had a twin or a rollback
+        self.original: Machine | None = None
+        """The machine of which this one is, or was, the twin."""
+        self.installed: frozenset[str] = frozenset()
+        """The digests of the apps whose initial files were put on the disk."""
         self.last_loss = UnsyncedLoss(0, 0)  # the effect of the latest power loss
         self.external_cuts = 0  # how many active partitions cut it off from outsiders or clients
         self.slow = 0.0  # seconds that the machine pauses after each slice
@@ -211,6 +216,11 @@ class Machine:
     def alive(self) -> bool:
         """True while a program runs here, paused or not."""
         return self.handle is not None
+
+    @property
+    def identity(self) -> Machine:
+        """The machine whose name and address the program has.  That is this one, unless it is a twin."""
+        return self.original or self
 
     coming_up = False  # only in a real run does a host take time to load its program
     earlier_sends = 0
@@ -380,6 +390,8 @@ class Delivery(msgspec.Struct):
     index: int
     sent: float
     receiver: SimHost | None = None
+    sent_by: Machine | None = None
+    """The copy that sent it and gets the reply, if the sender has a twin."""
 
     @property
     def cause(self) -> int | None:
@@ -392,9 +404,9 @@ class Delivery(msgspec.Struct):
         if receiver is None:
             raise RuntimeError(f"a message to {self.to} cannot be answered before it was delivered")
         if self.form == REQUEST:
-            receiver.transmit(self.sender, body, REPLY, self.request)
+            receiver.transmit(self.sender, body, REPLY, self.request, self.sent_by)
         else:
-            receiver.transmit(self.sender, body, PLAIN, 0)
+            receiver.transmit(self.sender, body, PLAIN, 0, self.sent_by)
 
     def __repr__(self) -> str:
         return f"<message {self.sender} -> {self.to}: {self.body!r}>"
@@ -414,9 +426,9 @@ class SimHost:
     def __init__(self, machine: Machine) -> None:
         self._machine = machine
         self.world = machine.world
-        self.name = machine.name
+        self.name = machine.identity.name
         self.incarnation = machine.incarnation
-        self.peers = tuple(name for name in machine.world.membership.members if name != machine.name)
+        self.peers = tuple(name for name in machine.world.membership.members if name != self.name)
         self.disk: SimDisk = SimDisk(self, machine)
         self._inbox: deque[Delivery] = deque()
         self._receivers: deque[Waiter] = deque()
@@ -449,8 +461,8 @@ class SimHost:
 
     # -- messages ---------------------------------------------------------------------------------
 
-    def transmit(self, to: str, body: Value, form: int = PLAIN, request: int = 0) -> None:
-        """Hand a message of any form to the network, unless this incarnation is dead."""
+    def transmit(self, to: str, body: Value, form: int = PLAIN, request: int = 0, copy: Machine | None = None) -> None:
+        """Hand a message of any form to the network, unless this incarnation is dead.  If `to` has a twin, `copy` may choose between them."""
         machine = self._machine
         if machine.handle is not self:
             return
@@ -460,7 +472,7 @@ class SimHost:
             machine.world.targeting.hit(machine, "send", peer=to, body=body)
             if machine.handle is not self:  # the fault was a kill
                 return
-        machine.world.network.send(machine, to, body, form, request)
+        machine.world.network.send(machine, to, body, form, request, copy)
 
     send = transmit
     """Send a plain message.  This is an alias, because a wrapper call would add 5% to the cost of a message."""

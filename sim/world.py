@@ -63,7 +63,7 @@ from .engines.watchdog import NeverYieldsError, watchdog
 from .engines.world_config import WorldConfig
 from .injecting.fault_ends import Described, FaultEnds, bind_end
 from .injecting.membership import REMOVED, SPARE, Hooks, Roster
-from .injecting.targeting import Targeting
+from .injecting.targeting import TWIN, Targeting, name_twin
 from .interpose.network.trio_sockets import hooks
 from .interpose.process.host_signals import HostInterrupt, send_signal
 from .interpose.process.lifetimes import Lifetimes
@@ -122,6 +122,9 @@ class World:
     `event_log` records events and feeds monitors.  `targeting` resolves fault targets and injects armed faults.  `membership` adds, removes
     and upgrades hosts.
 
+    A **twin** joins `machines` in the middle of a run, with the role `twin`, and stays there with the role `removed`.  It is never in `system`
+    or `machines_by_index`, because it has the membership and the address of its `identity`.
+
     Args:
         programs: The program of each system host, by name.
         clients: The programs of client hosts.  Faults affect them only if they are targeted by name.
@@ -175,6 +178,8 @@ class World:
         self.seed: int = config.seed
         self.settings = dict(config.settings or {})
         self.tolerates = config.tolerates
+        self.max_faulty: int | None = None
+        """How many hosts may be forked or lose durable data.  See `affords_damage`."""
         self.uptime = config.uptime
         self.noise = noise if noise is not None else NoiseSource(config.seed, Noise())
         self.linked_clocks: list[MachineClock] | None = [] if config.shared_lead else None
@@ -630,6 +635,31 @@ class World:
         machine.boot()
         self.event_log.emit("start", machine.name, None, {"incarnation": machine.incarnation})
         self.wake(machine, self.now)
+
+    def find_twin(self, original: Machine) -> Machine:
+        """Return the machine of a host's twin, creating it on first use."""
+        name = name_twin(original.name)
+        if name not in self.machines:
+            twin = self.machines[name] = Machine(self, name, len(self.machines), REMOVED, original.program)
+            twin.trio_variables = hooks(twin)
+            twin.original, twin.is_forked = original, True
+        return self.machines[name]
+
+    def start_twin(self, twin: Machine) -> None:
+        """Start a twin with the current program and durable files of its original."""
+        original = twin.identity
+        twin.role = TWIN
+        twin.disk, twin.installed = original.disk.durable_copy(), original.installed
+        twin.install(original.program, original.version)
+        self.event_log.incident("twin", original.name, self.strike_index, twin=twin.name)
+        self.start(twin)
+
+    def end_twin(self, twin: Machine) -> None:
+        """Kill a twin, and keep it from restarting."""
+        twin.forbid_restart()
+        if twin.alive:
+            self.kill(twin)
+        self.event_log.incident("remove", twin.name)
 
     def kill(self, machine: Machine, *, keep: str | None = None, cause: int | None = None) -> str:
         """Kill a live host's process without running any of its cleanup code.

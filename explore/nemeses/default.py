@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
+from ...sim.fault import list_forks
 from ...sim.recovery import list_promises
 from ...sim.scenario import Scenario
 from ..calibration import RUNS
@@ -15,6 +16,7 @@ from .context import Context
 from .director.nemesis import hand_overs
 from .double_crash import can_crash_twice, double_crash
 from .fault_pairs import fault_pairs
+from .forks import can_fork, forks
 from .key_theft import key_theft
 from .lasting_fault import can_keep_fault, lasting_fault
 from .late_messages import late_messages
@@ -77,6 +79,7 @@ SHARES = (
     Share(bridge_restart, 3, can_bridge),
     Share(poisson, 6),
     Share(overlaps, 1 / 5, can_overlap, estimate_overlaps, is_fraction=True),
+    Share(forks, 1 / 2, can_fork, is_fraction=True),
 )
 """The main nemeses.  The rows that apply to a scenario divide the work of its search in the ratio of their shares.
 
@@ -108,6 +111,8 @@ UNALLOTTED = (
 
 _FIRST_LASTING, _FIRST_UNSYNCED, _FIRST_OVERLAPS = (6, 10, 14, 22, 30), (12, 28, 60), (20, 24)
 """The numbers that are reserved for `lasting-fault`, `unsynced-writes` and `overlaps`."""
+_FIRST_FORKS = (7, 9, 11, 13, 15, 17, 21, 23, 25, 29, 31)
+"""The numbers that are reserved for `forks`.  They are odd, because the first single faults take the even ones."""
 _MOST_FIRST_CASES = 12
 """The most single faults that begin a search."""
 
@@ -116,6 +121,7 @@ def reserve_numbers(scenario: type[Scenario], names: Collection[str]) -> dict[in
     """Return the first turns of the named nemeses.  They are fixed, so that a short search has them whatever they cost."""
     first_cases, later_cases = _claim_single_faults(scenario) if single_faults.name in names else ((), ())
     claims = (
+        (forks.name, _FIRST_FORKS if list_forks(scenario.faults.names()) else ()),
         (lasting_fault.name, _FIRST_LASTING if list_promises(scenario) else ()),
         (unsynced_writes.name, _FIRST_UNSYNCED),
         (LONG, (UNMEASURED,)),  # shallow bugs show before it, in runs that shrink faster

@@ -16,7 +16,7 @@ from typing import TypeAlias
 import msgspec
 
 from ...sim.fault import Fault
-from ...sim.faults import ConnectionDrop, ConnectionReset, Flap, Kill, Partition, PowerLoss, Preemption, Swizzle
+from ...sim.faults import ConnectionDrop, ConnectionReset, Flap, Kill, Partition, PowerLoss, Preemption, Swizzle, Twin
 from ...sim.scenario import OperationSpec, Scenario
 from ...sim.scenario.nested_values import list_leaves
 from ...sim.scenario.placeholders import find_layout
@@ -135,6 +135,7 @@ def _count_parameters(fault: Fault) -> int:
         plain["system"] = fault.system and len(fault.groups()) == 1  # a cut from fewer groups is simpler, whichever they are
     needs_other_build = isinstance(fault, Preemption) and fault.free_threaded  # worse than any other parameter
     placed = len(fault.companions) + len(fault.lost_clients) if isinstance(fault, Partition) else 0
+    placed += len(fault.peers) if isinstance(fault, Twin) else 0
     skipped = min(fault.segment, 4) if isinstance(fault, ConnectionReset | ConnectionDrop) else 0
     return (
         1

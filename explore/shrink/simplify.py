@@ -23,6 +23,7 @@ from ...sim.faults import (
     PowerLoss,
     Reorder,
     Swizzle,
+    Twin,
 )
 from ...sim.record import Strike
 from ...sim.scenario import OperationSpec, Scenario, Unique
@@ -212,6 +213,12 @@ def simpler_faults(fault: Fault) -> Iterator[Fault]:
     return (simpler for simpler in _propose_faults(fault) if simpler is not fault)
 
 
+def _drop_each_host(fault: Fault, field: str) -> Iterator[Fault]:
+    names = getattr(fault, field)
+    for name in reversed(names):
+        yield vary_fault(fault, **{field: tuple(other for other in names if other != name)})
+
+
 def _propose_faults(fault: Fault) -> Iterator[Fault]:
     """Yield the candidates of `simpler_faults`, and the fault itself in place of each candidate that its kind rejects."""
     if isinstance(fault, PowerLoss):
@@ -223,10 +230,12 @@ def _propose_faults(fault: Fault) -> Iterator[Fault]:
     if isinstance(fault, Partition) and fault.shape != "isolate":
         yield vary_fault(fault, shape="isolate")
     if isinstance(fault, Partition):
-        for field in ("lost_clients", "companions"):
-            names = getattr(fault, field)
-            for name in reversed(names):
-                yield vary_fault(fault, **{field: tuple(other for other in names if other != name)})
+        yield from _drop_each_host(fault, "lost_clients")
+        yield from _drop_each_host(fault, "companions")
+    if isinstance(fault, Twin) and fault.apart:
+        yield vary_fault(fault, apart=False)
+    if isinstance(fault, Twin):
+        yield from _drop_each_host(fault, "peers")
     if isinstance(fault, Partition | Flap | Swizzle) and len(fault.groups()) > 1:
         for group in reversed(fault.groups()):
             yield vary_fault(fault, **{group: False})

@@ -249,7 +249,7 @@ class _IndexMonitor:
         return Judged(sum(kind == "request" for kind, _which in self.first), "request")
 
 
-CORRUPTING = frozenset({"bit-rot", "truncated-file", "misdirected-write", "lost-fsync", "disk-swap", "disk-loss"})
+CORRUPTING = frozenset({"bit-rot", "truncated-file", "misdirected-write", "lost-fsync", "disk-swap", "disk-loss", "disk-rollback", "twin"})
 """The fault kinds that corrupt durable data."""
 
 

@@ -55,7 +55,7 @@ TOLERANCE = 1e-4
 DAMAGING = frozenset({"bit-rot", "truncated-file", "missing-file"})
 """Fault kinds that damage durable data.  The resulting losses must be reported."""
 
-HOPELESS = frozenset({"misdirected-write", "lost-fsync", "disk-swap", "disk-loss"})
+HOPELESS = frozenset({"misdirected-write", "lost-fsync", "disk-swap", "disk-loss", "disk-rollback", "twin"})
 """Fault kinds after which a single host can neither keep its guarantees nor detect its losses."""
 
 

@@ -59,7 +59,9 @@ RECORDS = ("a:x", "a:y", "b:z")
 """All records that a scenario's clients use, as agent:key."""
 
 WRITES = ("write", "stage")
-DAMAGING = frozenset({"bit-rot", "truncated-file", "missing-file", "misdirected-write", "lost-fsync", "disk-swap", "disk-loss"})
+DAMAGING = frozenset(
+    {"bit-rot", "truncated-file", "missing-file", "misdirected-write", "lost-fsync", "disk-swap", "disk-loss", "disk-rollback", "twin"}
+)
 """Fault kinds that destroy durable data, after which a single host cannot keep its guarantees."""
 
 DELAYING = frozenset({"delay", "loss", "reorder", "throttle", "hold", "corrupt"})

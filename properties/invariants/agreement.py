@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import dataclass
+from dataclasses import KW_ONLY, dataclass
+from typing import ClassVar
 
 from .._support.differences import describe_difference, list_differing
-from ..history import Event, HistoryError, Observe, Value, render
+from ..history import Event, HistoryError, Incident, Observe, Value, render
 from ..judged import Judged, Need
 from ..verdict import Evidence, Monitor, Status, Verdict, flatten_items
 
@@ -29,6 +30,8 @@ class Agreement:
     Attributes:
         observed: The name of the observation.
         key: The name of the observation that holds the key.  By default `observed` is a pair of key and value.
+        twins: Whether a host is still judged once it has had a twin or a disk rollback, and whether its twin is.  Pass False if hosts
+            trust their own messages, so that only the honest ones must agree.
 
     Example:
         >>> from killpoint.properties import verdict_of
@@ -40,6 +43,8 @@ class Agreement:
 
     observed: str
     key: str | None = None
+    _: KW_ONLY
+    twins: bool = True
 
     @property
     def name(self) -> str:
@@ -48,11 +53,11 @@ class Agreement:
 
     def start(self) -> Monitor:
         """Return a monitor for one run."""
-        return _AgreementMonitor(self)
+        return _AgreementMonitor(self) if self.twins else _HonestAgreementMonitor(self)
 
 
 class _AgreementMonitor:
-    kinds = (Observe,)
+    kinds: ClassVar[tuple[type[Event], ...]] = (Observe,)
 
     def __init__(self, prop: Agreement) -> None:
         self._property = prop
@@ -119,6 +124,21 @@ class _AgreementMonitor:
     def _count_contested(self) -> int:
         """Return the number of first decisions that could have conflicted with another host's."""
         return self._claims.total() if len(self._claims) > 1 else 0
+
+
+class _HonestAgreementMonitor(_AgreementMonitor):
+    kinds = (Incident, Observe)
+
+    def __init__(self, prop: Agreement) -> None:
+        super().__init__(prop)
+        self._forked: set[Value] = set()
+
+    def feed(self, event: Event) -> Verdict | None:
+        if isinstance(event, Incident) and event.kind in ("twin", "rollback"):
+            self._forked.update((event.host, event.detail.get("twin")))
+        if isinstance(event, Observe) and event.host not in self._forked:
+            return super().feed(event)
+        return None
 
 
 def _contains(key: Value, host: str) -> bool:

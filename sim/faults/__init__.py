@@ -41,6 +41,7 @@ from .disk import (
     slow_disks,
     truncated_files,
 )
+from .forks import DiskRollback, Twin, disk_rollbacks, twins
 from .installed import INSTALLED as INSTALLED
 from .installed import installed_mix
 from .keys import CompromiseKey, key_compromise
@@ -95,13 +96,15 @@ __all__ += ["PartialBroadcast", "packets", "partial_broadcasts", "partitions", "
 __all__ += ["Cancellation", "Heal", "NoticeTheft", "Preemption", "Restart", "Resume", "Split", "cancellations"]
 __all__ += ["GracefulStop", "KillChild", "child_kills", "graceful_stops"]
 __all__ += ["ConnectionDrop", "ConnectionReset", "connections"]
+__all__ += ["DiskRollback", "Twin", "disk_rollbacks", "twins"]
 
 
 def every(cast: Cast) -> FaultMix:
     """Return a mix of the built-in kinds that can be drawn at random for the scenario that `cast` describes.
 
     Cancellations are left out.  They test the code of the clients and not the system, so a scenario must ask for them.  So are
-    kills of children, which most hosts do not have, and faults of connections, which need TCP.
+    kills of children, which most hosts do not have, faults of connections, which need TCP, and twins and rollbacks, which few systems
+    promise to survive.
     """
     mixes = [kills(), power_losses(), pauses(), outages(), partitions(), shapes(), flaps(), swizzles(), packets(), corruptions(), clocks()]
     mixes += [slow_cpus(), memory_shortages(), disk_losses(), disk_swaps(), slow_disks(), full_disks(), disk_errors(), lost_fsyncs()]
@@ -128,7 +131,7 @@ def chosen(names: str, cast: Cast, own: FaultMix | None = None) -> FaultMix:
         return _keep_limits(mix, own or FaultMix(), cast)
     # The scenario's own mix says whether its handlers may be cancelled.
     mix |= FaultMix([kind for kind in own or () if kind[0] == Cancellation.kind()]) or cancellations()
-    mix |= child_kills() | connections()
+    mix |= child_kills() | connections() | twins() | disk_rollbacks()
     wanted = [name.strip() for name in names.split(",")]
     mix |= installed_mix([name for name in wanted if name not in mix.names()])
     mix |= FaultMix([kind for kind in own or () if kind[0] not in mix.names()])

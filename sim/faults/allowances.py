@@ -15,6 +15,7 @@ from ..base.limits import Limits
 from ..fault import ANY, Cast, Draw, Fault, FaultError, LimitedDraw, draw_from_mix
 from .crash import KillChild
 from .disk import Scar
+from .forks import Twin
 from .partition import Partition, Swizzle
 
 __all__ = ["Allowance", "list_allowances"]
@@ -112,6 +113,8 @@ def _list_parameters(kind: type[Fault], stated: Limits) -> list[str]:
     free = ["target", "duration"]
     if issubclass(kind, Partition):
         free += ["companions", "lost_clients"]
+    if issubclass(kind, Twin):
+        free.append("peers")
     if issubclass(kind, Swizzle):
         free.append("targets")
     if issubclass(kind, KillChild):

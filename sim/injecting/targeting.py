@@ -8,7 +8,7 @@ from typing import Generic, Protocol, TypeVar
 from ...properties.history import Value
 from ..noise import keyed_integer
 
-__all__ = ["ANY", "CHILD_POINT", "TRIGGERED", "UNSYNCED", "Aim", "ArmedFault", "Target", "Targeting"]
+__all__ = ["ANY", "CHILD_POINT", "TRIGGERED", "TWIN", "UNSYNCED", "Aim", "ArmedFault", "Target", "Targeting", "name_twin"]
 
 ANY = "any"
 """A wildcard.  As a boundary's host it matches every system host.  As a fault's target it means the host that hit the boundary."""
@@ -24,6 +24,14 @@ A power loss at any other moment loses nothing.
 
 TRIGGERED = "triggered"
 """A key in `Machine.armed` that makes the machine report its boundaries to the triggers of a schedule."""
+
+TWIN = "twin"
+"""The role of a machine that runs as a copy of another host.  It is no member of the system, and only its own name targets it."""
+
+
+def name_twin(host: str) -> str:
+    """Return the name of a host's twin in schedules and records."""
+    return f"{host}-twin"
 
 
 class Target(Protocol):
@@ -115,7 +123,7 @@ class Targeting(Generic[_Machine]):
             machine = self.trigger
         if machine is not None:
             return machine if machine.alive else None
-        holders = [m for m in self.world.machines.values() if m.alive and m.observed.get("role") == target]
+        holders = [m for m in self.world.machines.values() if m.alive and m.role != TWIN and m.observed.get("role") == target]
         return min(holders, key=lambda m: (-_term(m), m.name), default=None)
 
     def resolve_several(self, target: str, key: int) -> list[_Machine]:

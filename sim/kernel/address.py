@@ -91,7 +91,7 @@ def machine_at(world: KernelWorld, asking: KernelHost, address: str) -> KernelHo
 def source_for(machine: KernelHost, target: str) -> str:
     """Return the source address with which `machine` sends to `target`."""
     v6 = ":" in target
-    return LOOPBACK[v6] if is_loopback(target) else addresses_of(machine.index)[v6]
+    return LOOPBACK[v6] if is_loopback(target) else addresses_of(machine.identity.index)[v6]
 
 
 def format_endpoint(endpoint: Endpoint, family: int) -> tuple[str, int] | tuple[str, int, int, int]:

@@ -17,6 +17,7 @@ from .ports import covers
 from .socket import LARGEST_DATAGRAM, TRUNCATE, Message, SimSocket
 
 if TYPE_CHECKING:
+    from .interface import KernelHost
     from .stack import NetworkStack
 
 __all__ = ["DatagramSocket"]
@@ -39,7 +40,7 @@ class DatagramSocket(SimSocket):
 
     def __init__(self, stack: NetworkStack, family: int, proto: int) -> None:
         super().__init__(stack, family, stdlib.SOCK_DGRAM, proto)
-        self._datagrams: deque[tuple[Endpoint, bytes]] = deque()
+        self._datagrams: deque[tuple[Endpoint, bytes, KernelHost]] = deque()
         self._charged = 0
         self._reads = self._writes = True
         """False after `shutdown`."""
@@ -128,10 +129,12 @@ class DatagramSocket(SimSocket):
                 raise_errno(self.take_error())
         if not self._datagrams:  # after `shutdown`
             return Message(b"", 0)
-        source, data = self._datagrams[0]
+        source, data, sender = self._datagrams[0]
         if not flags & PEEK:
             self._datagrams.popleft()
             self._charged -= _charge(len(data))
+            if self.stack.network.twins is not None:
+                self.stack.network.twins.note_datagram_read(self.machine, sender, source[1])
         length = len(data) if flags & TRUNCATE else min(len(data), size)
         return Message(data[:size], length, TRUNCATE if len(data) > size else 0, format_endpoint(source, self.family))
 
@@ -142,12 +145,12 @@ class DatagramSocket(SimSocket):
         assert self.bound is not None
         return (self.peer is None or self.peer == source) and (self.bound[0] == address or covers(self.bound[0], self.options, address))
 
-    def datagram(self, source: Endpoint, data: bytes) -> None:
+    def datagram(self, source: Endpoint, data: bytes, sender: KernelHost) -> None:
         """Queue a received datagram, or drop it if the buffer is full.  An empty buffer takes a datagram of any size."""
         charged = self._charged + _charge(len(data))
         if charged <= self.options["SO_RCVBUF"] or not self._datagrams:
             self._charged = charged
-            self._datagrams.append((source, data))
+            self._datagrams.append((source, data, sender))
             self.wake(readers=True, writers=False)
 
     def fail(self, error: int) -> None:

@@ -62,7 +62,7 @@ class Localhost:
         """Record that a socket now receives connections or datagrams."""
         assert socket.bound is not None
         address, port = socket.bound
-        new = _Binding(socket.machine.name, address, socket.options.v6_only)
+        new = _Binding(socket.machine.identity.name, address, socket.options.v6_only)
         bindings = self._bindings.setdefault((protocol, port), {})
         bindings.pop(new, None)
         for old in bindings:

@@ -28,6 +28,9 @@ __all__ = ["DATAGRAM_BUFFER", "FIRST_DESCRIPTOR", "LOOPBACK", "NetworkStack"]
 LOOPBACK = 0.000_02
 """The latency of the loopback interface, in seconds."""
 
+_FIRST_TWIN_PORT = (FIRST_EPHEMERAL + LAST_EPHEMERAL) // 2
+"""A twin has the address of its original, so only their ports distinguish their connections."""
+
 
 class NetworkStack:
     """The network part of a machine's kernel."""
@@ -57,7 +60,9 @@ class NetworkStack:
         """The number of connections so far, in both directions."""
         self.accepted_in = -1
         """The number of the machine's latest slice that has accepted a connection."""
-        self.next_port = FIRST_EPHEMERAL
+        self.next_port = FIRST_EPHEMERAL if machine.identity is machine else _FIRST_TWIN_PORT
+        self.ephemeral: set[int] = set()
+        """The ports that this kernel has chosen."""
         self.default_timeout = getdefaulttimeout()
         """The timeout of the running process's new sockets, in seconds."""
 
@@ -77,7 +82,7 @@ class NetworkStack:
         Raises:
             OSError: The address is not local.
         """
-        if address not in ANYWHERE and not is_loopback(address) and address not in addresses_of(self.machine.index):
+        if address not in ANYWHERE and not is_loopback(address) and address not in addresses_of(self.machine.identity.index):
             raise_errno(EADDRNOTAVAIL)
 
     def claim(self, socket: SimSocket, address: str, port: int) -> int:
@@ -103,6 +108,7 @@ class NetworkStack:
             port = counter.next_port
             counter.next_port = port + 1 if port < LAST_EPHEMERAL else FIRST_EPHEMERAL
             if not any(other.bound is not None and other.bound[1] == port for stack in stacks for other in stack.bound):
+                self.ephemeral.add(port)
                 self.localhost.ephemeral.add(port)
                 return port
         return raise_errno(EADDRINUSE)
@@ -166,6 +172,12 @@ class NetworkStack:
 
     def _route(self, protocol: str, target: Endpoint) -> KernelHost:
         """Return the machine that gets a connection attempt or a datagram, or raise ENETUNREACH."""
+        owner = self._find_owner(protocol, target)
+        if self.network.twins is None:
+            return owner
+        return self.network.twins.route_packet(self.machine, owner, target[1], is_datagram=protocol == UDP)
+
+    def _find_owner(self, protocol: str, target: Endpoint) -> KernelHost:
         if self.localhost.shared and is_local(target[0]):
             owner = self.localhost.find_owner(protocol, target)
             if owner is not None:
@@ -186,7 +198,7 @@ class NetworkStack:
         machine = self.machine
         if machine.armed:
             handle = machine.handle
-            machine.addressee = target.name
+            machine.addressee = target.identity.name
             self.world.targeting.hit(machine, "send", peer=machine.addressee, body=data)
             return machine.handle is handle
         return True
@@ -277,11 +289,11 @@ class NetworkStack:
             connection.answer(segment)
 
     def _note_attempt(self, protocol: str, segment: Segment, *, has_socket: bool) -> None:
-        sender = segment.stack.machine.name
+        sender, receiver = segment.stack.machine.identity.name, self.machine.identity.name
         if has_socket:
-            self.localhost.note_reached(sender, self.machine.name, protocol, segment.target[1])
+            self.localhost.note_reached(sender, receiver, protocol, segment.target[1])
         else:
-            self.localhost.note_refused(sender, self.machine.name, protocol, segment.target)
+            self.localhost.note_refused(sender, receiver, protocol, segment.target)
 
     def _admit(self, connection: TcpConnection, listener: TcpListener, segment: Segment) -> None:
         """Complete a passive handshake and queue the connection for `accept`."""
@@ -358,7 +370,7 @@ class NetworkStack:
         receiver = sockets[-1]
         if receiver.options.reuse_port:
             receiver = share_port([socket for socket in sockets if socket.bound == receiver.bound], segment.source)
-        receiver.datagram(segment.source, segment.data)
+        receiver.datagram(segment.source, segment.data, segment.stack.machine)
 
     def _unreachable(self, segment: Segment) -> None:
         for socket in self.datagrams.get(segment.target[1], ()):

@@ -3,6 +3,7 @@
 A message's latency, loss and duplication are decided when it is sent.  Its arrival is then an event in the world's heap.  A **cut** is
 directed and reference-counted, so overlapping partitions end independently.  A message is lost if its link is cut when it is sent or when
 it arrives.  Faults can also delay, drop, duplicate or hold the messages of a link (see `link_effects.py`).
+`twins.py` decides which copy of a host that runs twice gets a message.
 
 Without noise or faults, every link has the same latency, loses nothing and preserves order.
 """
@@ -30,6 +31,7 @@ from ..recording.trace import TRACED_BYTES, ServerSegment, TracedEnding, TracedS
 from . import broadcasts
 from .corruption import corrupt_value
 from .link_effects import ActiveLinkEffects, LinkEffect
+from .twins import Pair, TwinRoutes
 
 if TYPE_CHECKING:
     from ..kernel.tcp import TcpConnection
@@ -82,6 +84,8 @@ class Network:
         self.traps: list[Callable[[str, str, TcpConnection], str]] = []
         """The faults that wait for a data segment.  Each gets its sender, receiver and sending end, and may return a reason to drop it."""
         self._is_uncut: Callable[[str, str, int], bool] | None = None
+        self.twins: TwinRoutes | None = None
+        """None until the first twin, so that other runs pay nothing."""
         self.latency = LATENCY
         self.localhost = Localhost(shared=world.config.shared_localhost)
         self.sent = 0
@@ -93,6 +97,7 @@ class Network:
         self._world = proxy(self._world)
         del self._arrive
         self.traps.clear()
+        self.twins = None
         self._dropped_ends.clear()
 
     def count_affected(self, how: str, links: Iterable[Link]) -> int:
@@ -104,7 +109,24 @@ class Network:
         return sum(self._affected[how, sender, to] for sender, to in links)
 
     def _note_affected(self, how: str, message: Delivery) -> None:
-        self._affected[how, message.sender, message.to] += 1
+        self._affected[how, *self._name_link(message.sender, message.to)] += 1
+
+    # -- twins ------------------------------------------------------------------------------------
+
+    def route_twin(self, twin: Machine) -> Pair:
+        """Return the pair of a twin and its original, whose sides decide the routes to them."""
+        if self.twins is None:
+            self.twins = TwinRoutes(self._world.machines)
+        return self.twins.find_pair(twin)
+
+    def _name_link(self, sender: str, to: str) -> Link:
+        """Return the link whose faults apply between two hosts.  A twin has the links of its original."""
+        if self.twins is None:
+            return sender, to
+        return self.twins.name_identity(sender), self.twins.name_identity(to)
+
+    def _name_peer(self, message: Delivery) -> str:
+        return self._name_link(message.sender, message.to)[0]
 
     # -- cuts -------------------------------------------------------------------------------------
 
@@ -128,7 +150,9 @@ class Network:
 
     def is_cut(self, sender: str, to: str) -> bool:
         """Return True if the link from `sender` to `to` is cut."""
-        return (sender, to) in self._cuts
+        if self.twins is None:
+            return (sender, to) in self._cuts
+        return self._name_link(sender, to) in self._cuts or self.twins.separates(sender, to)
 
     @property
     def cuts(self) -> tuple[Link, ...]:
@@ -182,12 +206,19 @@ class Network:
 
     # -- messages ---------------------------------------------------------------------------------
 
-    def send(self, machine: Machine, to: str, body: Value, form: int, request: int) -> None:
-        """Send a message from `machine` to the host called `to`."""
+    def send(self, machine: Machine, to: str, body: Value, form: int, request: int, copy: Machine | None = None) -> None:
+        """Send a message from `machine` to the host called `to`.  If that host has a twin, `copy` may choose between them."""
         world = self._world
         target = world.machines.get(to)
         if target is None:
             raise UnknownHost(f"{machine.name} sends to {to!r}, but this world has only {', '.join(world.machines)}")
+        if self.twins is not None:
+            if copy is None:
+                copy, *others = self.twins.list_receivers(machine, target, form)
+                for other in others:
+                    self.send(machine, to, body, form, request, other)
+                    machine.sends += 1  # each arrival needs a key of its own
+            target, to = copy, copy.name
         payload = encode(body, machine.name, to)
         self.sent += 1
         now = world.now
@@ -199,7 +230,7 @@ class Network:
             machine.asked_at = now
         if log.trace is not None:
             log.traced(index, "send", machine.name, None, {"to": to, "body": body, "boundary": machine.sends})
-        if self._cuts or self._troubles or not world.noise.quiet or machine.clock.send_delay:
+        if self._cuts or self._troubles or not world.noise.quiet or machine.clock.send_delay or self.twins:
             self._route(machine, target, message, len(payload))
         else:  # the common case: no fault or noise can affect it
             heappush(world.heap, (now + self.latency, ARRIVAL, machine.index, machine.sends, self._arrive, (message, target)))
@@ -228,11 +259,11 @@ class Network:
     def _route(self, machine: Machine, target: Machine, message: Delivery, size: int) -> None:
         """Apply cuts, link faults and noise to a message, and schedule its arrival unless it is lost or held."""
         world, to, now = self._world, target.name, message.sent
-        if self._cuts and (machine.name, to) in self._cuts:
+        if (self._cuts or self.twins) and self.is_cut(machine.name, to):
             self._drop(message, "cut")
             return
         noise = world.noise
-        troubled = self._troubles.get((machine.name, to)) if self._troubles else None
+        troubled = self._troubles.get(self._name_link(machine.name, to)) if self._troubles else None
         leaves = now + machine.clock.send_delay
         if troubled is None and noise.quiet:
             heappush(world.heap, (leaves + self.latency, ARRIVAL, machine.index, machine.sends, self.arrive, (message, target)))
@@ -314,7 +345,7 @@ class Network:
         `held` marks a queued message that is delivered on resume.  It has already crossed its link.
         """
         message, target = item
-        if self._cuts and not held and (message.sender, message.to) in self._cuts:
+        if (self._cuts or self.twins) and not held and self.is_cut(message.sender, message.to):
             self._drop(message, "cut")
             return
         world = self._world
@@ -331,7 +362,7 @@ class Network:
             return
         target.deliveries += 1
         if target.armed:
-            world.targeting.hit(target, "deliver", peer=message.sender, body=message.body)
+            world.targeting.hit(target, "deliver", peer=self._name_peer(message), body=message.body)
             if target.handle is not handle:
                 self._drop(message, "dead")
                 return
@@ -347,6 +378,9 @@ class Network:
         if log.trace is not None:
             detail = {"sender": message.sender, "body": message.body, "sent": message.sent, "boundary": target.deliveries}
             log.traced(index, "deliver", message.to, message.cause, detail)
+        if self.twins is not None:
+            self.twins.count_traffic(message)
+            message = self.twins.disguise(message)
         if handle.arrive(message):
             world.run(target)
 
@@ -370,7 +404,7 @@ class Network:
             return
         target.deliveries += 1
         if target.armed and target.alive:
-            world.targeting.hit(target, "deliver", peer=message.sender, body=None if segment.secret else segment.data or None)
+            world.targeting.hit(target, "deliver", peer=self._name_peer(message), body=None if segment.secret else segment.data or None)
         if (self.traps or self._dropped_ends) and self._intercept(message):
             return
         if not target.powered:
@@ -388,6 +422,8 @@ class Network:
         if log.trace is not None:
             detail = {"sender": message.sender, **self._describe_segment(message), "sent": message.sent, "boundary": target.deliveries}
             log.traced(index, "deliver", message.to, message.cause, detail)
+        if self.twins is not None and segment.data:
+            self.twins.count_traffic(message)
         target.kernel().arrive(segment)
 
     def _drop(self, message: Delivery, why: str) -> None:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from ...properties.history import Value
 from ...properties.verdict import Property
 from ..engines.host_errors import NETWORK_ERRORS
-from ..fault import Cast, FaultMix
+from ..fault import Cast, FaultMix, list_forks
 from ..fs.models import POSIX
 from .errors import ScenarioError
 from .hooks import ScenarioHooks
@@ -73,6 +73,8 @@ class Scenario:
         killpoints: The kill points that faults can wait for.  By default, those seen in runs are used.
         message_noise: What may happen to a message without a fault of the mix: any of `"loss"`, `"duplicate"` and `"reorder"`.  The
             default is all three.  Random delays count as reordering.
+        max_faulty_hosts: How many hosts may have a twin, a rollback, or a lost or damaged disk in one run, even an unlimited one.  The
+            default, None, means 1 with twins or rollbacks, and otherwise any number.
         extra_faults: Whether the default nemeses may add slow disks and late messages to the mix.  The default is True.
         nemesis: The nemesis that draws schedules, or None for the default.  See `killpoint.nemeses`.
 
@@ -130,6 +132,7 @@ class Scenario:
     keys: ClassVar[Sequence[str]] = ()
     killpoints: ClassVar[Sequence[str]] = ()
     tolerates: ClassVar[int | None] = None
+    max_faulty_hosts: ClassVar[int | None] = None
     survives_outages: ClassVar[bool] = False
     settings: ClassVar[Mapping[str, Sequence[Value]]] = {}
     run_for: ClassVar[float | None] = None
@@ -186,7 +189,7 @@ class Scenario:
     @classmethod
     def cast(cls) -> Cast:
         """Return the names that faults can target."""
-        return Cast(tuple(cls.hosts), tuple(cls.roles), tuple(cls.keys), tuple(cls.versions), tuple(cls.spares), tuple(cls.outsiders))
+        return Cast(*map(tuple, (cls.hosts, cls.roles, cls.keys, cls.versions, cls.spares, cls.outsiders, cls.client_names())))
 
     @classmethod
     def client_names(cls) -> tuple[str, ...]:
@@ -204,6 +207,14 @@ class Scenario:
         if not jobs or cls.tolerates is not None:
             return cls.survives()
         return min(cls.survives(), max(len(cls.hosts) - len(jobs) - 1, 0) // 2)
+
+    @classmethod
+    def _kp_limit_faulty(cls) -> int | None:
+        """Return `max_faulty_hosts` with its default.  A mix from `--faults` does not count, because a replay lacks it."""
+        if cls.max_faulty_hosts is not None:
+            return cls.max_faulty_hosts
+        declaring = next(base for base in cls.__mro__ if "faults" in vars(base) and "chosen_faults" not in vars(base))
+        return 1 if list_forks(name for name, _ in vars(declaring)["faults"]) else None
 
     @classmethod
     def label(cls) -> str:

@@ -11,16 +11,31 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from ..fault import ANY
+from ..faults.forks import Twin
 from ..faults.partition import Partition
 from ..faults.scripted import Split
-from ..schedule import CHILD_POINT, READ_BACK, Action, Call, CollectionNoise, Load, MessageNoise, Override, Schedule, TcpNoise, Trigger
+from ..injecting.targeting import name_twin
+from ..schedule import (
+    CHILD_POINT,
+    READ_BACK,
+    Action,
+    Call,
+    CollectionNoise,
+    Inject,
+    Load,
+    MessageNoise,
+    Override,
+    Schedule,
+    TcpNoise,
+    Trigger,
+)
 
 if TYPE_CHECKING:
     from . import OperationSpec, Scenario
 
     Operations = Mapping[str, OperationSpec]
 
-__all__ = ["find_unknown_names", "find_unknown_names_in", "operations_of"]
+__all__ = ["find_unknown_names", "find_unknown_names_in", "list_twin_names", "operations_of"]
 
 SEVERAL = ("minority", "majority", "all")
 """Targets that select several hosts.  See `Targeting.resolve_several`."""
@@ -41,7 +56,7 @@ def find_unknown_names(schedule: Schedule, scenario: type[Scenario]) -> Iterator
         if isinstance(override, CollectionNoise) and not (scenario._kp_private_hooks().brief_preemptions and scenario.preemption):
             yield "overrides", place, f"override {place}: only a marked test with `preemption` collects garbage at a place"
         for host in _hosts_of(override):
-            if host not in hosts and host not in scenario._kp_set_ups:
+            if host not in hosts and host not in scenario._kp_set_ups and host not in list_twin_names(scenario):
                 yield "overrides", place, f"override {place}: there is no host {host!r}{_list_choices(hosts)}"
 
 
@@ -52,6 +67,16 @@ def find_unknown_names_in(action: Action, scenario: type[Scenario]) -> Iterator[
 
 def _list_hosts(scenario: type[Scenario]) -> Mapping[str, None]:
     return dict.fromkeys((*scenario.hosts, *scenario.client_names(), *scenario.outsiders))
+
+
+def list_twin_names(scenario: type[Scenario], schedule: Schedule | None = None) -> list[str]:
+    """Return the names that the twins of a scenario's hosts would have, or only those that the faults of a schedule can start."""
+    hosts = [*scenario.hosts, *scenario.spares, *scenario.outsiders]
+    if schedule is not None:
+        targets = {action.fault.target for action in schedule.actions if isinstance(action, Inject) and isinstance(action.fault, Twin)}
+        if targets.issubset(hosts):  # a role or a group may be any host
+            hosts = [name for name in hosts if name in targets]
+    return list(map(name_twin, hosts))
 
 
 def operations_of(scenario: type[Scenario], mutant: str | None) -> Operations:
@@ -81,7 +106,7 @@ def _check_action(action: Action, scenario: type[Scenario], hosts: Mapping[str, 
     if aims[0] in SEVERAL or str(aims[0]).isdecimal():
         aims = aims[1:]
     for target in aims:
-        if target is not None and target not in targets:
+        if target is not None and target not in targets and target not in list_twin_names(scenario):
             yield f"there is no host or role {target!r}{_list_choices(targets)}"
     for host in action.fault.hosts if isinstance(action.fault, Split) else ():
         if host not in (*scenario.hosts, *scenario.spares):
@@ -89,6 +114,9 @@ def _check_action(action: Action, scenario: type[Scenario], hosts: Mapping[str, 
     if isinstance(action.fault, Partition):
         for names, known in ((action.fault.companions, hosts), (action.fault.lost_clients, scenario.client_names())):
             yield from (f"a partition cannot place {name!r}{_list_choices(dict.fromkeys(known))}" for name in names if name not in known)
+    for name in action.fault.peers if isinstance(action.fault, Twin) else ():
+        if name not in hosts and name not in scenario.spares:
+            yield f"there is no host {name!r} that could reach the twin{_list_choices(hosts)}"
     if action.boundary is not None and not isinstance(action.boundary, Trigger) and scenario.killpoints:
         events = dict.fromkeys(("send", "deliver", "disk", *scenario.killpoints))
         if action.boundary.event not in (*events, READ_BACK, CHILD_POINT) and not action.boundary.event.startswith("disk:"):

@@ -23,6 +23,7 @@ _SCENARIO_ONLY = (
     *("versions", "release_jobs"),  # it has no releases
     *("faults", "message_noise", "extra_faults", "nemesis", "roles", "phases", "keys", "killpoints"),  # it has no faults
     *("tolerates", "survives_outages", "calm", "recovery_time", "clients_under_test", "persistence", "drills"),  # so it has no recovery
+    "max_faulty_hosts",
     *("properties", "liveness", "mutants", "minimal"),  # its assertions judge it
     *("run_for", "check_hangs"),  # it passes only by returning
 )

@@ -44,6 +44,7 @@ RECENT = (
     "message_noise",
     "shared_localhost",
     "waive",
+    "max_faulty_hosts",
 )
 """Declarations whose misspellings get only a warning, because scenarios that are older may have such names for attributes of their own."""
 
@@ -107,6 +108,9 @@ def scenario_problems(scenario: type[Scenario]) -> Iterator[str]:
     tolerates: object = scenario.tolerates
     if tolerates is not None and (not isinstance(tolerates, int) or tolerates < 0):
         yield f"`tolerates` is how many hosts may be impaired at once, from 0 on, or None for a minority, and not {tolerates!r}"
+    faulty: object = scenario.max_faulty_hosts
+    if faulty is not None and (type(faulty) is not int or faulty < 1):
+        yield f"`max_faulty_hosts` is a number of hosts from 1 on, or None, and not {faulty!r}"
     seed: object = scenario.hash_seed
     if seed is not None and (type(seed) is not int or not 0 <= seed < 2**32):
         yield f"`hash_seed` is a whole number from 0 to {2**32 - 1}, or None, and not {seed!r}"

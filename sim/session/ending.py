@@ -81,7 +81,7 @@ def list_failovers(waiting: Mapping[int, Inject], operations: Mapping[str, Opera
 def revive_hosts(world: FaultWorld[MachineT], finished: Container[str]) -> None:
     """Resume the paused hosts, and restart the dead ones whose programs have not finished."""
     jobs = world.membership.jobs
-    for machine in world.machines.values():
+    for machine in list(world.machines.values()):  # a resumed host may reach the injection point of a twin
         world.resume(machine)
         if machine.name in jobs and machine.name in world.membership.list_returned():
             continue

@@ -48,6 +48,7 @@ class RecordBuilder:
         missed = self._dispatcher.missed | dict.fromkeys(self._injector.waiting, ENDED)
         loads = self._dispatcher.list_load_calls()
         history = History.simulated(log.history)
+        servers = [name for name, machine in world.machines.items() if machine.identity.name in world.system]
         return Record(
             schedule=schedule,
             digest=log.digest.hexdigest(),
@@ -65,7 +66,7 @@ class RecordBuilder:
             calmed=self._recovery.calmed,
             changed=changed,
             missed=missed,
-            asked=find_call_targets(self._dispatcher.actions, missed, log.trace, world.system, loads) if log.trace is not None else {},
+            asked=find_call_targets(self._dispatcher.actions, missed, log.trace, servers, loads) if log.trace is not None else {},
             judged=verdicts.judged,
             marks=verdicts.marks,
             loads=loads,

@@ -119,6 +119,7 @@ def build_world(scenario: Scenario, header: Schedule, clients: Clients, config: 
         on_death=clients.record_death,
         config=config,
     )
+    world.max_faulty = scenario._kp_limit_faulty()
     world.membership.expect_jobs(header.jobs, list_returned)
     world.membership.is_endless_server = is_endless_server
     if read_jobs(type(scenario)) is None and not header.until_return:

@@ -228,7 +228,7 @@ def _uname(machine: Machine, real: Real) -> Any:
     system, _, release, version, processor = real()
     if system == "Linux":
         release, version = "6.1.0", "#1"  # as in a process host
-    return os.uname_result((system, machine.name, release, version, processor))
+    return os.uname_result((system, machine.identity.name, release, version, processor))
 
 
 _FUNCTIONS = {

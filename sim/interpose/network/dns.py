@@ -116,12 +116,12 @@ def _name_service(port: int, flags: int) -> str:
 
 def gethostname(machine: Machine) -> str:
     """Return the host's name."""
-    return machine.name
+    return machine.identity.name
 
 
 def getfqdn(machine: Machine, name: str = "") -> str:
     """Return `name`, or the host's own name.  The world has no domains."""
-    return name or machine.name
+    return name or machine.identity.name
 
 
 def gethostbyname(machine: Machine, name: str) -> str:
@@ -155,7 +155,7 @@ def gethostbyaddr(machine: Machine, address: str) -> tuple[str, list[str], list[
         found = machine.world.machines.get(address)
     if found is None:
         raise socket.herror(1, "Unknown host")
-    return found.name, [], list(addresses_of(found.index))
+    return found.identity.name, [], list(addresses_of(found.identity.index))
 
 
 PATCHES = tuple(

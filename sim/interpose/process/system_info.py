@@ -59,7 +59,7 @@ PATCHES = (
     Patch(_PROCESSOR, "get", staticmethod(_from_outside(_PROCESSOR.get))),
     Patch(platform, "architecture", _from_outside(platform.architecture)),
     Patch(ctypes.util, "find_library", _from_outside(ctypes.util.find_library)),
-    Patch(platform, "node", lambda machine: machine.name, for_hosts),
+    Patch(platform, "node", lambda machine: machine.identity.name, for_hosts),
     Patch(platform, "uname", lambda _machine: platform.uname_result(*os.uname()), for_hosts),
     Patch(platform, "platform", _describe_platform, for_hosts_with_real),
     Patch(linecache, "checkcache", _check_source, for_hosts_with_real),

@@ -1,0 +1,173 @@
+"""Faults that **fork** a host, which gives it a second history: a running copy, or a disk that returns to an earlier state.
+
+Either makes a correct program break its promises, such as by voting twice.  Only a system that tolerates Byzantine hosts, or that detects
+the fork, can survive them.  A forked host stays impaired for the rest of the run, and counts towards `Scenario.max_faulty_hosts`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from functools import partial
+from random import Random
+from typing import TYPE_CHECKING, ClassVar, Self
+
+from ..base.limits import Hosts
+from ..budget import affords, affords_damage, strike_hosts
+from ..fault import Cast, Fault, FaultError, FaultMix, FaultOutcome, duration_of, target_of
+from ..injecting.targeting import TWIN, name_twin
+from ..net.twins import Pair, Sides
+from .effects import watch_count
+
+if TYPE_CHECKING:
+    from ..machine import Machine
+    from ..world import World
+
+__all__ = ["DiskRollback", "Twin", "disk_rollbacks", "draw_peers", "twins"]
+
+
+class _Fork(Fault, frozen=True):
+    tags: ClassVar[Collection[str]] = ("fork",)
+    target: str
+
+    def _kp_strike_hosts(self, world: World, fork: Callable[[Machine], None]) -> FaultOutcome:
+        """Call `fork` with each target, unless that exceeds a budget.
+
+        Raises:
+            FaultError: A target cannot be forked.
+        """
+        machines = world.resolve_several(self.target, world.strike_action)
+        for machine in machines:
+            if reason := self._kp_find_obstacle(world, machine):
+                raise FaultError(f"the fault {self.kind()} cannot hit {machine.name}: {reason}")
+        names = [machine.name for machine in machines]
+        if names and not affords_damage(world, names, is_fork=True):
+            return FaultOutcome("over-budget")
+        if any(machine.role == "outsider" for machine in machines) and not affords(world, world.membership.services):  # see `impaired`
+            return FaultOutcome("over-budget")
+
+        def hit(machine: Machine) -> None:
+            machine.is_forked = machine.lost_durable_data = True
+            fork(machine)
+
+        return strike_hosts(world, machines, hit)
+
+    def _kp_find_obstacle(self, world: World, machine: Machine) -> str:  # noqa: ARG002  # `Twin` needs the world
+        """Return the reason why a machine can never have this fault, or ""."""
+        if machine.processes is not None:
+            return "it runs in real processes, whose files are not simulated.  Limit the fault to in-process hosts with `hosts=`"
+        if machine.role in ("client", TWIN):
+            return f"it is a {machine.role}.  Aim the fault at a system host or an outsider"
+        return ""
+
+
+class Twin(_Fork, frozen=True):
+    """A second machine runs the host's program with its name, address and durable files (a stolen node key, a cloned machine).
+
+    The twin starts like a restarted host, with random numbers of its own, and is killed after `duration` seconds.  Reports call it
+    `n1-twin`.  Twin faults of one host that overlap share one twin, and the latest decides who reaches it.  The fault is effective once
+    the twin has had traffic.
+
+    Attributes:
+        peers: The hosts and clients whose requests, new connections and datagrams reach the twin.  Those of all others reach the
+            original.  Plain messages of hosts reach both copies, and a reply reaches the copy that asked.
+        apart: Whether each system host has a link only to its own copy.
+    """
+
+    peers: tuple[str, ...] = ()
+    apart: bool = False
+
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw a target, the two sides, and a lifetime of 0.3 to 5 seconds."""
+        target = target_of(random, cast)
+        peers = draw_peers(random, cast, target)
+        return cls(target=target, peers=peers, apart=random.random() < 0.5, duration=duration_of(random, least=0.3, most=5.0))
+
+    def describe(self) -> str:
+        """Return a description such as `twin n1 for n2 c1, apart`."""
+        peers = f" for {' '.join(self.peers)}" if self.peers else ""
+        return f"{self.kind()} {self.target}{peers}{', apart' if self.apart else ''}"
+
+    def strike(self, world: World) -> FaultOutcome:
+        """Start the twin, or change its sides if it runs."""
+        return self._kp_strike_hosts(world, partial(self._kp_start, world))
+
+    def _kp_find_obstacle(self, world: World, machine: Machine) -> str:
+        namesake = world.machines.get(name_twin(machine.name))
+        if namesake is not None and namesake.original is None:
+            return f"another host is called {namesake.name}.  Rename that host"
+        return super()._kp_find_obstacle(world, machine)
+
+    def _kp_start(self, world: World, original: Machine) -> None:
+        twin = world.find_twin(original)
+        pair = world.network.route_twin(twin)
+        if not pair.sides:
+            world.start_twin(twin)
+        pair.sides[world.strike_action] = Sides(frozenset(self.peers), self.apart)
+        pair.askers.clear()
+        end = partial(_end_twin, world, pair, world.strike_action)
+        world.end_later(self.duration, watch_count(world, lambda: pair.traffic, end))
+
+
+def _end_twin(world: World, pair: Pair, action: int) -> None:
+    del pair.sides[action]
+    pair.askers.clear()
+    if not pair.sides:
+        world.end_twin(pair.twin)
+
+
+def draw_peers(random: Random, cast: Cast, target: str) -> tuple[str, ...]:
+    """Draw the twin's side: half of the other hosts, half of the outsiders and half of the clients.  Odd counts round either way."""
+    peers: list[str] = []
+    for group in (cast.hosts, cast.outsiders, cast.clients):
+        others = [name for name in group if name != target]
+        chosen = random.sample(others, (len(others) + random.randrange(2)) // 2)
+        peers += [name for name in others if name in chosen]
+    return tuple(peers)
+
+
+class DiskRollback(_Fork, frozen=True):
+    """The durable files are copied now, and the host restarts from that copy after `duration` seconds (a restored backup or snapshot).
+
+    The files are consistent and the host's own, so only other hosts can show that they are old.  A host that is down at the time finds
+    them at its next start.  The fault is effective if the files have changed in between.
+    """
+
+    tags: ClassVar[Collection[str]] = ("fork", "restart")
+
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw a target, and an age of the copy from 0.1 to 3 seconds."""
+        return cls(target=target_of(random, cast), duration=duration_of(random, least=0.1, most=3.0))
+
+    def strike(self, world: World) -> FaultOutcome:
+        """Copy the target's durable files, and schedule their restore."""
+        return self._kp_strike_hosts(world, partial(self._kp_back_up, world))
+
+    def _kp_back_up(self, world: World, machine: Machine) -> None:
+        backup, installed = machine.disk.durable_copy(), machine.installed
+        action, cause = world.strike_action, world.strike_index
+        world.fault_ends.mark_ineffective(action)
+
+        def restore() -> None:
+            was_alive = machine.alive
+            if was_alive:
+                world.kill(machine, cause=cause)
+            if machine.disk.files() != backup.files() or machine.disk.durable() != backup.durable():
+                world.fault_ends.mark_effective(action)
+            machine.disk, machine.installed = backup, installed
+            index = world.incident("rollback", machine.name, cause)
+            if was_alive:
+                world.restart(machine, index)
+
+        world.end_later(self.duration, restore)
+
+
+def twins(*, hosts: Hosts = None, longest: float | None = None) -> FaultMix:
+    """Return a mix of `Twin` faults."""
+    return Twin.mix().limit(hosts=hosts, longest=longest)
+
+
+def disk_rollbacks(*, hosts: Hosts = None, longest: float | None = None) -> FaultMix:
+    """Return a mix of `DiskRollback` faults."""
+    return DiskRollback.mix().limit(hosts=hosts, longest=longest)
