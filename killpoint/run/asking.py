@@ -25,6 +25,7 @@ from ..sim.record import Record
 from ..sim.recovery import UNJUDGED
 from ..sim.rerun import Observer, find_limit, rerun
 from ..sim.scenario import Scenario
+from ..sim.scenario.schedule_validation import list_twin_names
 from ..sim.schedule import Schedule
 from .times import parse_time
 
@@ -89,6 +90,7 @@ def ask(
     """
     variant = scenario.mutant(schedule.mutant)
     hosts = [*variant.hosts, *variant.client_names(), *variant.outsiders, *variant.spares, *variant._kp_list_set_ups()]
+    hosts += list_twin_names(variant, schedule)
     question = _check(request, hosts)
     notes = []
     if request.row is not None:

@@ -248,6 +248,7 @@ class Counts(msgspec.Struct):
         is_serial = True
         running: dict[str | None, bool] = {}
         escaped: dict[str, int] = {}
+        forked: set[str | None] = set()
         seen = {f"kill point {name}" for name in record.statistics.boundaries}
         observed = set(self.observed)
         for event in record.history:
@@ -261,6 +262,8 @@ class Counts(msgspec.Struct):
                 _count(self.operations.setdefault(pending.pop(event.operation), {}), event.outcome.value)
             elif event.kind in ("start", "restart", "exit"):
                 running[event.host] = event.kind != "exit" or "error" in event.detail
+            elif event.kind in ("twin", "rollback"):  # such a host is right to stop
+                forked.add(event.host)
             elif event.kind == "escape":
                 escaped[f"{event.detail['what']} at {event.detail['where']}"] = 1
         self.observed = sorted(observed)
@@ -282,7 +285,7 @@ class Counts(msgspec.Struct):
             self.aims[aim] += aim in seen
         running |= dict.fromkeys(record.schedule.jobs or (), True)  # a job is meant to return
         for host in self.absent:
-            self.absent[host] += not running.get(host, True)
+            self.absent[host] += not running.get(host, True) and host not in forked
             if not running.get(host, True) and host not in self.last_output:
                 self._note_last_output(host, record)
         for boundary, crossed in record.statistics.boundaries.items():

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from ...sim.record import Handling, Record
+from ..forks import fork_lines
 from ..formatting import clean, clean_rows, seconds
-from ..handled import difference_lines, file_lines, rejection_lines, tail_lines
+from ..handled import difference_lines, file_lines, rejection_lines, tail_lines, unanswered_lines
 from ..unreached import unreached_lines
 from ..verdicts import indent_lines
 
@@ -16,7 +17,17 @@ _ROWS = 4
 
 def note_lines(record: Record) -> list[str]:
     """Return the lines of all notes that apply to a run, which need not have failed."""
-    notes = (guess_lines, rejection_lines, logged_error_lines, file_lines, difference_lines, tail_lines, unreached_lines)
+    notes = (
+        fork_lines,
+        unanswered_lines,
+        guess_lines,
+        rejection_lines,
+        logged_error_lines,
+        file_lines,
+        difference_lines,
+        tail_lines,
+        unreached_lines,
+    )
     return [line for note in notes for line in note(record)]
 
 

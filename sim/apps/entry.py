@@ -39,8 +39,6 @@ __all__ = ["App", "AppRunner", "Launch", "app", "list_settings", "list_started_a
 
 _NAME = r"[^\W\d]\w*(?:\.[^\W\d]\w*)*"
 
-_installed: WeakKeyDictionary[Machine, set[str]] = WeakKeyDictionary()
-"""The digests of the apps whose initial files a simulated machine has received."""
 _started: WeakKeyDictionary[Machine, float] = WeakKeyDictionary()
 """The virtual time at which a simulated machine first started an app."""
 
@@ -356,9 +354,8 @@ class App:
         machine.world.supervisor.watch(machine, self._command.restart)
         if self._command.roles:
             machine.read_output = partial(observe_role, machine, self._command.roles)
-        installed = _installed.setdefault(machine, set())
-        if launch.digest not in installed:
-            installed.add(launch.digest)
+        if launch.digest not in machine.installed:
+            machine.installed |= {launch.digest}
             self._write_files(machine)
         files = files_of(machine)
         files.is_app = True

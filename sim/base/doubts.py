@@ -23,6 +23,7 @@ CODES = (
     *("login-redirect", "ambiguous-redirect", "few-ok", "serial-calls"),
     # Properties
     *("need-unmet", "never-written", "judged-nothing", "undecided", "never-decided", "condition-never-held"),
+    "theft-not-judged",
     # Recovery
     *("recovery-unconfirmed", "no-recovery", "stuck-operation", "invariant-in-recovery", "excused-stall"),
     *("thread-died", "reconnect-storm", "suspected"),

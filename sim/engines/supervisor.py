@@ -2,6 +2,8 @@
 
 A failure that a policy covers is an `exit` incident with an `error`, so `NoCrash` ignores it.  A start is **disturbed** if any fault was
 active while it ran.  Only undisturbed starts count towards a crash loop.  A lasting loop still shows, as the recovery phase has no faults.
+
+A host that has a twin or an old disk may notice that at any later time, and is right to stop then.  So its failures are exits too.
 """
 
 from __future__ import annotations
@@ -45,6 +47,7 @@ class _Host(Protocol):
     role: str
     incarnation: int
     paused: bool
+    is_forked: bool
     stopping: Callable[[], None] | None
 
     @property
@@ -148,6 +151,9 @@ class Supervisor:
     def record_failure(self, machine: _Host, crash: Crash) -> None:
         """Record a failure that ends a process: as an exit if its policy covers it, or else as a crash.  The caller stops the host."""
         world, service = self._world, self._find(machine)
+        if machine.is_forked and crash.error not in (*_TYPOS, *_LIKELY_TYPOS):
+            self._record_stand_down(machine, service, crash)
+            return
         if service is None:
             world.crash(machine, *crash)
             return
@@ -174,6 +180,18 @@ class Supervisor:
         index = world.event_log.incident("exit", machine.name, error=crash.error, message=crash.message, where=crash.where)
         if service.failures >= _LOOP:
             self._report_loop(machine, service)
+        self._schedule_restart(machine, service, index)
+
+    def _record_stand_down(self, machine: _Host, service: _Service | None, crash: Crash) -> None:
+        """Record the failure of a forked host as an exit that never counts towards a crash loop."""
+        world = self._world
+        world.errors.counts[Handling.FORKED, f"{machine.name}, with {crash.error}", crash.where] += 1
+        index = world.event_log.incident("exit", machine.name, error=crash.error, message=crash.message, where=crash.where)
+        if service is None or not service.policy.on_failure or 0 < service.policy.limit <= service.restarts:
+            return
+        service.restarts += 1
+        service.failure = crash
+        service.failures = 0
         self._schedule_restart(machine, service, index)
 
     def _is_typo(self, service: _Service, crash: Crash) -> bool:

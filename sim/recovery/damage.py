@@ -17,7 +17,7 @@ from collections.abc import Callable
 from ...properties.verdict import Verdict
 from ..base.marks import BY_CHANCE, HELD, Finding, Mark, excuse
 from ..fault import Fault
-from ..faults import DiskLoss, DiskSwap, LostFsync, MisdirectedWrite, PowerLoss
+from ..faults import DiskLoss, DiskRollback, DiskSwap, LostFsync, MisdirectedWrite, PowerLoss, Twin
 from ..faults.disk import Scar
 from ..record import Doubt, Record, Severity
 from .caller import Caller
@@ -27,7 +27,7 @@ from .rounds import Round, Rounds
 
 __all__ = ["excuse_storm", "probe_damaged"]
 
-_LOSSES = (Scar, DiskLoss, DiskSwap, LostFsync, MisdirectedWrite, PowerLoss)
+_LOSSES = (Scar, DiskLoss, DiskRollback, DiskSwap, LostFsync, MisdirectedWrite, PowerLoss, Twin)
 """The faults after which a damaged disk may lack data.  A power loss drops what a failed `fsync` has left in the cache."""
 
 _STALL = "the system did not work again with its damaged disk"
