@@ -47,9 +47,11 @@ async def serve(host):
     if BUG == "exits" and items:
         return
     is_locked = BUG == "stale-lock" and "lock" in names
+    slots = 12
     while True:
         message = await host.receive()
-        if BUG == "silent":
+        slots -= 1
+        if BUG == "silent" or (BUG == "leaks-slots" and slots < 0):
             continue
         if message.body is None:
             message.reply(tuple(items))
@@ -167,7 +169,7 @@ CLIENT = """hosts = dict(echo=echo, **hosts)
     def ping(self, client):
         send_line(client.memory.setdefault("driver", {}()))"""
 
-SEARCHES = ("explore", "machine", "standard-rules", "own-rules", "own-scenario")
+SEARCHES = ("explore", "sample", "machine", "invariant", "standard-rules", "own-rules", "own-scenario")
 RUNS = (*SEARCHES, "cluster")
 CRASHES = (*RUNS, "sweep")
 
@@ -193,6 +195,7 @@ ROWS = {
     "no-sync": Row(CRASHES, "faults.power_losses()", "faults.PowerLoss(target='n1', duration=3)"),
     "sync-error": Row(RUNS, "faults.fsync_errors()", "faults.FsyncError(target='n1')"),
     "write-error": Row(RUNS, "faults.WriteError.mix()", "faults.WriteError(target='n1', duration=3)"),
+    "leaks-slots": Row(SEARCHES, "faults.pauses()"),
     "dead-worker": Row(members="outsiders = dict(shipper=run_shipper)"),
     "dead-client": Row(fault="faults.Kill(target='echo', duration=3)", members=CLIENT.format("SimpleNamespace")),
     "thread-local": Row(fault="faults.Kill(target='echo', duration=3)", members=CLIENT.format("threading.local")),
@@ -202,7 +205,7 @@ ROWS = {
         members="hosts = dict(hosts, job=do_nothing); versions = dict(v2=dict(job=migrate))",
     ),
     # A script and the user's rules make their own checks, and a script its own faults.
-    "no-properties": Row(("explore", "machine", "standard-rules", "own-scenario")),
+    "no-properties": Row(("explore", "sample", "machine", "standard-rules", "own-scenario")),
     "no-faults": Row(SEARCHES),
     **dict.fromkeys(["lost-update", "deadlock", "dead-helper"], Row(("marker",))),
 }

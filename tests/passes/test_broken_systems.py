@@ -11,9 +11,9 @@ from random import Random
 import pytest
 from broken_systems import ROWS, draw_variation, generate_system
 from hypothesis import Phase, settings
-from hypothesis.stateful import rule, run_state_machine_as_test
+from hypothesis.stateful import invariant, rule, run_state_machine_as_test
 
-from killpoint import Cluster, ClusterMachine, Failed, Unknown, machine
+from killpoint import Cluster, ClusterMachine, Failed, Unknown, machine, sample
 from killpoint.cli import main
 from killpoint.explore.support.options import ExploreOptions, use
 
@@ -30,6 +30,20 @@ def run_command(*arguments):
     if code not in (0, 1, 2):
         raise RuntimeError(f"the command refused the system with exit code {code}")
     assert code == 0
+
+
+def run_sample(module, examples):
+    pytest.importorskip("pandas")
+    assert set(sample(module.System, examples, seed=1, progress=False).runs["status"]) == {"valid"}
+
+
+def run_invariant(module, _examples):
+    class Watching(machine(module.System)):
+        @invariant()
+        def holds(self):
+            pass
+
+    run_state_machine_as_test(Watching, settings=SETTINGS)
 
 
 def run_standard_rules(module, _examples):
@@ -86,6 +100,8 @@ def run_marked(module, examples):
 ENTRIES = {
     "explore": lambda module, examples: run_command("explore", f"{module.__file__}:System", "--seed=1", f"--examples={examples}"),
     "machine": lambda module, _examples: run_state_machine_as_test(machine(module.System), settings=SETTINGS),
+    "sample": run_sample,
+    "invariant": run_invariant,
     "standard-rules": run_standard_rules,
     "own-rules": run_own_rules,
     "own-scenario": run_own_scenario,
