@@ -14,11 +14,11 @@ from msgspec.structs import replace
 
 from ...sim.record import Record
 from ...sim.scenario import Scenario
-from ...sim.schedule import Action, Call, Load
+from ...sim.schedule import Action, Call, Load, Schedule
 from ...sim.session import run
 from ..support.catch_up import repeat_with_catch_up
 
-__all__ = ["find_fault_free_failure"]
+__all__ = ["find_fault_free_failure", "plan_fault_free_run"]
 
 _ALWAYS = 20
 
@@ -28,6 +28,16 @@ _TURNS_PER_CALL = 3
 
 def find_fault_free_failure(scenario: type[Scenario], number: int, record: Record) -> Record | None:
     """Run the calls of a passing schedule without faults and losses, if it is due.  Return that run if it fails."""
+    schedule = plan_fault_free_run(scenario, number, record)
+    if schedule is None:
+        return None
+    # A load can leave a backlog.  Ten minutes to work it off may cost more than the run, so only a run that needs them gets them.
+    again = repeat_with_catch_up(run(schedule, scenario), partial(run, scenario=scenario), is_long=bool(record.loads))
+    return again if again.failure is not None else None
+
+
+def plan_fault_free_run(scenario: type[Scenario], number: int, record: Record) -> Schedule | None:
+    """Return the schedule of a run without its faults and losses, or None if no such run is due."""
     if not scenario.check_hangs:
         return None
     if not record.statistics.messages_dropped and not any(strike.struck for strike in record.strikes):
@@ -40,11 +50,7 @@ def find_fault_free_failure(scenario: type[Scenario], number: int, record: Recor
     calls = tuple(action for action in schedule.actions if isinstance(action, Call))
     if not calls:
         return None
-    schedule = schedule.replace(actions=calls, noise=replace(schedule.noise, loss=0.0), overrides=())
-    again = run(schedule, scenario)
-    # A load can leave a backlog.  Ten minutes to work it off may cost more than the run, so only a run that needs them gets them.
-    again = repeat_with_catch_up(again, partial(run, scenario=scenario), is_long=bool(record.loads))
-    return again if again.failure is not None else None
+    return schedule.replace(actions=calls, noise=replace(schedule.noise, loss=0.0), overrides=())
 
 
 def _limit_loads(record: Record) -> list[Action]:

@@ -4,11 +4,8 @@ The loop has no feedback.  Unlike a coverage-guided fuzzer, it never lets one ru
 the scenario, the seed and n.  That gives up learning across runs.  In return, an interrupted campaign resumes from a number, and workers
 run any ranges of numbers without talking to each other (`batch.py`).
 
-A number usually costs one run.  Drawing or calibrating may need that same run, which is then shared.  The loop adds runs in three cases:
-
-- Unless schedule 0 shows that an app works, the app runs without faults (`first_run.py`).  A mistake in its set-up would waste the search.
-- Some passing schedules are repeated without their faults (`fault_free.py`), because only such a run shows a hang that needs no fault.
-- A failure with triggered faults is repeated with ordinary ones (`pin_failure`).
+A number usually costs one run.  Drawing or calibrating may need that same run, which is then shared.  `finish.py` adds the runs that a
+verdict needs, and `pin_failure` repeats a failure with ordinary faults in place of triggered ones.
 
 The loop neither prints, counts nor reads a clock.  The command line, pytest and the workers each do that differently, through `each` and
 `stop`.  It ends at the first failure, which `findings/finding.py` then turns into a report.
@@ -28,10 +25,7 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 from functools import partial
 
-import msgspec
-
 from ...properties._support.gc_control import gc_frozen
-from ...properties._support.interruption import check_watcher
 from ...sim.activation.patching import rebind_imported_names
 from ...sim.record import Record
 from ...sim.recovery import AllowanceSpent, Suspicion, confirm_suspicions, grant_allowance, pause_allowance, report_suspicion
@@ -42,10 +36,8 @@ from ..generate import calibrate, generate_named
 from ..nemeses.base import NemesisLike
 from ..nemeses.selection import is_built_in
 from ..storage.unfinished_runs import attach_unfinished
-from ..support.catch_up import repeat_with_catch_up
 from .abandon import RunAbandoned
-from .fault_free import find_fault_free_failure
-from .first_run import check_first_run
+from .finish import finish_run, label_run
 
 __all__ = ["pin_failure", "search"]
 
@@ -79,6 +71,7 @@ def search(
         ScenarioError: The first run shows that an app cannot serve clients.
         RunAbandoned: A run was interrupted.  Like a `KeyboardInterrupt`, this carries the schedule for `find_unfinished`.
     """
+    rerun = execute or partial(run, scenario=scenario)
     # Runs collect garbage at fixed points.  Freezing spares those collections a scan of everything that was imported.
     rebind_imported_names()  # before freezing hides the modules' objects from `gc`
     gc.collect()  # frozen garbage would stay for the whole search
@@ -106,11 +99,8 @@ def search(
                     else:  # a script or a marked test draws its own schedules, and needs no calibration
                         record = run(schedule, scenario)
                     # The first run chooses its own order of calls, which could fail an app whose nemesis has to order them.
-                    if number == 0 and nemeses and all(map(is_built_in, nemeses)):
-                        record = check_first_run(scenario, record, seed) or record
-                    record = repeat_with_catch_up(record, execute or partial(run, scenario=scenario))
-                    if record.failure is None and not check_watcher.stopped:  # a request to stop should not wait for another run
-                        record = find_fault_free_failure(scenario, number, record) or record
+                    first_run_seed = seed if nemeses and all(map(is_built_in, nemeses)) else None
+                    record = finish_run(record, scenario, number, rerun=rerun, first_run_seed=first_run_seed, refuse_fault_free=None)
                     with pause_allowance():
                         record = pin_failure(record, scenario)
             except AllowanceSpent:
@@ -120,10 +110,7 @@ def search(
             except (KeyboardInterrupt, RunAbandoned) as interrupt:
                 attach_unfinished(interrupt, scenario, schedule, number=number, reference=reference)
                 raise
-            # A session knows neither field.  They are set last, because each step above can replace the record with another run's.
-            record = msgspec.structs.replace(record, nemeses=nemeses, failover=calibrate(scenario).report_failover())
-            if schedule.actions == generated.schedule.actions:
-                record = msgspec.structs.replace(record, single_fault=generated.single_fault, held_steps=generated.held_steps)
+            record = label_run(record, scenario, nemeses, generated if schedule.actions == generated.schedule.actions else None)
             each(number, record)
             if record.failure is not None:
                 return record

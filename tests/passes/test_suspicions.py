@@ -18,7 +18,7 @@ from killpoint import Schedule, machine
 from killpoint.cli import explore as command
 from killpoint.cli import main
 from killpoint.cli.arguments import INTERRUPTED
-from killpoint.explore.campaign import loop, suspicions
+from killpoint.explore.campaign import finish, suspicions
 from killpoint.explore.campaign.abandon import RunAbandoned
 from killpoint.explore.campaign.suspicions import Suspicions
 from killpoint.explore.support.options import ExploreOptions, use
@@ -185,9 +185,9 @@ def test_a_confirmation_whose_check_is_cut_short_stays_open(monkeypatch, capsys)
         check_watcher.stopped = True  # as the end of the minute does to a slow check
         return replace(confirm(*arguments), verdicts=())
 
-    confirm = loop.repeat_with_catch_up
+    confirm = finish.repeat_with_catch_up
     monkeypatch.setattr(check_watcher, "stopped", False)
-    monkeypatch.setattr(loop, "repeat_with_catch_up", cut_short)
+    monkeypatch.setattr(finish, "repeat_with_catch_up", cut_short)
     _, _, [doubt], _ = explore(capsys, "Behind", "--examples=1")
     assert doubt["subject"].startswith("Converges")
     assert list_files()
