@@ -7,8 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from functools import partial
 from typing import TypeAlias
 
+from ..explore.campaign.finish import finish_run, label_run
 from ..explore.generate import Generated, generate_named
 from ..explore.nemeses.base import NemesisLike
 from ..properties.history import Value
@@ -59,18 +61,25 @@ class Plan:
         schedule = generated.schedule.replace(scenario=self.reference)
         return generated._replace(schedule=schedule if self.load is None else self.load.apply(schedule, self.scenario))
 
+    def finish(self, number: int) -> Record:
+        """Execute a schedule, and return the run that decides it."""
+        generated, rerun = self.generate(number), partial(run, scenario=self.scenario)
+        record = generated.find_run(generated.schedule) or rerun(generated.schedule)
+        # An app that fails its first run would end the sample with an error, and without tables.
+        record = finish_run(record, self.scenario, number, rerun=rerun, first_run_seed=None, refuse_fault_free=None)
+        return label_run(record, self.scenario, generated.nemeses, generated if self.load is None else None)
+
     def rows(self, number: int) -> Rows:
         """Execute a run and return its rows.  An exception gets a note that names the run."""
         try:
-            generated = self.generate(number)
-            record = generated.find_run(generated.schedule) or run(generated.schedule, self.scenario)
+            record = self.finish(number)
         except Exception as error:
             error.add_note(f"Raised in run {number} of the sample with seed={self.seed}.")
             raise
         kind = self.scenario.mutant(self.mutant).fitted(record.schedule.settings)
         skipped = skipped_table(record)
         tables = {
-            "runs": Table([self._summary(record, generated.nemeses, len(skipped))]),
+            "runs": Table([self._summary(record, len(skipped))]),
             "operations": operation_table(record.history),
             "faults": fault_table(record),
             "verdicts": Verdicts(record.verdicts).table(),
@@ -79,7 +88,7 @@ class Plan:
         }
         return {name: [{"run": number, **row} for row in table] for name, table in tables.items()}
 
-    def _summary(self, record: Record, nemeses: tuple[str, ...], skipped: int) -> dict[str, Value]:
+    def _summary(self, record: Record, skipped: int) -> dict[str, Value]:
         operations = record.history.operations
         # The verdict that decides the status: the first violation, or else the first undecided property.
         worst = next((verdict for verdict in record.verdicts if verdict.status is record.status != "valid"), None)
@@ -90,8 +99,8 @@ class Plan:
             "property": name,
             "kind": kind,
             "reason": reason,
-            "nemesis": next(iter(nemeses), None),
-            "nemeses": ", ".join(nemeses),
+            "nemesis": next(iter(record.nemeses), None),
+            "nemeses": ", ".join(record.nemeses),
             "budget": record.schedule.budget,
             "faults": sum(strike.struck for strike in record.strikes),
             "operations": len(operations),

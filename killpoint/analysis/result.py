@@ -81,6 +81,8 @@ class Sample:
         if number not in self._digests:
             raise LookupError(f"the sample has no run {number}; its {format_count(len(self._digests), 'run')} are listed in `runs`")
         record = run(self._plan.generate(number).schedule, self.scenario, trace=True)
+        if record.digest != self._digests[number]:  # a rerun may have decided the schedule
+            record = run(self._plan.finish(number).schedule, self.scenario, trace=True)
         if record.digest != self._digests[number]:
             cause = "The scenario's code has changed, or it is not deterministic (see `killpoint determinism`)"
             warnings.warn(f"run {number} differs from the sampled run. {cause}.", RuntimeWarning, stacklevel=2)

@@ -15,9 +15,8 @@ from hypothesis.stateful import RuleBasedStateMachine
 
 from ...explore.campaign.abandon import RunAbandoned
 from ...explore.campaign.coverage import make_empty_tally
-from ...explore.generate import calibrate
+from ...explore.campaign.finish import finish_run, label_run
 from ...explore.nemeses.base import NemesisLike
-from ...explore.support.catch_up import repeat_with_catch_up
 from ...report.campaigns.stats import Tally
 from ...sim.base.hypothesis_constants import exclude_own_constants
 from ...sim.record import Record
@@ -30,7 +29,7 @@ from ..hypothesis_adapter.examples import DrawWatcher
 from ..hypothesis_adapter.rules import list_strategies, postpone_initializers, wrap_rules
 from .following import Follower
 from .link import Link, RunDeferred, RunPlan
-from .members import is_users
+from .members import is_users, list_user_rules
 from .recovery_check import RecoveryCheck
 from .step_log import WHOLE_MACHINE, StepLog
 from .violations import make_violation
@@ -266,14 +265,36 @@ class MachineCore(RuleBasedStateMachine):
         record = cluster._kp_finish()
         if self._kp_late_error is not None:
             raise self._kp_late_error
-        cluster._kp_record = repeat_with_catch_up(record, partial(run_schedule, scenario=self.scenario))
+        cluster._kp_record = finish_run(
+            record,
+            self.scenario,
+            0 if self._kp_machine_run is None else self._kp_machine_run.number,
+            rerun=partial(run_schedule, scenario=self.scenario),
+            first_run_seed=None,  # the machine's own code may set an app up
+            refuse_fault_free=partial(self._kp_refuse_fault_free, record),
+        )
         cluster._kp_conclude()
+
+    def _kp_refuse_fault_free(self, record: Record) -> str:
+        """Return the reason why the run's calls cannot be repeated without the machine and the faults, or "".  Cost: up to one run."""
+        kind = type(self)
+        if self._kp_is_replay or self._kp_machine_run is None:
+            return "a replay repeats only its own run"
+        if is_users(kind.teardown):
+            return "a rerun could change the state that the machine's teardown() checks"
+        if self._kp_log.acting:
+            return "the steps of the machine's own rules may depend on the faults"
+        if not is_users(kind.__init__) and not list_user_rules(kind):
+            return ""
+        with suppress(Exception):  # a property may need the machine too
+            if run_schedule(record.schedule, self.scenario).digest == record.digest:
+                return ""
+        return "a run depends on state that the machine sets up"
 
     def _kp_count_run(self, run: Record) -> Record:
         """Add a run to the statistics, and return it with its nemeses."""
-        run = msgspec.structs.replace(run, nemeses=self._kp_nemeses, failover=calibrate(self.scenario).report_failover())
-        if self._kp_follower is not None and not self._kp_follower.remaining:
-            run = msgspec.structs.replace(run, single_fault=self._kp_follower.single_fault, held_steps=self._kp_follower.held_steps)
+        follower = self._kp_follower
+        run = label_run(run, self.scenario, self._kp_nemeses, None if follower is None or follower.remaining else follower)
         if self._kp_machine_run is not None:
             self._kp_machine_run.count_run(run, self.cluster._kp_sought, self._kp_recovery.doubts.values())
         return run

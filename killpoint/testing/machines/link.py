@@ -31,11 +31,17 @@ class RunPlan(NamedTuple):
 
 
 class Link(Protocol):
-    """A running test.  `plan` is the plan of the batch's only run, or None if Hypothesis draws the plans."""
+    """A running test.
+
+    Attributes:
+        plan: The plan of the batch's only run, or None if Hypothesis draws the plans.
+        number: The position of the current run in the search.
+    """
 
     seed: int
     batch: int
     plan: RunPlan | None
+    number: int
 
     def count_call(self, name: str) -> None:
         """Count a call of a rule or an invariant."""

@@ -12,6 +12,7 @@ from ...explore.campaign.check_timeout import CheckTimer
 from ...explore.campaign.coverage import Novelty
 from ...explore.campaign.deferral import describe_deferred
 from ...explore.campaign.doubtful_runs import find_first_runs
+from ...explore.campaign.finish import FAULT_FREE
 from ...explore.campaign.suspicions import Suspect, Suspicions
 from ...explore.support.throttle import LOG_INTERVAL
 from ...properties._support.interruption import check_watcher
@@ -117,6 +118,8 @@ class Progress:
         """Count a finished run."""
         alone = Tally(aims=dict.fromkeys(self.tally.aims, 0), absent=dict.fromkeys(self.tally.absent, 0))
         alone.add(record)
+        if FAULT_FREE in record.marks:
+            alone.checks.owe(FAULT_FREE)
         alone.first_runs = find_first_runs(record, alone, self._scenario, (self.config.seed, self.position), self.tally.first_runs)
         self._add_run(alone, record.digest)
 
