@@ -352,6 +352,11 @@ class Counts(msgspec.Struct):
     def merge(self, other: Counts) -> None:
         """Add the counts of another tally.  `wall_seconds` is added too, so the caller must correct it for parallel workers."""
         self.scenario = self.scenario or other.scenario
+        self.needs_calls &= other.needs_calls
+        for name, reason in other.reasons.items():
+            is_first_violation = other._has_violated(name) and not self._has_violated(name)
+            if is_first_violation or name not in self.reasons:
+                self.reasons[name] = reason
         for name in (
             "schedules",
             "virtual_seconds",
@@ -381,7 +386,6 @@ class Counts(msgspec.Struct):
         self.checks.merge(other.checks)
         self.single_faults.merge(other.single_faults)
         self.held_steps = self.held_steps.add(other.held_steps)
-        self.reasons = {**other.reasons, **self.reasons}
         self.last_output = {**other.last_output, **self.last_output}
         self._add_judged(other.judged)
         self._add_contacts(other.unreached, other.reached)
@@ -404,10 +408,13 @@ class Counts(msgspec.Struct):
         self.shared_state = list(dict.fromkeys([*self.shared_state, *other.shared_state]))
         self.observed = sorted({*self.observed, *other.observed})
 
+    def _has_violated(self, name: str) -> bool:
+        return bool(self.properties.get(name, {}).get("invalid"))
+
     @property
     def has_failed(self) -> bool:
         """True if a property failed in any run."""
-        return any(counts.get("invalid") for counts in self.properties.values())
+        return any(map(self._has_violated, self.properties))
 
     @property
     def has_kills(self) -> bool:

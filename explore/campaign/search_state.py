@@ -1,0 +1,95 @@
+"""Count the finished runs of a search in the same way for every entry point, and keep the schedules that are not decided yet.
+
+Each run is first counted alone, and those counts are then merged.  A worker does only the first half, so the totals do not depend on the
+number of jobs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Generic, TypeVar
+
+from ...report.campaigns.stats import Tally
+from ...sim.record import Record
+from ...sim.scenario import Scenario
+from .coverage import Novelty
+from .deferral import run_deferred
+from .doubtful_runs import find_first_runs
+from .finish import FAULT_FREE
+from .suspicions import Suspicions
+
+__all__ = ["SearchState"]
+
+_Task = TypeVar("_Task")
+_Failure = TypeVar("_Failure")
+
+
+class SearchState(Generic[_Task]):
+    """The results of one search so far.
+
+    Args:
+        scenario: The scenario class.
+        tally: The empty tally, with everything that the search should cover.
+        seed: The search's seed.
+        suspicions: The keeper of the suspects.  A search that saves no files has none.
+        keeps_runs: Whether the tally keeps the first run behind each doubt, so that it can be saved.
+
+    Attributes:
+        novelty: The new situations of each run.
+        deferred: The tasks that wait for their last turn, by the number of their first schedule.
+    """
+
+    def __init__(
+        self, scenario: type[Scenario], tally: Tally, seed: int, suspicions: Suspicions | None = None, *, keeps_runs: bool = True
+    ) -> None:
+        self._scenario = scenario
+        self._seed = seed
+        self._suspicions = suspicions
+        self._keeps_runs = keeps_runs
+        self.tally = tally
+        self.novelty = Novelty()
+        self.deferred: dict[int, _Task] = {}
+
+    @property
+    def suspicions(self) -> Suspicions:
+        """The keeper of the suspects."""
+        assert self._suspicions is not None
+        return self._suspicions
+
+    def count(self, number: int, record: Record) -> Tally:
+        """Count a finished run, and return its own counts."""
+        alone = self.count_alone(number, record)
+        self.merge(alone)
+        return alone
+
+    def count_alone(self, number: int, record: Record) -> Tally:
+        """Return the counts of one finished run, without adding them."""
+        alone = Tally(aims=dict.fromkeys(self.tally.aims, 0), absent=dict.fromkeys(self.tally.absent, 0))
+        alone.add(record)
+        if FAULT_FREE in record.marks:
+            alone.checks.owe(FAULT_FREE)
+        if self._keeps_runs:
+            alone.first_runs = find_first_runs(record, alone, self._scenario, (self._seed, number), self.tally.first_runs)
+        return alone
+
+    def merge(self, alone: Tally) -> None:
+        """Add the counts of one run."""
+        self.novelty.add(alone)
+        self.tally.merge(alone)
+
+    def settle(self, number: int) -> None:
+        """Note that a worker has decided a schedule, which is then neither deferred nor suspected."""
+        self.deferred.pop(number, None)
+        self.suspicions.clear(number)
+
+    def list_deferred(self) -> list[int]:
+        """Return the deferred numbers in the order of their last turn."""
+        return self.suspicions.sort(self.deferred)
+
+    def give_last_turns(self, seconds: float, run: Callable[[int], _Failure | None]) -> _Failure | None:
+        """Call `run` for the first deferred number, and for further ones for `seconds` of real time.  Return the first failure."""
+        return run_deferred(self.list_deferred(), seconds, run)
+
+    def close(self, *, has_failed: bool = False, is_interrupted: bool = False) -> None:
+        """End the search, and give the tally a doubt for each property that is still suspected."""
+        self.tally.given_doubts += self.suspicions.close(has_failed=has_failed, is_interrupted=is_interrupted)
