@@ -18,7 +18,6 @@ import msgspec
 
 from ...properties._secrets.masking import mask
 from ...properties._support.interruption import check_watcher
-from ...report.campaigns.counts import FirstRun
 from ...report.campaigns.stats import Tally
 from ...sim.base.user_errors import AuthorError
 from ...sim.codec import ScheduleError
@@ -31,10 +30,10 @@ from ..support.sources import LoadedSources, ModuleSource
 from .abandon import RunAbandoned, abandon_at_sigterm
 from .check_timeout import LONGEST, CheckTimer, check_time_limit, monitor_checks
 from .coverage import make_empty_tally
-from .doubtful_runs import find_first_runs
 from .loop import search
 from .profiler import Sampler
 from .sampling_timer import sample_main_thread
+from .search_state import SearchState
 from .suspicions import Suspect, Suspicions
 
 __all__ = ["Batch", "Campaign", "CampaignFailure", "run_batch", "run_for_parent"]
@@ -146,21 +145,19 @@ def run_batch(campaign: Campaign, first: int, examples: int) -> Batch:
     scenario = _load_scenario(campaign.scenario, campaign.faults, campaign.persistence)
     batch = Batch(first)
     empty = make_empty_tally(scenario, campaign.mutant, campaign.nemesis)
-    known: dict[str, FirstRun] = {}
+    state = SearchState[None](scenario, deepcopy(empty), campaign.seed)
     suspicions = None if campaign.folder is None else _open_suspicions(campaign)
 
     def count(number: int, record: Record) -> None:
-        tally = deepcopy(empty)
-        tally.add(record)
-        tally.first_runs = find_first_runs(record, tally, scenario, (campaign.seed, number), known)
-        known.update(tally.first_runs)
+        tally = deepcopy(empty)  # a results file learns from it what the campaign should cover
+        tally.merge(state.count(number, record))
         batch.tallies.append(tally)
         if record.failure is not None:
             batch.failures.append(_make_failure(scenario, number, record))
 
     def defer(number: int) -> None:
         batch.deferred.append(number)
-        batch.tallies.append(deepcopy(empty))
+        batch.tallies.append(Tally())
 
     while (begin := first + len(batch.tallies)) < examples and not check_watcher.stop():  # `search` returns at each failure
         try:

@@ -54,7 +54,7 @@ def search(
     max_actions: int | None = None,
     reference: str | None = None,
     execute: Callable[[Schedule], Record] | None = None,
-    each: Callable[[int, Record], None] = lambda _number, _record: None,
+    each: Callable[[int, Record], object] = lambda _number, _record: None,
     stop: Callable[[], bool] = lambda: False,
     defer: Callable[[int], None] | None = None,
     watch: Callable[[int], AbstractContextManager[None]] | None = None,

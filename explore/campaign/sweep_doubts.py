@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import partial
 
 import msgspec
 
@@ -14,20 +15,34 @@ from ...sim.base.doubts import Doubt, Severity
 from ...sim.base.marks import skip
 from ...sim.recording import property_name
 from ...sim.scenario import Scenario
+from ...sim.schedule import Schedule
+from ...sim.session import run
 from ..crash_points.points import KILL, POWER_LOSS
 from ..crashes.results import SweepTally
 from ..crashes.script import Script
 from ..crashes.script_schedules import UNFINISHED
-from .coverage import owe_checks
+from .coverage import make_empty_tally, owe_checks
+from .finish import FAULT_FREE, finish_run
 from .preflight import find_guard_doubts
+from .search_state import SearchState
 from .sweep_jobs import SweepStarted
 
-__all__ = ["find_sweep_doubts", "find_sweep_gaps", "find_workload_doubts"]
+__all__ = ["count_baseline", "find_sweep_doubts", "find_sweep_gaps", "find_workload_doubts"]
 
 _OF_WORKLOAD = ("nothing-ok", "never-written", "no-properties", "ignored-setting")
 
 
-def find_sweep_gaps(scenario: type[Scenario], tally: SweepTally) -> list[Gap]:
+def count_baseline(scenario: type[Scenario], workload: Schedule) -> Tally:
+    """Run a sweep's workload without a crash, and return its counts.  Unless it loses messages, it is the run without faults."""
+    state = SearchState[None](scenario, make_empty_tally(scenario, workload.mutant), workload.seed, keeps_runs=False)
+    state.tally.operations.clear()  # a short workload need not call them all
+    rerun = partial(run, scenario=scenario)
+    reason = "every run of the sweep has the workload's noise"
+    state.count(0, finish_run(rerun(workload), scenario, 0, rerun=rerun, first_run_seed=None, refuse_fault_free=lambda: reason))
+    return state.tally
+
+
+def find_sweep_gaps(scenario: type[Scenario], tally: SweepTally, baseline: Tally) -> list[Gap]:
     """Return the declared checks that were judged after no crash.  A sweep owes recovery from the kinds of crash that it has tried."""
     if tally.violations or tally.crashes == sum(row.undecided for row in tally.rows):  # other doubts void the whole sweep
         return []
@@ -35,6 +50,8 @@ def find_sweep_gaps(scenario: type[Scenario], tally: SweepTally) -> list[Gap]:
     ledger = Ledger()
     ledger.merge(tally.checks)
     owe_checks(ledger, scenario, [kind for kind, is_tried in tried.items() if is_tried])
+    if FAULT_FREE in baseline.checks.accounts:
+        ledger.owe(FAULT_FREE, baseline.checks.accounts[FAULT_FREE].example)
     for prop in scenario.liveness:
         ledger.owe(property_name(prop), skip("the crashes exceed `tolerates`", code=""))
     return list(list_unjudged(ledger, tally.crashes))

@@ -8,12 +8,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import partial
-from typing import TypeAlias
+from typing import NamedTuple
 
 from ..explore.campaign.finish import finish_run, label_run
+from ..explore.campaign.search_state import SearchState
 from ..explore.generate import Generated, generate_named
 from ..explore.nemeses.base import NemesisLike
 from ..properties.history import Value
+from ..report.campaigns.stats import Tally
 from ..run.failovers import FAILOVERS, failover_table
 from ..run.tables import FAULTS, OPERATIONS, SKIPPED, Verdicts, fault_table, operation_table, skipped_table
 from ..sim.record import Record
@@ -24,8 +26,14 @@ from .load import Load
 
 __all__ = ["COLUMNS", "Plan", "Rows"]
 
-Rows: TypeAlias = Mapping[str, list[dict[str, Value]]]
-"""The rows that one run adds to each table, by the table's name."""
+
+class Rows(NamedTuple):
+    """The results of one run: the rows that it adds to each table, by the table's name, and its counts."""
+
+    number: int
+    tables: Mapping[str, list[dict[str, Value]]]
+    counts: Tally
+
 
 COLUMNS = {
     "runs": (
@@ -42,7 +50,12 @@ COLUMNS = {
 
 @dataclass(frozen=True)
 class Plan:
-    """The choices that determine the schedules of a sample.  `reference` is the scenario's name in a saved schedule."""
+    """The choices that determine the schedules of a sample.
+
+    Attributes:
+        reference: The scenario's name in a saved schedule.
+        state: Counts the runs.  They are merged in order once the sample has ended.
+    """
 
     scenario: type[Scenario]
     reference: str
@@ -51,6 +64,7 @@ class Plan:
     budget: str | None
     nemesis: str | NemesisLike | None
     load: Load | None
+    state: SearchState[None]
 
     def generate(self, number: int) -> Generated:
         """Return the schedule of a run and the names of its nemeses."""
@@ -86,7 +100,8 @@ class Plan:
             "failovers": failover_table(record.history, next(iter(kind.roles), None), kind.hosts),
             "skipped": skipped,
         }
-        return {name: [{"run": number, **row} for row in table] for name, table in tables.items()}
+        rows = {name: [{"run": number, **row} for row in table] for name, table in tables.items()}
+        return Rows(number, rows, self.state.count_alone(number, record))
 
     def _summary(self, record: Record, skipped: int) -> dict[str, Value]:
         operations = record.history.operations

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Mapping
 from html import escape
 from typing import TYPE_CHECKING, Any
 
+from ..report.doubts import describe_waived, format_doubt
 from ..report.formatting import clean, format_count
 from ..run import Run
 from ..sim.scenario import Scenario
@@ -34,13 +35,17 @@ class Sample:
         skipped: One row for each call that did not begin because its client was busy or down.
         requested: The number of runs that were asked for.
         load: Calls per virtual second, or None if the generated calls were used.
+        doubts: The reasons to distrust the valid runs, as `killpoint explore` reports them.  The gravest comes first.
+        status: The verdict of the whole sample.  A doubt can make it `unknown` although each run is valid.
     """
 
     def __init__(self, plan: Plan, results: Iterable[Rows], requested: int) -> None:
-        ordered = sorted(results, key=lambda rows: operator.index(rows["runs"][0]["run"]))  # type: ignore[arg-type]  # a number
+        ordered = sorted(results, key=lambda rows: rows.number)
+        for rows in ordered:
+            plan.state.merge(rows.counts)
 
         def table(name: str) -> DataFrame:
-            return frame([row for rows in ordered for row in rows[name]], ("run", *COLUMNS[name]))
+            return frame([row for rows in ordered for row in rows.tables[name]], ("run", *COLUMNS[name]))
 
         self.runs = table("runs")
         self.operations = table("operations")
@@ -51,6 +56,8 @@ class Sample:
         self.skipped = table("skipped")
         self.requested = requested
         self.load = None if plan.load is None else plan.load.rate
+        self.doubts = plan.state.tally.doubts
+        self.status = plan.state.tally.status
         self._plan = plan
         self._digests = dict(zip(self.runs["run"], self.runs["digest"], strict=True))
 
@@ -121,7 +128,9 @@ class Sample:
         ]
         for (prop, kind), group in runs[runs["failed"]].fillna({"kind": ""}).groupby(["property", "kind"]):
             lines.append(f"{prop} fails ({kind}) in {format_count(len(group), 'run')}, first in run {group['run'].iloc[0]}")
-        return "\n".join(map(clean, lines))
+        tally = plan.state.tally
+        notes = [*map(format_doubt, self.doubts), tally.describe_gaps(), describe_waived(tally.waived), f"verdict {self.status.value}"]
+        return "\n".join([*map(clean, lines), *filter(None, notes)])
 
     def __repr__(self) -> str:
         return f"<Sample of {self.scenario.label()}: {format_count(len(self.runs), 'run')}, {self.runs['failed'].sum():,} failed>"

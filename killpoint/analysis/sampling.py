@@ -10,6 +10,8 @@ from numbers import Integral, Real
 
 from ..explore.calibration import RUNS
 from ..explore.campaign.abandon import interruptible
+from ..explore.campaign.coverage import make_empty_tally
+from ..explore.campaign.search_state import SearchState
 from ..explore.catalog import find_scenario, reference_to, with_faults
 from ..explore.generate import check_nemesis
 from ..explore.nemeses.base import NemesisLike
@@ -46,8 +48,9 @@ def sample(
 ) -> Sample:
     """Run the first `runs` schedules of a seed, continue after violations, and return the results as pandas tables.
 
-    The schedules match `killpoint explore --seed SEED`, and the tables do not depend on `jobs`.  Ctrl-C, or an interrupt of the
-    notebook's kernel, returns the runs that have finished.
+    The schedules match `killpoint explore --seed SEED`, and the tables do not depend on `jobs`.  If a rerun decides a schedule, with
+    time to catch up or without faults, the tables show that rerun.  Ctrl-C, or an interrupt of the notebook's kernel, returns the runs
+    that have finished.
 
     Args:
         scenario: A scenario class, or a name such as `civictrust` or `file.py:ClassName`.
@@ -82,9 +85,11 @@ def sample(
         raise ValueError(f"budget must be 'quorum-safe' or 'unlimited', not {budget!r}")
     kind, reference = _resolve(scenario, mutant)
     kind = with_faults(kind, faults)
-    plan = Plan(kind, reference, _whole("seed", seed, least=0), mutant, budget, nemesis, _load(load, clients, duration))
+    seed, steady = _whole("seed", seed, least=0), _load(load, clients, duration)
     if isinstance(nemesis, str):
         check_nemesis(kind, nemesis, mutant=mutant)
+    state = SearchState[None](kind, make_empty_tally(kind, mutant, nemesis), seed, keeps_runs=False)
+    plan = Plan(kind, reference, seed, mutant, budget, nemesis, steady, state)
     results: list[Rows] = []
     meter = Progress(clean(kind.label()), runs, shown=progress)
     with closing(meter), suppress(KeyboardInterrupt), interruptible() as stop:
@@ -92,7 +97,7 @@ def sample(
         with closing(execute(plan, runs, jobs, stop)) as finished:
             for rows in finished:
                 results.append(rows)
-                meter.advance(failed=bool(rows["runs"][0]["failed"]))
+                meter.advance(failed=rows.counts.has_failed)
     return Sample(plan, results, runs)
 
 

@@ -26,7 +26,7 @@ from ..report.formatting import clean
 from .console import tell, tell_progress
 from .interrupt import is_interrupted
 
-__all__ = ["BATCH_SIZE", "Campaign", "batches", "tallies", "tallies_of"]
+__all__ = ["BATCH_SIZE", "Campaign", "batches", "run_last_turns", "tallies", "tallies_of"]
 
 BATCH_SIZE = 4
 """The number of schedules in a batch."""
@@ -165,6 +165,28 @@ def batches(
     finally:
         for _start, _end, future in submitted:
             future.cancel()
+
+
+def run_last_turns(
+    pool: Pool,
+    campaign: Campaign,
+    numbers: Sequence[int],
+    stop: Callable[[], bool],
+    *,
+    seconds: float,
+    in_order: bool,
+    note: Callable[[Batch], None],
+) -> Iterator[tuple[int, Batch | BaseException]]:
+    """Run deferred schedules as `batches` does, for `seconds` of real time.  One always gets its whole turn."""
+    due, has_run_one = time.monotonic() + seconds, False
+
+    def is_over() -> bool:
+        return stop() or (has_run_one and time.monotonic() >= due)
+
+    rows = [(number, number + 1) for number in numbers]
+    for result in batches(pool, campaign._replace(is_last=True), rows, is_over, in_order=in_order, note=note):
+        has_run_one = True
+        yield result
 
 
 def _has_failure(future: Future[Batch]) -> bool:

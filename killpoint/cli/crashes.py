@@ -16,9 +16,8 @@ import msgspec
 from rich.progress import Progress
 
 from ..explore.campaign.abandon import RunAbandoned, abandon_runs
-from ..explore.campaign.coverage import make_empty_tally
 from ..explore.campaign.failed_call import save_failed_call
-from ..explore.campaign.sweep_doubts import find_sweep_doubts, find_sweep_gaps, find_workload_doubts
+from ..explore.campaign.sweep_doubts import count_baseline, find_sweep_doubts, find_sweep_gaps, find_workload_doubts
 from ..explore.campaign.sweep_jobs import CrashFinished, SweepRequest, SweepStarted, rerun, run_sweep
 from ..explore.crash_points.points import KILL, KINDS, POWER_LOSS, Crash, CrashOutcome
 from ..explore.crashes.results import DETAILED, SweepTally, SweepViolation, load_sweep_state, save_sweep_state
@@ -256,7 +255,7 @@ class _Sweep:
         if self._begun is None or self._begun.verdict is Status.INVALID:
             return decide((), (), has_failed=has_failed)
         scenario = self.scenario.mutant(self.options.mutant)
-        gaps = find_sweep_gaps(scenario, self.tally)
+        gaps = find_sweep_gaps(scenario, self.tally, self._baseline)
         doubts = [*find_sweep_doubts(self.scenario, self._begun, self.tally), *find_workload_doubts(self._baseline)]
         return decide(gaps, doubts, has_failed=has_failed, waive=list_waived(scenario.waive), strict=self.options.strict)
 
@@ -265,10 +264,7 @@ class _Sweep:
         """The counts of the workload without a crash.  They are empty after a failure, or if there are no calls.  Cost: one run."""
         if self.tally.violations or not self._workload.actions:
             return Tally()
-        tally = make_empty_tally(self.scenario, self.options.mutant)
-        tally.operations.clear()  # a short workload need not call them all
-        tally.add(run_schedule(self._workload, self.scenario))
-        return tally
+        return count_baseline(self.scenario, self._workload)
 
     def _describe_calls(self) -> list[str]:
         """Return the errors of the calls and the command that shows one, if they explain a doubt."""

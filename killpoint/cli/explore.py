@@ -43,12 +43,12 @@ from rich.progress import Progress
 from ..explore.calibration import RUNS
 from ..explore.campaign.abandon import RunAbandoned, abandon_runs
 from ..explore.campaign.batch import Batch
-from ..explore.campaign.coverage import Novelty, make_empty_tally
-from ..explore.campaign.deferral import describe_deferred, run_deferred
-from ..explore.campaign.doubtful_runs import find_first_runs
+from ..explore.campaign.coverage import make_empty_tally
+from ..explore.campaign.deferral import describe_deferred
 from ..explore.campaign.loop import search
 from ..explore.campaign.preflight import preflight_warnings
 from ..explore.campaign.profiler import why_slow
+from ..explore.campaign.search_state import SearchState
 from ..explore.catalog import with_faults, with_persistence
 from ..explore.crashes.script_schedules import UNFINISHED
 from ..explore.findings.finding import Finding, format_saved_notice, shrink_and_save
@@ -68,7 +68,7 @@ from ..sim.processes import PROCESS_YIELDS
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from .arguments import FAILED, INTERRUPTED, UsageError
-from .batches import batches, tallies_of
+from .batches import run_last_turns, tallies_of
 from .console import ProgressLog, exit_code_for, print_json, progress_bar, result_console, show, tell, verdict_to_dict
 from .cores import count_usable_cores, is_worth_workers
 from .explore_results import campaign_of, complete_single_faults, describe_failed_call, pool_for, run_into_results, save_doubts
@@ -116,10 +116,8 @@ class _Campaign:
         self.tally.is_strict = options.strict
         self.next: int = options.start
         """The first schedule that has not been counted.  Results are counted in order, so resuming here leaves no gap."""
-        self.deferred: list[int] = []
-        """The costly schedules that were set aside, and have not been counted since."""
         self._suspicions = campaign_of(options).open_suspicions(scenario, tell)
-        self.novelty = Novelty()
+        self.state = SearchState[None](scenario, self.tally, options.seed, self._suspicions)
         self.fixed = 0
         """The number of saved failures that now pass."""
         self.stale: list[str] = []
@@ -154,8 +152,8 @@ class _Campaign:
         outer_stop = check_watcher.stop
         try:
             record = self._search_in_order(interrupt)
-            self.deferred = sorted({*self.deferred, *self._suspicions.open})  # the end of the search may have stopped workers
-            if record is None and self.deferred and not interrupt():
+            self.state.deferred |= dict.fromkeys(self._suspicions.open)  # the end of the search may have stopped workers
+            if record is None and self.state.deferred and not interrupt():
                 record = self._search_deferred(interrupt)
         except RunAbandoned as abandoned:  # the run was not counted, so a resumed search begins with it
             self._save_unfinished(find_unfinished(abandoned))
@@ -166,19 +164,21 @@ class _Campaign:
             check_watcher.stop = outer_stop
             self.tally.wall_seconds = time.monotonic() - self._started
             self._progress.stop_task(self._task)
-        self.tally.given_doubts += self._suspicions.close(has_failed=record is not None, is_interrupted=interrupt())
-        if record is None and self.deferred:  # a resumed search must not skip them
-            self.next = min(self.next, *self.deferred)
+        self.state.close(has_failed=record is not None, is_interrupted=interrupt())
+        if record is None and self.state.deferred:  # a resumed search must not skip them
+            self.next = min(self.next, *self.state.deferred)
         if interrupt.requested and self.tally.schedules == 1 and self.tally.status is Status.UNKNOWN:
             self.next = self.options.start  # it was counted so that the summary can name the undecided property, but it is not done
         return record
 
     def _search_deferred(self, interrupt: Interruptible) -> Record | None:
         """Give the deferred schedules a second minute, or all their time in a search with a count.  Return the first failing record."""
-        reached, numbers = self.next, self._suspicions.sort(self.deferred)
+        reached = self.next
         seconds = MINUTE if self._is_timed else inf
-        if self._has_used_workers and len(numbers) > 1 and not self._suspicions.failed:
-            numbers = self._run_deferred_in_workers(numbers, seconds, interrupt)
+        is_parallel = self._has_used_workers and len(self.state.deferred) > 1 and not self._suspicions.failed
+        if is_parallel and not self._search_deferred_in_workers(seconds, interrupt):
+            self.next = reached
+            return None
         due = time.monotonic() + seconds
         check_watcher.stop = lambda: interrupt() or time.monotonic() >= due
 
@@ -189,39 +189,32 @@ class _Campaign:
 
         record = None
         try:
-            record = run_deferred(numbers, seconds, run_one)
+            record = self.state.give_last_turns(seconds, run_one)
         except RunAbandoned as abandoned:
             self._save_unfinished(find_unfinished(abandoned))
         if record is None:
             self.next = reached
         return record
 
-    def _run_deferred_in_workers(self, numbers: list[int], seconds: float, interrupt: Interruptible) -> list[int]:
-        """Count the deferred schedules that pass in a pool.  If one fails or raises, return the numbers from it on, to be run here."""
-        campaign = campaign_of(self.options)._replace(is_last=True)
-        due, has_run_one = time.monotonic() + seconds, False
-
-        def stop() -> bool:
-            return interrupt() or (has_run_one and time.monotonic() >= due)
-
+    def _search_deferred_in_workers(self, seconds: float, interrupt: Interruptible) -> bool:
+        """Count the deferred schedules that pass in a pool.  Return True if one fails or raises, so that the rest must run here."""
+        campaign, numbers = campaign_of(self.options), self.state.list_deferred()
         with pool_for(self.options, campaign) as pool:
-            rows = [(number, number + 1) for number in numbers]
-            for number, batch in batches(pool, campaign, rows, stop, in_order=True, note=self._adopt_suspects):
-                has_run_one = True
+            for number, batch in run_last_turns(
+                pool, campaign, numbers, interrupt, seconds=seconds, in_order=True, note=self._adopt_suspects
+            ):
                 if isinstance(batch, BaseException) or batch.failures:
-                    return numbers[numbers.index(number) :]
+                    return True
                 if batch.tallies and not batch.stopped and not batch.deferred:
-                    self.deferred.remove(number)
                     self._merge(number, batch.tallies[0])
             self._save_unfinished(next(iter(pool.unfinished), None))
-        return []
+        return False
 
     def _adopt_suspects(self, batch: Batch) -> None:
         self._suspicions.adopt(batch.list_suspects())
 
     def _defer(self, number: int) -> None:
-        if number not in self.deferred:
-            self.deferred.append(number)
+        self.state.deferred[number] = None
         self._report_progress(number, 0)
 
     def _search_in_order(self, interrupt: Interruptible) -> Record | None:
@@ -338,13 +331,8 @@ class _Campaign:
         # A run whose check we cut short would make the whole search `unknown`.  Leave it for a resumed search, unless it is the only run.
         if check_watcher.stopped and self.tally.schedules and record.failure is None:
             return
-        if number in self.deferred:
-            self.deferred.remove(number)
-        single_run = Tally(absent=dict.fromkeys(self.tally.absent, 0))
-        single_run.add(record)
-        self.novelty.add(single_run)
-        self.tally.add(record)
-        self.tally.add_first_runs(find_first_runs(record, single_run, self.scenario, (self.options.seed, number), self.tally.first_runs))
+        self.state.deferred.pop(number, None)
+        self.state.count(number, record)
         # The first `RUNS` schedules are the opening, which is drawn without the calibration.
         if self._calibration_seconds is None and number >= RUNS:
             self._calibration_seconds = time.monotonic() - self._started
@@ -359,9 +347,8 @@ class _Campaign:
                 return bool(ended.value)
 
     def _merge(self, number: int, tally: Tally) -> None:
-        self._suspicions.clear(number)
-        self.novelty.add(tally)
-        self.tally.merge(tally)
+        self.state.settle(number)
+        self.state.merge(tally)
         self._report_progress(number, sum(sum(phases.values()) for phases in tally.struck.values()))
 
     def _report_progress(self, number: int, struck: int) -> None:
@@ -546,8 +533,8 @@ def _print_text(campaign: _Campaign, finding: Finding | SavedFailure | None, *, 
             console,
         )
         return
-    if campaign.deferred and finding is None:
-        show([f"{describe_deferred(len(campaign.deferred))}."], console)
+    if campaign.state.deferred and finding is None:
+        show([f"{describe_deferred(len(campaign.state.deferred))}."], console)
     is_pass = finding is None and not stopped and campaign.tally.status is Status.VALID
     if is_pass and not options.verbose:
         resume = f"--seed {options.seed} --start {campaign.next}" if options.examples is None else ""
@@ -570,7 +557,7 @@ def _print_text(campaign: _Campaign, finding: Finding | SavedFailure | None, *, 
         return
     if not stopped:
         show(describe_failed_call(options, campaign.scenario, campaign.tally), console)
-    show(filter(None, [str(campaign.novelty), campaign.describe_slowness()]), console)
+    show(filter(None, [str(campaign.state.novelty), campaign.describe_slowness()]), console)
     if campaign.unfinished is not None:
         show(["", *campaign.unfinished.describe()], console)
     if stopped:
@@ -582,7 +569,7 @@ def _print_text(campaign: _Campaign, finding: Finding | SavedFailure | None, *, 
 
 def _print_json(campaign: _Campaign, finding: Finding | SavedFailure | None, *, stopped: bool) -> None:
     options = campaign.options
-    recent, novel = campaign.novelty.lately
+    recent, novel = campaign.state.novelty.lately
     print_json(
         {
             "scenario": options.scenario,
@@ -591,7 +578,7 @@ def _print_json(campaign: _Campaign, finding: Finding | SavedFailure | None, *, 
             "start": options.start,
             "next": campaign.next,
             "interrupted": stopped,
-            **({"deferred": campaign.deferred} if campaign.deferred else {}),
+            **({"deferred": sorted(campaign.state.deferred)} if campaign.state.deferred else {}),
             **({} if campaign.unfinished is None else {"unfinished": campaign.unfinished._asdict()}),
             "stale": campaign.stale,
             "verdict": (Status.INVALID if finding is not None else campaign.tally.status).value,

@@ -9,7 +9,7 @@ import os
 import time
 from argparse import Namespace
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 from functools import partial
 from math import inf
@@ -22,7 +22,7 @@ from ..explore.campaign.executors import Pool, cluster, processes
 from ..explore.campaign.failed_call import save_failed_call
 from ..explore.campaign.profiler import why_slow
 from ..explore.campaign.results import Results, ResultsError
-from ..explore.campaign.suspicions import Suspicions
+from ..explore.campaign.search_state import SearchState
 from ..explore.generate import generate, survey_single_faults
 from ..explore.storage.doubt_files import save_first_runs
 from ..explore.storage.unfinished_runs import UnfinishedRun, save_unfinished
@@ -31,7 +31,7 @@ from ..report.campaigns.stats import Tally
 from ..report.formatting import clean, format_count, format_speed
 from ..sim.scenario import Scenario
 from .arguments import FAILED, INTERRUPTED, UsageError
-from .batches import BATCH_SIZE, batches
+from .batches import BATCH_SIZE, batches, run_last_turns
 from .campaign import show_report
 from .console import ProgressLog, exit_code_for, progress_bar, show, tell
 from .cores import count_usable_cores
@@ -90,9 +90,9 @@ def _store(results: Results, seed: int, batch: Batch) -> None:
 class _Collector:
     """Runs schedules in pools, stores their results, and shows the progress."""
 
-    def __init__(self, options: Namespace, results: Results, progress: Progress, suspicions: Suspicions) -> None:
-        self._suspicions = suspicions
-        self._answers = 0
+    def __init__(self, options: Namespace, results: Results, progress: Progress, state: SearchState[None]) -> None:
+        self._state = state
+        self._campaign = campaign_of(options)
         self._options = options
         self._results = results
         self._progress = progress
@@ -106,7 +106,6 @@ class _Collector:
         self.worker_seconds = 0.0
         self.samples: Counter[str] = Counter()
         self.unfinished: list[UnfinishedRun] = []
-        self.deferred: list[int] = []
 
     def run_missing(self, interrupt: Interruptible, limit: float) -> None:
         """Run the schedules that the file lacks, up to `--examples` or for `limit` seconds."""
@@ -114,47 +113,43 @@ class _Collector:
         is_timed = options.examples is None
         due = self._began + limit if is_timed else inf
         missing = self._results.missing(options.seed, options.start, options.examples or 2**62, BATCH_SIZE)
-        self._run(campaign_of(options), missing, lambda: interrupt() or time.monotonic() >= due)
-        self.deferred = sorted({*self.deferred, *self._suspicions.open})
-
-    def run_deferred(self, interrupt: Interruptible, limit: float) -> None:
-        """Run deferred schedules for `limit` seconds, or all in a campaign with a count.  One always gets its whole turn."""
-        due = time.monotonic() + limit if self._options.examples is None else inf
-        before = self._answers
 
         def stop() -> bool:
-            has_run_one = self._answers > before
-            return interrupt() or (has_run_one and time.monotonic() >= due)
+            return interrupt() or time.monotonic() >= due
 
-        numbers = self._suspicions.sort(self.deferred)
-        self._run(campaign_of(self._options)._replace(is_last=True), [(number, number + 1) for number in numbers], stop)
+        self._run(lambda pool: batches(pool, self._campaign, missing, stop, in_order=False, note=self._adopt_suspects))
+        self._state.deferred |= dict.fromkeys(self._state.suspicions.open)
 
-    def _run(self, campaign: Campaign, rows: Iterable[tuple[int, int]], stop: Callable[[], bool]) -> None:
+    def run_deferred(self, interrupt: Interruptible, limit: float) -> None:
+        """Run deferred schedules for `limit` seconds, or all in a campaign with a count."""
+        seconds = limit if self._options.examples is None else inf
+        run = partial(run_last_turns, seconds=seconds, in_order=False, note=self._adopt_suspects)
+        self._run(lambda pool: run(pool, self._campaign, self._state.list_deferred(), interrupt))
+
+    def _adopt_suspects(self, batch: Batch) -> None:
+        self._state.suspicions.adopt(batch.suspects)
+
+    def _run(self, run_batches: Callable[[Pool], Iterator[tuple[int, Batch | BaseException]]]) -> None:
         began = time.monotonic()
-        with pool_for(self._options, campaign) as pool:
-            for start, batch in batches(
-                pool, campaign, rows, stop, in_order=False, note=lambda batch: self._suspicions.adopt(batch.suspects)
-            ):
-                self._answers += 1
+        with pool_for(self._options, self._campaign) as pool:
+            for start, batch in run_batches(pool):
                 if not isinstance(batch, Batch):
                     raise UsageError(f"the batch of schedules from {start} on was not run: {batch}; run the same command again to resume")
                 last = start + len(batch.tallies) - 1
                 if batch.stopped and all(failure.number != last for failure in batch.failures):
                     batch.tallies.pop()  # its check was cut short, so the next command reruns it
                 self.samples.update(batch.found)
-                self.deferred = sorted({*self.deferred, *batch.deferred})
+                self._state.deferred |= dict.fromkeys(batch.deferred)
                 for part in batch.split_at_deferred():
                     self._count(part)
         self.worker_seconds += pool.size * (time.monotonic() - began)
         self.unfinished += pool.unfinished
-        self._suspicions.adopt_files()
+        self._state.suspicions.adopt_files()
 
     def _count(self, batch: Batch) -> None:
         _store(self._results, self._options.seed, batch)
-        if batch.first in self.deferred:
-            self.deferred.remove(batch.first)
         for number in range(batch.first, batch.first + len(batch.tallies)):
-            self._suspicions.clear(number)
+            self._state.settle(number)
         self.schedules += len(batch.tallies)
         self._failures += len(batch.failures)
         speed = format_speed(self.schedules, time.monotonic() - self._began)
@@ -170,25 +165,26 @@ def run_into_results(options: Namespace, scenario: type[Scenario], limit: float)
     code = scenario.mutant(options.mutant)._kp_private_hooks().digest_shared_code()
     with Results.of(options.results, campaign_of(options), code) as results:
         with interrupt, progress_bar(quiet=options.json) as progress:
-            suspicions = campaign_of(options).open_suspicions(scenario, tell)
-            collector = _Collector(options, results, progress, suspicions)
+            # The workers count the runs, and the file has the totals.
+            state = SearchState[None](scenario, Tally(), options.seed, campaign_of(options).open_suspicions(scenario, tell))
+            collector = _Collector(options, results, progress, state)
             collector.run_missing(interrupt, limit)
-            if collector.deferred and not interrupt():
+            if state.deferred and not interrupt():
                 collector.run_deferred(interrupt, limit)
         report = results.report()
         report.tally.is_strict = options.strict
-        report.tally.given_doubts += suspicions.close(is_interrupted=bool(interrupt))
+        report.tally.given_doubts += state.suspicions.close(is_interrupted=bool(interrupt))
         if not interrupt and len(report.seeds) == 1:  # each seed has its own list
             complete_single_faults(options, scenario, report.tally)
         save_doubts(options, scenario, report.tally, is_whole=not interrupt)
-        show_report(report, plain=options.json, deferred=collector.deferred, verbose=options.verbose)
+        show_report(report, plain=options.json, deferred=sorted(state.deferred), verbose=options.verbose)
         if not interrupt and not options.json:
             show(describe_failed_call(options, scenario, report.tally))
         slowness = why_slow(collector.schedules, collector.worker_seconds, collector.samples)
         if slowness and not options.json:
             show(["", slowness])
-        if collector.deferred:
-            tell(f"{describe_deferred(len(collector.deferred))}.  The same command tries again.")
+        if state.deferred:
+            tell(f"{describe_deferred(len(state.deferred))}.  The same command tries again.")
         if collector.unfinished:
             for line in save_unfinished(collector.unfinished[0], options.out).describe():
                 tell(line)

@@ -14,9 +14,10 @@ import pytest
 
 from ..explore.campaign.abandon import RunAbandoned, enforce_ctrl_c
 from ..explore.campaign.coverage import owe_checks
-from ..explore.campaign.doubtful_runs import find_first_runs, repeat_saved_doubts
+from ..explore.campaign.doubtful_runs import repeat_saved_doubts
 from ..explore.campaign.loop import search
 from ..explore.campaign.preflight import find_guard_doubts
+from ..explore.campaign.search_state import SearchState
 from ..explore.determinism.compare import check_determinism
 from ..explore.determinism.report import divergence_lines
 from ..explore.findings.regressions import SavedFailure, saved_failures
@@ -123,6 +124,9 @@ class MarkedSearch:
         self._most, self._least = (SERVER_EXAMPLES, SERVER_LEAST) if scenario.outsiders else (EXAMPLES, LEAST)
         self._tally = Tally(needs_calls=False, waive=list_waived(scenario.waive))
         owe_checks(self._tally.checks, scenario)
+        owner = f"{scenario.reference} {options.seed}"
+        suspicions = open_suspicions(options, scenario, scenario.reference, owner, is_timed=False, needs_test=True)
+        self._state = SearchState[None](scenario, self._tally, options.seed, suspicions)
         self._gaps = GapFinder(scenario, options.seed)
         self._leaks: list[str] = []
         self._warnings: list[HostWarning] = []
@@ -169,12 +173,6 @@ class MarkedSearch:
             _hide_simulator(self.error)
         return record
 
-    def _count(self, number: int, record: Record) -> None:
-        alone = Tally()
-        alone.add(record)
-        self._tally.add(record)
-        self._tally.add_first_runs(find_first_runs(record, alone, self._scenario, (self._options.seed, number), self._tally.first_runs))
-
     # -- without reordering -----------------------------------------------------------------------
 
     def _run_quietly(self) -> PropertyFailedError | None:
@@ -182,7 +180,7 @@ class MarkedSearch:
         schedule = generate(self._scenario, self._options.seed, 0)
         with finding_leaks(self._shared) as leaks:
             record = self._run_and_catch(schedule)
-        self._count(0, record)
+        self._state.count(0, record)
         self._gaps.add(record)
         if NO_REFUSAL in self._tally.reasons:
             raise NotExploredError.for_unsupported(self._tally.reasons[NO_REFUSAL])
@@ -323,7 +321,7 @@ class MarkedSearch:
             first=1,
             examples=self._examples or self._most,
             execute=self._gaps.run,
-            each=self._count,
+            each=self._state.count,
             stop=is_out_of_time,
         )
         if record is not None:
@@ -364,8 +362,7 @@ class MarkedSearch:
     def _keep_suspect(self, record: Record) -> Iterator[None]:
         """Keep the schedule of a failure in a file while the block makes its control runs."""
         assert record.failure is not None
-        owner = f"{self._scenario.reference} {self._options.seed}"
-        suspicions = open_suspicions(self._options, self._scenario, self._scenario.reference, owner, is_timed=False, needs_test=True)
+        suspicions = self._state.suspicions
         try:
             with suspicions.hold(self._tally.schedules - 1, record.failure, record.schedule, record.logs):
                 yield

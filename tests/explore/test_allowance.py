@@ -19,7 +19,7 @@ from killpoint import ClusterMachine, Scenario, faults, machine, operation
 from killpoint.cli import explore as command
 from killpoint.cli import explore_results, main
 from killpoint.cli.arguments import INTERRUPTED
-from killpoint.explore.campaign import loop
+from killpoint.explore.campaign import loop, search_state
 from killpoint.explore.campaign.batch import Batch, CampaignFailure, run_batch
 from killpoint.explore.campaign.deferral import run_deferred
 from killpoint.explore.campaign.loop import search
@@ -32,7 +32,7 @@ from killpoint.sim.recording.digest import BLOCK
 from killpoint.sim.recovery import AllowanceSpent, allowance, grant_allowance, is_allowance_spent
 from killpoint.sim.schedule import Call, Inject, Schedule
 from killpoint.sim.session import run
-from killpoint.testing.machines import batches, config, stateful
+from killpoint.testing.machines import config, stateful
 from killpoint.testing.machines.progress import Progress
 
 SMALL = 5_000
@@ -133,10 +133,10 @@ def deferred(monkeypatch):
     numbers = []
 
     def note(given, *arguments):
-        numbers.extend(batch.done for batch in given)
+        numbers.extend(given)
         return run_deferred(given, *arguments)
 
-    monkeypatch.setattr(batches, "run_deferred", note)
+    monkeypatch.setattr(search_state, "run_deferred", note)
     return numbers
 
 
@@ -212,8 +212,7 @@ def catching_up(monkeypatch):
 @pytest.mark.usefixtures("five_schedules", "catching_up")
 @pytest.mark.medium
 def test_the_summary_counts_the_schedules_without_a_turn(monkeypatch, capsys):
-    for module in (batches, command):
-        monkeypatch.setattr(module, "run_deferred", lambda numbers, _seconds, run_one: run_deferred(numbers, 0.0, run_one))
+    monkeypatch.setattr(search_state, "run_deferred", lambda numbers, _seconds, run_one: run_deferred(numbers, 0.0, run_one))
     summary = run_test(machine(SlowToCatchUp))
     assert summary.startswith("4 schedules")
     assert "1 costly schedule deferred and not run" in summary
@@ -228,7 +227,7 @@ def test_ctrl_c_leaves_the_deferred_schedules_to_the_next_search(monkeypatch, ca
         signal.raise_signal(signal.SIGINT)
         return run_deferred(*arguments)
 
-    monkeypatch.setattr(command, "run_deferred", interrupt)
+    monkeypatch.setattr(search_state, "run_deferred", interrupt)
     code, result = run_command(capsys, "SlowToCatchUp")
     assert (code, result["summary"]["schedules"], result["deferred"], result["next"]) == (INTERRUPTED, 3, [1, 3], 1)
 
@@ -369,7 +368,7 @@ def test_a_check_that_fails_only_in_a_costly_run_is_caught(deferred):
 @pytest.mark.usefixtures("two_batches")
 @pytest.mark.medium
 def test_a_machine_reports_the_runs_that_got_no_turn(monkeypatch):
-    monkeypatch.setattr(batches, "run_deferred", lambda tasks, _seconds, run_one: run_deferred(tasks, 0.0, run_one))
+    monkeypatch.setattr(search_state, "run_deferred", lambda tasks, _seconds, run_one: run_deferred(tasks, 0.0, run_one))
     summary = run_test(make_machine([]))
     assert summary.startswith("3 schedules")
     assert "2 costly schedules deferred and not run" in summary

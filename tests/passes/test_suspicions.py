@@ -18,7 +18,7 @@ from killpoint import Schedule, machine
 from killpoint.cli import explore as command
 from killpoint.cli import main
 from killpoint.cli.arguments import INTERRUPTED
-from killpoint.explore.campaign import finish, suspicions
+from killpoint.explore.campaign import finish, search_state, suspicions
 from killpoint.explore.campaign.abandon import RunAbandoned
 from killpoint.explore.campaign.suspicions import Suspicions
 from killpoint.explore.support.options import ExploreOptions, use
@@ -28,7 +28,7 @@ from killpoint.sim.recovery import availability, hangs
 from killpoint.sim.session import run
 from killpoint.sim.session.recovery_phase import RecoveryPhase
 from killpoint.sim.workload.storms import StormError
-from killpoint.testing.machines import batches, config
+from killpoint.testing.machines import config
 from killpoint.testing.machines.failed_run import FailedRun
 
 pytestmark = pytest.mark.medium
@@ -175,7 +175,7 @@ def test_a_confirmation_that_uses_up_its_last_turn_fails_a_machine(monkeypatch, 
 @pytest.mark.usefixtures("_two_timed_schedules")
 @pytest.mark.parametrize("jobs", [1, 2])
 def test_a_suspect_that_gets_no_last_turn_is_a_warning(monkeypatch, jobs):
-    monkeypatch.setattr(batches, "run_deferred", lambda *_arguments: None)
+    monkeypatch.setattr(search_state, "run_deferred", lambda *_arguments: None)
     with pytest.raises(AssertionError, match=r"warning \[suspected\]: The time limit .* 1 other schedule too"):
         run_test(machine(systems.Dead), jobs=jobs, strict=True)
 

@@ -9,7 +9,6 @@ from dataclasses import dataclass, replace
 from hypothesis import Verbosity
 from hypothesis.database import InMemoryExampleDatabase
 
-from ...explore.campaign.deferral import run_deferred
 from ...explore.generate import survey_single_faults
 from ...properties._support.gc_control import gc_frozen
 from ...sim.activation.patching import rebind_imported_names
@@ -90,17 +89,16 @@ class BatchSearch:
         return found
 
     def _complete_deferred(self) -> FailedRun | Record | None:
-        if not self._progress.deferred:
+        if not self._progress.state.deferred:
             return None
         if self._config.is_default_search:
             self._config.options.extend_timeout()  # the first period has used up the room in pytest-timeout's limit
-        batches = {batch.done: batch for batch in self._progress.deferred}
-        return run_deferred([batches[number] for number in self._progress.suspicions.sort(batches)], self._config.limit, self._run_deferred)
+        return self._progress.state.give_last_turns(self._config.limit, self._run_deferred)
 
-    def _run_deferred(self, batch: Batch) -> FailedRun | Record | None:
-        counted = batch.size - self._progress.deferred[batch]
-        found = self._run(replace(batch, is_deferred=True, counted=counted), self._progress)
-        del self._progress.deferred[batch]
+    def _run_deferred(self, number: int) -> FailedRun | Record | None:
+        deferred = self._progress.state.deferred
+        found = self._run(deferred[number], self._progress)
+        del deferred[number]
         return found
 
     def _predict(self, batch: Batch) -> Iterator[Batch]:

@@ -140,7 +140,7 @@ def _explore(kind: type[MachineCore], config: Config, regressions: Regressions) 
         note_doubts(config.options, progress.suspicions.close(is_interrupted=True))
         progress.write_notes(failed=False)
         raise
-    tally.given_doubts += progress.suspicions.close(has_failed=found is not None)
+    progress.state.close(has_failed=found is not None)
     progress.write_notes(failed=found is not None)
     kind.tally, kind.failing = tally, found if isinstance(found, Record) else None
     reporter = Reporter(kind.scenario, config.options, config.name, tried=format_count(tally.schedules, "schedule"), again=progress.again)

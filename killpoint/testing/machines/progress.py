@@ -5,14 +5,13 @@ from __future__ import annotations
 import time
 from collections import Counter
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
 from ...explore.campaign.check_timeout import CheckTimer
-from ...explore.campaign.coverage import Novelty
 from ...explore.campaign.deferral import describe_deferred
-from ...explore.campaign.doubtful_runs import find_first_runs
-from ...explore.campaign.finish import FAULT_FREE
+from ...explore.campaign.search_state import SearchState
 from ...explore.campaign.suspicions import Suspect, Suspicions
 from ...explore.support.throttle import LOG_INTERVAL
 from ...properties._support.interruption import check_watcher
@@ -58,7 +57,7 @@ class BatchCounts(NamedTuple):
     sought: set[str]
     statistics: Statistics
     costs: dict[str, list[float]]
-    deferred: dict[Batch, int]
+    deferred: dict[int, Batch]
     suspects: list[Suspect]
 
 
@@ -80,6 +79,7 @@ class Progress:
         )
         self.config = config
         self.tally = tally
+        self.state = SearchState[Batch](scenario, tally, config.seed, self.suspicions)
         self.statistics = Statistics()
         self.batch_end = 0
         """The number of schedules at the end of the current batch.  Repeating a batch needs its full size."""
@@ -88,9 +88,6 @@ class Progress:
         self.sought: set[str] = set()
         """The names that rules and invariants have passed to `find`."""
         self.replayed = 0
-        self.deferred: dict[Batch, int] = {}
-        """The costly batches that were set aside, each with its number of uncounted runs."""
-        self._novelty = Novelty()
         self._digests: set[str] = set()
         self._started = time.monotonic()
         self._next_line = _QUIET
@@ -107,7 +104,10 @@ class Progress:
     @property
     def position(self) -> int:
         """The number of schedules that have been counted or deferred."""
-        return self.tally.schedules + sum(self.deferred.values())
+        return self.tally.schedules + self._count_deferred()
+
+    def _count_deferred(self) -> int:
+        return sum(batch.size - batch.counted for batch in self.state.deferred.values())
 
     @property
     def again(self) -> str:
@@ -116,23 +116,18 @@ class Progress:
 
     def add(self, record: Record) -> None:
         """Count a finished run."""
-        alone = Tally(aims=dict.fromkeys(self.tally.aims, 0), absent=dict.fromkeys(self.tally.absent, 0))
-        alone.add(record)
-        if FAULT_FREE in record.marks:
-            alone.checks.owe(FAULT_FREE)
-        alone.first_runs = find_first_runs(record, alone, self._scenario, (self.config.seed, self.position), self.tally.first_runs)
-        self._add_run(alone, record.digest)
+        self._add_run(self.state.count_alone(self.position, record), record.digest)
 
     def defer(self, batch: Batch) -> None:
         """Set the current batch aside, from its costly run on.  Later batches keep their positions."""
         if batch.is_deferred:  # it has had its last turn
             return
         # Hypothesis may exceed the size, because it does not count an example that is rejected after its run.
-        self.deferred[batch] = max(batch.done + batch.size - self.position, 1)
+        counted = min(self.position - batch.done, batch.size - 1)
+        self.state.deferred[batch.done] = replace(batch, is_deferred=True, counted=counted)
 
     def _add_run(self, alone: Tally, digest: str) -> None:
-        self._novelty.add(alone)
-        self.tally.merge(alone)
+        self.state.merge(alone)
         self._digests.add(digest)
         self.show()
 
@@ -150,7 +145,7 @@ class Progress:
         self.add_recovery_doubts(counts.doubts)
         self.rule_calls.update(counts.rule_calls)
         self.sought |= counts.sought
-        self.deferred |= counts.deferred
+        self.state.deferred |= counts.deferred
         self.suspicions.adopt(counts.suspects)
         self.statistics.merge(counts.statistics)
         self._jobs = self.config.options.jobs
@@ -181,8 +176,8 @@ class Progress:
             parts.append(f"{format_count(self.replayed, 'saved schedule')} replayed")
         if tally.background_kinds and not failed:
             parts.append(f"extra faults: {' '.join(tally.background_kinds)}")
-        if self.deferred and not failed:
-            parts.append(describe_deferred(sum(self.deferred.values())))
+        if self.state.deferred and not failed:
+            parts.append(describe_deferred(self._count_deferred()))
         if undecided and not failed:
             parts.append(f"{format_count(undecided, 'verdict')} unknown")
         self._add_own_doubts()
@@ -229,7 +224,7 @@ class Progress:
             tally.given_doubts.append(Doubt("few-schedules", Severity.WARNING, message, remedy))
 
     def _novelty_line(self) -> str:
-        later, fresh = self._novelty.lately
+        later, fresh = self.state.novelty.lately
         if later < 2:
             return "too few schedules to tell whether more would meet new situations"
         if not fresh:
@@ -259,8 +254,7 @@ class WorkerProgress(Progress):
 
     def _add_run(self, alone: Tally, digest: str) -> None:
         self._runs.append((alone, digest))
-        self.tally.schedules += 1
-        self.tally.first_runs.update(alone.first_runs)
+        self.state.merge(alone)
 
     def add_recovery_doubts(self, doubts: Iterable[Doubt]) -> None:
         """Keep the doubts for the test."""
@@ -270,5 +264,5 @@ class WorkerProgress(Progress):
         """Return the argument for the test's `merge`."""
         costs = {} if self._timer is None else self._timer.costs
         return BatchCounts(
-            self._runs, self._doubts, self.rule_calls, self.sought, self.statistics, costs, self.deferred, self.suspicions.hand_over()
+            self._runs, self._doubts, self.rule_calls, self.sought, self.statistics, costs, self.state.deferred, self.suspicions.hand_over()
         )
