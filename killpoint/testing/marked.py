@@ -305,7 +305,7 @@ class MarkedSearch:
 
     def _explore(self) -> PropertyFailedError | None:
         self._options.notes["seed"] = str(self._options.seed)
-        if not self._concurrent and not self._explicit:
+        if not self._concurrent and not self._explicit and self._tally.has_ended_run:
             self._options.notes["sequential"] = "yes"
             return None
         self._options.note_one_job("only machines can use more")

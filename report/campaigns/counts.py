@@ -417,6 +417,11 @@ class Counts(msgspec.Struct):
         return any(map(self._has_violated, self.properties))
 
     @property
+    def has_ended_run(self) -> bool:
+        """True if some run has reached its end.  Only such a run has a verdict that is not unknown, if only that of `NoCrash`."""
+        return any(counts.get("valid") or counts.get("invalid") for counts in self.properties.values())
+
+    @property
     def has_kills(self) -> bool:
         """True if the search has kills or power losses among its faults."""
         return "kill" in self.struck or "power-loss" in self.struck

@@ -74,7 +74,7 @@ def find_doubts(counts: Counts) -> list[Doubt]:
         *find_error_doubts(counts.errors),
         *find_unreached_doubts(counts.unreached),
         *find_shared_state_doubts(counts.shared_state),
-        *_check_verdicts(counts),
+        *_check_verdicts(counts, is_void=not counts.has_ended_run),
         *_list_run_doubts(counts),
     ]
     if not counts.has_failed:
@@ -296,7 +296,7 @@ def _check_names(counts: Counts) -> Iterator[Doubt]:
             yield Doubt("nemesis-unused", Severity.WARNING, f"The nemesis {clean(name, 40)} drew no schedule.", remedy)
 
 
-def _check_verdicts(counts: Counts) -> Iterator[Doubt]:
+def _check_verdicts(counts: Counts, *, is_void: bool = False) -> Iterator[Doubt]:
     # The first violation stops a run, and leaves its other properties unknown.
     expected = sum(verdicts.get("invalid", 0) for verdicts in counts.properties.values())
     for name, verdicts in counts.properties.items():
@@ -308,6 +308,8 @@ def _check_verdicts(counts: Counts) -> Iterator[Doubt]:
             message = first.doubt.message
         if name == NO_REFUSAL:
             yield Doubt("failed-after-refusal", Severity.UNKNOWN, message, "Replace the call, or catch and tolerate it.")
+        elif is_void:
+            yield Doubt("never-decided", Severity.UNKNOWN, message, "Remove the cause: no run has reached its end.", name)
         elif name in counts.judged and undecided >= FEW and not verdicts.get("valid"):
             yield Doubt("never-decided", Severity.UNKNOWN, message, "Remove the cause: no run decided this property.", name)
         else:
