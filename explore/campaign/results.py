@@ -9,13 +9,17 @@ Several processes may write to one file.  Version 1 has these tables:
 - `done`: the ranges of schedules that were run for each seed
 - `failures`: the property, kind of evidence, reason, number of actions and schedule file of each failure
 - `sources`: the file and digest of each module that produced the results (see `explore/support/sources.py`), absent in older files
+
+Version 2 adds `suspected`, with the doubt of each schedule that is suspected and not decided.  A file has that version only while it has
+such a schedule, so that an earlier release refuses it and does not call it valid.
 """
 
 from __future__ import annotations
 
 import os
 import sqlite3
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import contextmanager
 from pathlib import Path
 from types import TracebackType
 from typing import Self
@@ -25,13 +29,16 @@ import msgspec
 from ...report.campaigns.campaign import CampaignReport, FailureGroup
 from ...report.campaigns.stats import Tally
 from ...report.json_text import encode_json
+from ...sim.base.doubts import Doubt, Severity
 from ..storage.secret_check import mask_results
 from ..support.sources import LocalSources, ModuleSource, edited_since, export_sources, import_sources
 from .batch import Batch, Campaign, CampaignFailure
+from .suspicions import group_suspected
 
 __all__ = ["Results", "ResultsError"]
 
 APPLICATION, VERSION = 0x4B504331, 1  # "KPC1"
+VERSION_WITH_SUSPECTS = 2
 
 TABLES = """
 CREATE TABLE campaign (scenario TEXT, mutant TEXT, budget TEXT, faults TEXT, code TEXT);
@@ -43,6 +50,13 @@ CREATE TABLE failures (
 """
 
 SOURCES = "CREATE TABLE IF NOT EXISTS sources (module TEXT PRIMARY KEY, path TEXT, digest TEXT)"
+
+_SUSPECTED = "CREATE TABLE IF NOT EXISTS suspected (seed INTEGER, number INTEGER, doubt TEXT, PRIMARY KEY (seed, number))"
+_DROP_DECIDED = """
+DELETE FROM suspected WHERE EXISTS (
+    SELECT 1 FROM done WHERE done.seed = suspected.seed AND number >= first AND number < first + schedules
+)
+"""
 
 
 class ResultsError(ValueError):
@@ -82,8 +96,9 @@ class Results:
         application, version = (self._db.execute(f"PRAGMA {name}").fetchone()[0] for name in ("application_id", "user_version"))
         if application != APPLICATION:
             raise ResultsError(f"{self.path} holds no results of a campaign: give a results file or a new file name")
-        if version != VERSION:
-            raise ResultsError(f"{self.path} has format version {version}, but this Killpoint reads version {VERSION}: upgrade Killpoint")
+        if version not in (VERSION, VERSION_WITH_SUSPECTS):
+            known = f"versions {VERSION} and {VERSION_WITH_SUSPECTS}"
+            raise ResultsError(f"{self.path} has format version {version}, but this Killpoint reads {known}: upgrade Killpoint")
 
     @classmethod
     def of(cls, path: Path, campaign: Campaign, code: str) -> Results:
@@ -130,14 +145,7 @@ class Results:
         Raises:
             ResultsError: The batch ran different code than earlier batches, or the file is not writable.  Earlier batches are kept.
         """
-        try:
-            self._insert_batch(seed, batch)
-        except sqlite3.Error as error:
-            raise ResultsError(f"{self.path} cannot be written: {error}; fix that and repeat the command to resume") from None
-
-    def _insert_batch(self, seed: int, batch: Batch) -> None:
-        with self._db:
-            self._db.execute("BEGIN IMMEDIATE")
+        with self._write():
             new = self._db.execute("INSERT OR IGNORE INTO done VALUES (?, ?, ?)", (seed, batch.first, len(batch.tallies))).rowcount
             if not new:
                 return
@@ -148,6 +156,37 @@ class Results:
             self._db.execute("INSERT OR REPLACE INTO counts VALUES (?, ?)", (seed, encode_json(tally).decode()))
             rows = [(seed, *msgspec.structs.astuple(failed)) for failed in mask_results(batch.failures)]
             self._db.executemany("INSERT OR REPLACE INTO failures VALUES (?, ?, ?, ?, ?, ?, ?)", rows)
+            if self._has_table("suspected"):
+                self._drop_decided()
+
+    def store_suspects(self, seed: int, doubts: Mapping[int, Doubt], cleared: Collection[int]) -> None:
+        """Store the doubts of suspected schedules by their numbers, and remove the `cleared` ones.  Storing a schedule removes its doubt.
+
+        Raises:
+            ResultsError: The file is not writable.
+        """
+        # Unlike the summary of a search, the file is read by someone who has not seen the search end.
+        voids = mask_results([msgspec.structs.replace(doubt, severity=Severity.UNKNOWN) for doubt in doubts.values()])
+        rows = [(seed, number, encode_json(doubt).decode()) for number, doubt in zip(doubts, voids, strict=True)]
+        with self._write():
+            self._db.execute(_SUSPECTED)
+            self._db.executemany("DELETE FROM suspected WHERE seed = ? AND number = ?", [(seed, number) for number in cleared])
+            self._db.executemany("INSERT OR REPLACE INTO suspected VALUES (?, ?, ?)", rows)
+            self._drop_decided()
+
+    def _drop_decided(self) -> None:
+        self._db.execute(_DROP_DECIDED)
+        version = VERSION_WITH_SUSPECTS if self._db.execute("SELECT 1 FROM suspected").fetchall() else VERSION
+        self._db.execute(f"PRAGMA user_version = {version}")
+
+    @contextmanager
+    def _write(self) -> Iterator[None]:
+        try:
+            with self._db:
+                self._db.execute("BEGIN IMMEDIATE")
+                yield
+        except sqlite3.Error as error:
+            raise ResultsError(f"{self.path} cannot be written: {error}; fix that and repeat the command to resume") from None
 
     def _insert_sources(self, batch: Batch) -> None:
         """Record the code of a batch.  It differs from earlier batches' code if a file was edited while the campaign ran."""
@@ -164,9 +203,12 @@ class Results:
 
     # -- reading ----------------------------------------------------------------------------------
 
+    def _has_table(self, name: str) -> bool:
+        return bool(self._db.execute("SELECT 1 FROM sqlite_master WHERE name = ?", (name,)).fetchall())
+
     def sources(self) -> dict[str, ModuleSource]:
         """Return the code that produced the results, by module name.  It is empty if the file does not record it."""
-        if not self._db.execute("SELECT 1 FROM sqlite_master WHERE name = 'sources'").fetchone():
+        if not self._has_table("sources"):
             return {}
         rows = self._db.execute("SELECT module, path, digest FROM sources")
         return import_sources({name: ModuleSource(path, digest) for name, path, digest in rows})
@@ -202,6 +244,9 @@ class Results:
         """Return the report of the whole campaign.  It does not depend on the order in which batches arrived."""
         tally = self.tally()
         tally.virtual_seconds = round(tally.virtual_seconds, 3)
+        if self._has_table("suspected"):
+            rows = self._db.execute("SELECT doubt FROM suspected ORDER BY seed, number")
+            tally.given_doubts += group_suspected(msgspec.json.decode(text, type=Doubt) for (text,) in rows)
         first = {failed.property: failed.reason for _, failed in reversed([*self.failures()])}
         tally.reasons = dict(sorted({**tally.reasons, **first}.items()))
         return CampaignReport(

@@ -17,6 +17,8 @@ from math import inf
 from pathlib import Path
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from ...properties._secrets.masking import mask
 from ...properties._support.atomic_write import write_atomically
 from ...properties._support.interruption import check_watcher
@@ -32,7 +34,7 @@ from ..storage.doubt_files import format_replay
 from ..storage.schedule_files import sanitize_name
 from ..storage.unfinished_runs import detach_unfinished, encode_unfinished
 
-__all__ = ["Suspect", "Suspicions"]
+__all__ = ["Suspect", "Suspicions", "group_suspected"]
 
 QUIET = 3.0
 """The real seconds of a confirmation after which the user learns of it."""
@@ -64,6 +66,18 @@ class Suspect(NamedTuple):
     problem: str = ""
     has_failed: bool = False
     is_given_up: bool = False
+
+
+def group_suspected(doubts: Iterable[Doubt]) -> list[Doubt]:
+    """Return the first doubt of each suspected property, with the number of its other schedules."""
+    by_check: dict[str, list[Doubt]] = {}
+    for doubt in doubts:
+        by_check.setdefault(doubt.subject, []).append(doubt)
+    grouped = []
+    for first, *others in by_check.values():
+        further = f"  It is suspected in {format_count(len(others), 'other schedule')} too." if others else ""
+        grouped.append(replace(first, message=first.message + further))
+    return grouped
 
 
 class Suspicions:
@@ -198,11 +212,21 @@ class Suspicions:
 
     def adopt_files(self) -> None:
         """Keep the suspects of the workers that were killed before they could answer."""
+        self.open |= self._read_new_files()
+
+    def _read_new_files(self) -> dict[int, Suspect]:
+        suspects = {}
         for number, written in self._list_files().items():
             if number not in self.open and written != self._earlier.get(number):
                 with suppress(OSError, codec.ScheduleError):
                     check = codec.read(self._locate(number)).made_by.get(_NOTE, "a property")
-                    self.open[number] = Suspect(number, check, "its worker was stopped during the confirmation")
+                    suspects[number] = Suspect(number, check, "its worker was stopped during the confirmation")
+        return suspects
+
+    def list_doubts(self, *, is_interrupted: bool) -> dict[int, Doubt]:
+        """Return the doubt that each suspect would give if the search ended now, including those that workers are still confirming."""
+        suspects = self._read_new_files() | self.open
+        return {number: self._make_doubt(suspect, is_interrupted=is_interrupted) for number, suspect in suspects.items()}
 
     def sort(self, numbers: Iterable[int]) -> list[int]:
         """Return deferred numbers in the order of their last turn: the failures, the suspects, and then the other costly schedules."""
@@ -214,28 +238,22 @@ class Suspicions:
             self.open.clear()
         for number in self._list_files().keys() - self.open.keys() - self._earlier.keys():
             self._remove(number)
-        by_check: dict[str, list[Suspect]] = {}
-        for suspect in sorted(self.open.values(), key=lambda each: (not each.has_failed, not each.is_given_up, each.number)):
-            by_check.setdefault(suspect.check, []).append(suspect)
-        return [self._make_doubt(suspects, is_interrupted=is_interrupted) for suspects in by_check.values()]
+        suspects = sorted(self.open.values(), key=lambda each: (not each.has_failed, not each.is_given_up, each.number))
+        return group_suspected(self._make_doubt(suspect, is_interrupted=is_interrupted) for suspect in suspects)
 
-    def _make_doubt(self, suspects: list[Suspect], *, is_interrupted: bool) -> Doubt:
-        first = suspects[0]
+    def _make_doubt(self, suspect: Suspect, *, is_interrupted: bool) -> Doubt:
         if is_interrupted:
             severity, ending = Severity.UNKNOWN, "The search was interrupted before it had decided whether"
-        elif first.is_given_up:
+        elif suspect.is_given_up:
             severity, ending = Severity.UNKNOWN, f"{LAST_TURN:g} s of real time were not enough to decide whether"
         else:
-            severity = Severity.UNKNOWN if first.has_failed else Severity.WARNING
+            severity = Severity.UNKNOWN if suspect.has_failed else Severity.WARNING
             ending = "The time limit ended the search before it had decided whether"
-        message = f"{ending} {self._describe(first)}"
-        if len(suspects) > 1:
-            message += f"  It is suspected in {format_count(len(suspects) - 1, 'other schedule')} too."
-        remedy = self._describe_file(first) if first.problem else "Its replay decides that."
-        if first.setting:
-            remedy += f"  A lower `{first.setting}` needs less time."
-        replay = "" if first.problem else self._command(self._locate(first.number))
-        return Doubt("suspected", severity, message, remedy, first.check, replay)
+        remedy = self._describe_file(suspect) if suspect.problem else "Its replay decides that."
+        if suspect.setting:
+            remedy += f"  A lower `{suspect.setting}` needs less time."
+        replay = "" if suspect.problem else self._command(self._locate(suspect.number))
+        return Doubt("suspected", severity, f"{ending} {self._describe(suspect)}", remedy, suspect.check, replay)
 
     def _describe(self, suspect: Suspect) -> str:
         return f"{suspect.check} fails in schedule {suspect.number}: {suspect.sign.rstrip('.')}."

@@ -29,6 +29,7 @@ from ..explore.storage.unfinished_runs import UnfinishedRun, save_unfinished
 from ..properties.verdict import Status
 from ..report.campaigns.stats import Tally
 from ..report.formatting import clean, format_count, format_speed
+from ..sim.base.doubts import Doubt
 from ..sim.scenario import Scenario
 from .arguments import FAILED, INTERRUPTED, UsageError
 from .batches import BATCH_SIZE, batches, run_last_turns
@@ -39,6 +40,9 @@ from .heartbeat import judging_limit
 from .interrupt import Interruptible
 
 __all__ = ["campaign_of", "complete_single_faults", "describe_failed_call", "pool_for", "run_into_results", "save_doubts"]
+
+_STORE_EVERY = 1.0
+"""The real seconds between two updates of the suspects in a results file."""
 
 
 def campaign_of(options: Namespace) -> Campaign:
@@ -102,6 +106,8 @@ class _Collector:
         self._task = progress.add_task("exploring", total=self._total, completed=self._before, told="")
         self._began = time.monotonic()
         self._failures = 0
+        self._suspected: dict[int, Doubt] = {}
+        self._looked_at = -inf
         self.schedules = 0
         self.worker_seconds = 0.0
         self.samples: Counter[str] = Counter()
@@ -115,7 +121,7 @@ class _Collector:
         missing = self._results.missing(options.seed, options.start, options.examples or 2**62, BATCH_SIZE)
 
         def stop() -> bool:
-            return interrupt() or time.monotonic() >= due
+            return self._look(interrupt) or time.monotonic() >= due
 
         self._run(lambda pool: batches(pool, self._campaign, missing, stop, in_order=False, note=self._adopt_suspects))
         self._state.deferred |= dict.fromkeys(self._state.suspicions.open)
@@ -124,7 +130,21 @@ class _Collector:
         """Run deferred schedules for `limit` seconds, or all in a campaign with a count."""
         seconds = limit if self._options.examples is None else inf
         run = partial(run_last_turns, seconds=seconds, in_order=False, note=self._adopt_suspects)
-        self._run(lambda pool: run(pool, self._campaign, self._state.list_deferred(), interrupt))
+        self._run(lambda pool: run(pool, self._campaign, self._state.list_deferred(), partial(self._look, interrupt)))
+
+    def _look(self, interrupt: Interruptible) -> bool:
+        """Return True after Ctrl-C.  Store the suspects now and then, because this process may be killed too."""
+        if time.monotonic() >= self._looked_at + _STORE_EVERY:
+            self._looked_at = time.monotonic()
+            self.store_suspects(is_interrupted=True)
+        return interrupt()
+
+    def store_suspects(self, *, is_interrupted: bool) -> None:
+        """Bring the suspects in the file up to date."""
+        doubts = self._state.suspicions.list_doubts(is_interrupted=is_interrupted)
+        if doubts != self._suspected:
+            self._results.store_suspects(self._options.seed, doubts, self._suspected.keys() - doubts.keys())
+            self._suspected = doubts
 
     def _adopt_suspects(self, batch: Batch) -> None:
         self._state.suspicions.adopt(batch.suspects)
@@ -171,9 +191,10 @@ def run_into_results(options: Namespace, scenario: type[Scenario], limit: float)
             collector.run_missing(interrupt, limit)
             if state.deferred and not interrupt():
                 collector.run_deferred(interrupt, limit)
+        state.close()
+        collector.store_suspects(is_interrupted=bool(interrupt))
         report = results.report()
         report.tally.is_strict = options.strict
-        report.tally.given_doubts += state.suspicions.close(is_interrupted=bool(interrupt))
         if not interrupt and len(report.seeds) == 1:  # each seed has its own list
             complete_single_faults(options, scenario, report.tally)
         save_doubts(options, scenario, report.tally, is_whole=not interrupt)
