@@ -27,10 +27,12 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum
 from functools import cached_property
+from html import escape
 from typing import TypeAlias, overload
 
 import msgspec
 
+from ._secrets.masking import mask
 from .rendering import render as render  # noqa: PLC0414  # checkers import it with the history types
 
 __all__ = [
@@ -48,10 +50,14 @@ __all__ = [
     "Operation",
     "Outcome",
     "Value",
+    "call_text",
     "clients_of",
     "equal_with_types",
     "normalize_event",
 ]
+
+_SHOWN_OPERATIONS = 30
+"""The operations of a history that a notebook lists."""
 
 Value: TypeAlias = object
 """An immutable, hashable value, such as a number, a string, a tuple or a frozen dataclass.  `properties.values` defines them."""
@@ -206,10 +212,17 @@ class Operation(msgspec.Struct, frozen=True, gc=False):
 
     def called(self) -> str:
         """Format the operation without its process, as in `read() -> 5`."""
-        argument = "" if self.argument is None else render(self.argument)
         end = {Outcome.OK: render(self.result), Outcome.FAIL: "fail", Outcome.INFO: "unknown"}[self.outcome]
         why = f" ({self.error})" if self.error else ""
-        return f"{self.function}({argument}) -> {end}{why}"
+        return f"{call_text(self.function, self.argument)} -> {end}{why}"
+
+
+def call_text(function: str, argument: Value) -> str:
+    """Format a call: `write(5)`, `cas(1, 2)`, `read()`."""
+    shown = "" if argument is None else render(argument)
+    if type(argument) is tuple and len(argument) > 1:
+        shown = ", ".join(render(item) for item in argument)
+    return f"{function}({shown})"
 
 
 def safe_repr(value: Value) -> str:
@@ -317,6 +330,13 @@ class History(Sequence[Event]):
 
     def __repr__(self) -> str:
         return f"<History of {len(self.operations)} operations, {len(self)} events>"
+
+    def _repr_html_(self) -> str:
+        lines = [f"{each.invoked_at:10.3f} s  {each.describe()}" for each in self.operations[:_SHOWN_OPERATIONS]]
+        if len(self.operations) > len(lines):
+            lines.append(f"... {len(self.operations) - len(lines):,} more in `operations`")
+        text = escape(mask("\n".join([repr(self), *lines])))
+        return f'<pre class="tex2jax_ignore mathjax_ignore" style="font-family: monospace; white-space: pre-wrap">{text}</pre>'
 
 
 class HistoryValidator:

@@ -11,7 +11,7 @@ from typing import cast
 
 from ..properties._secrets.masking import LONGEST_SECRET, mask, mask_ends, note_variable
 from ..properties._support.phrases import escape_unprintable
-from ..properties.history import Value, render
+from ..properties.history import Value, call_text, render
 from ..sim.net.message_kinds import MESSAGE_TAG, NAMELESS, strip_id
 from ..sim.recording.trace import TraceEvent
 from .cells import name_cells
@@ -119,14 +119,6 @@ def clean_rows(text: str, most: int) -> list[str]:
     if len(rows) > most:
         rows[most - 1 :] = [f"... {rows[-1]}"]
     return [clean(row, 300) for row in rows]
-
-
-def call_text(function: str, argument: Value) -> str:
-    """Format a call: `write(5)`, `cas(1, 2)`, `read()`."""
-    shown = "" if argument is None else render(argument)
-    if type(argument) is tuple and len(argument) > 1:
-        shown = ", ".join(render(item) for item in argument)
-    return f"{function}({shown})"
 
 
 def result_text(argument: Value, result: Value) -> str:

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 from ..properties._support.time_format import format_intervals
 from ..properties.history import History, Operation, Outcome, render
 from ..properties.verdict import STATUS_PHRASES, Verdict
-from .formatting import clean, result_text
+from .formatting import call_text, clean, result_text
 
 __all__ = ["columns", "find_decisive_line", "indent_lines", "operation_lines", "verdict_lines"]
 
@@ -56,8 +56,7 @@ def operation_lines(operations: Sequence[Operation], history: Sequence[Operation
 
 
 def _format_call(operation: Operation) -> str:
-    argument = "" if operation.argument is None else render(operation.argument)
-    return clean(f"{operation.process} {operation.function}({argument})", 100)
+    return clean(f"{operation.process} {call_text(operation.function, operation.argument)}", 100)
 
 
 def _format_outcome(operation: Operation, *, finds: bool) -> str:

@@ -22,7 +22,9 @@ def choose_questions(record: Record, scenario: type[Scenario], story: Story | No
     hosts = [name for name in record.hosts if name in kind.hosts or name in kind.spares]
     has_requests = story is not None and not story.begins_with_places and any(row.kind != "start" for row in story.requests)
     trace = [("trace",)] if has_requests else []
-    place = story.places[0] if story is not None and story.places else None
+    places = () if story is None else story.places
+    # The evidence of a stall shows the wait.  The next place may show why it never ends.
+    place = next((place for place in places if place.kind != "stall"), places[0] if places else None)
     answer = find_wrong_answer(record)
     if place is not None and place.host not in ("", *opaque) and all(map(str.isidentifier, place.function.split("."))):
         host, time = _choose_moment(record, story, [place.host])
@@ -31,7 +33,7 @@ def choose_questions(record: Record, scenario: type[Scenario], story: Story | No
             return (*lines, *since), ("errors",), ("calls", "--host", host, *since)
         if answer is not None and answer.host not in opaque:
             host, since = str(answer.host), _format_since(_find_arrival(record, answer))
-        if place.is_in_tree and place.host == host:
+        if place.kind == "request" and place.host == host:
             return *trace, (*lines, *since), ("calls", "--host", host, *since)
         return *trace, lines, ("calls", "--host", host, *since)
     evidence = None if record.failure is None else record.failure.evidence

@@ -186,7 +186,7 @@ class Difference:
         return "<Difference: none>" if self.identical else f"<Difference after {format_count(len(self._equal), 'equal event')}>"
 
     def _repr_html_(self) -> str:
-        return f"<pre>{escape(str(self))}</pre>"
+        return f'<pre style="font-family: monospace">{escape(str(self))}</pre>'
 
 
 def _find_parting(one: TaskState | None, other: TaskState | None) -> tuple[FrameState, ...]:

@@ -76,7 +76,7 @@ class SearchResults:
         return f"<SearchResults: {format_count(len(self._failed), 'failure')} in {format_count(self.schedules, 'schedule')}>"
 
     def _repr_html_(self) -> str:
-        return f"<pre>{escape(str(self))}</pre>"
+        return f'<pre style="font-family: monospace">{escape(str(self))}</pre>'
 
 
 # With `Run | SearchResults`, type checkers would make every caller that loads a schedule test the result's class.

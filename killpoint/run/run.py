@@ -566,7 +566,7 @@ class Run:
         return f"<Run of {self.schedule.scenario}, {self.record.status.value}, {self.comparison}>"
 
     def _repr_html_(self) -> str:
-        return f"<pre>{escape(str(self))}</pre>"
+        return f'<pre style="font-family: monospace">{escape(str(self))}</pre>'
 
 
 def _check_settings(settings: Mapping[str, object] | None) -> Mapping[str, object]:

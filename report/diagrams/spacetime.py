@@ -184,7 +184,8 @@ def _match(lines: Sequence[str], items: Sequence[Item]) -> dict[int, Item]:
     """
     found: dict[int, Item] = {}
     for exactly in (True, False):
-        for item in (item for item in items if item not in found.values()):
+        # Of two events at the same time on one host, the later one takes the later line.
+        for item in (item for item in (reversed(items) if exactly else items) if item not in found.values()):
             free = (place for place in reversed(range(len(lines))) if place not in found)
             place = next((place for place in free if _describes(lines[place], item, exactly)), None)
             if place is not None:

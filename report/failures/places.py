@@ -29,7 +29,7 @@ def place_lines(story: Story | None, room: int | None = None) -> list[str]:
 
 def format_places(story: Story) -> list[str]:
     """Return a few lines for each place that is not merely a function of a request."""
-    return [line for place in story.places if not place.is_in_tree for line in _describe(place)]
+    return [line for place in story.places if place.kind != "request" for line in _describe(place)]
 
 
 def _describe(place: CodePlace) -> list[str]:

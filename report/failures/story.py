@@ -93,8 +93,8 @@ class CodePlace(Struct, frozen=True):
     call: int | None = None
     """The number of its call, which the question `lines` takes."""
     lines: tuple[ExecutedLine, ...] = ()
-    is_in_tree: bool = False
-    """Whether it is only a function of a request, which a report names in that row."""
+    kind: str = ""
+    """The kind of its first fact, such as `crash` or `stall`.  With `request`, a report names it only in the row of that request."""
 
 
 @dataclass(slots=True)
@@ -221,8 +221,9 @@ class Story(Struct, frozen=True):
     """Whether the places come before the requests, as for a crash or a stall."""
 
     def count_main_rows(self) -> int:
-        """Return the most rows of a short report.  They take the room of a missing "Where to look"."""
-        return MAIN_ROWS if self.places or self.requests else 2 * MAIN_ROWS
+        """Return the most rows of a short report.  They take the room that a short "Where to look" leaves."""
+        taken = len(self.requests) // 2 + 2 * sum(place.kind != "request" for place in self.places)
+        return max(2 * MAIN_ROWS - taken, MAIN_ROWS)
 
     def list_main_rows(self, limit: int | None = None) -> list[tuple[int, StoryRow]]:
         """Return the `limit` most important rows with their numbers, in time order."""

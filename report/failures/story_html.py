@@ -94,7 +94,7 @@ def _quote_source(frame: SourceLine, context: int) -> str:
     for number, text in enumerate(excerpt.rstrip().split("\n"), first):
         line = f"{number:>4}  {_escape(text)}"
         lines.append(f"<mark>{line}</mark>" if number == frame.line else line)
-    return "<pre>" + "\n".join(lines) + "</pre>"
+    return '<pre class="source">' + "\n".join(lines) + "</pre>"
 
 
 def _escape(text: str) -> str:

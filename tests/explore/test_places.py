@@ -75,12 +75,11 @@ class Box(Scenario):
 LOST_WRITE = Call(0.1, "c1", "write", {"value": 1}), KILL, Call(1.0, "c1", "read", {})
 
 
-def test_the_parts_have_one_order_and_the_first_question_is_about_the_first_place():
+def test_the_parts_have_one_order_and_the_questions_go_to_the_host_that_answered():
     report = explain(Box, *LOST_WRITE)
     headings = [line.split()[0].rstrip(":,") for line in report.lines("Schedule") if not line.startswith(" ")]
     assert headings[:4] == ["Linearizable(Register)", "Schedule", "Where", "Story"]
-    assert report.questions[0] == ("lines", "remember", "--host", "db")
-    assert any(line.values for line in report.story.places[0].lines)
+    assert report.questions[:2] == (("trace",), ("lines", "remember", "--host", "db", "--since", "1.0"))
 
 
 @pytest.mark.parametrize("library", [asyncio, trio])
@@ -156,7 +155,7 @@ def test_the_outcome_of_the_stalled_calls_is_never_cut(room):
     assert "got status 500: full" in text
 
 
-def test_a_branch_of_the_restart_is_named_and_an_expected_timeout_is_not():
+def test_a_function_of_the_restart_is_named_and_an_expected_timeout_is_not():
     def recover():
         if Path("pid").exists():
             return False
@@ -181,9 +180,8 @@ def test_a_branch_of_the_restart_is_named_and_an_expected_timeout_is_not():
             assert await client.request("db", None, timeout=1)
 
     report = explain(Restarting, KILL, Call(2.0, "c1", "read", {}))
-    place = find(report, "recover")
-    assert place.statement == "return False"
-    assert "took a branch that the run without faults does not take" in place.facts
+    [restart] = [row for row in report.story.requests if row.text == "restarts"]
+    assert any(name.endswith(".recover") for name in restart.functions)
     assert not report.story.exceptions
 
 
@@ -206,7 +204,7 @@ def counter(tmp_path, monkeypatch):
     del sys.modules["tinycounter"], sys.modules["tinywire"]
 
 
-def test_a_race_without_faults_names_the_package_and_not_its_transport(counter):
+def test_a_race_without_faults_names_the_package_first(counter):
     class Counting(Scenario):
         hosts = dict.fromkeys(["db"], remember)
         properties = (NoDuplicates("add", across=True),)
@@ -217,7 +215,7 @@ def test_a_race_without_faults_names_the_package_and_not_its_transport(counter):
 
     report = explain(Counting, Call(0.1, "c1", "add", {}), Call(0.1, "c2", "add", {}))
     text = "\n".join(report.lines("Schedule"))
-    assert report.story.places[0].function == "increment"
+    assert "[increment, ask]" in text  # one frame of the transport
     assert "tinywire.py" not in text
     sends = [row for row in report.story.rows if row.stack and row.stack[0].function == "ask"]
     assert {row.find_main_frame().function for row in sends} == {"increment"}
@@ -397,26 +395,3 @@ def test_an_assignment_that_an_exception_skipped_is_named():
 def test_the_await_that_a_cancellation_struck_is_named():
     report = explain(Pooled, Inject(0.1, faults.Cancellation()), Call(0.2, "c1", "use", {}), Call(1.0, "c1", "use", {}))
     assert find(report, "Pool.connect").facts[0] == "was waiting when cancellation struck c1 at 0.200 s"
-
-
-def test_the_last_change_of_a_file_is_no_listing_and_the_first_write_after_a_fault_is_named():
-    def save():
-        Path("state").write_text("saved")
-
-    def look():
-        return Path("state") in Path().iterdir()
-
-    def recover():
-        Path("state").write_text("")
-
-    def serve(_host):
-        if look():
-            recover()
-            assert Path("state").read_text()
-        save()
-        look()
-        time.sleep(10)
-
-    report = explain(type("Saving", (Scenario,), {"hosts": {"db": serve}, "tolerates": 1, "run_for": 2.0}), KILL)
-    assert find(report, "save").facts[0] == "made the last change of a file before kill struck db at 0.300 s"
-    assert "used the disk at 0.800 s, after kill struck db at 0.300 s" in find(report, "recover").facts

@@ -193,9 +193,9 @@ def test_noise_in_words() -> None:
 
 def test_operation_lines_show_outcomes() -> None:
     assert text.operation_lines(HISTORY.operations[3:]) == [
-        "c1 write(6)      0.500 s .. ?         unknown (no reply)",
-        "c2 cas((1, 2))   1.000 s .. 1.100 s   fail (lost the race)",
-        "c2 read()        1.200 s .. ?         unknown",
+        "c1 write(6)    0.500 s .. ?         unknown (no reply)",
+        "c2 cas(1, 2)   1.000 s .. 1.100 s   fail (lost the race)",
+        "c2 read()      1.200 s .. ?         unknown",
     ]
 
 

@@ -6,7 +6,7 @@ import sys
 
 from ....properties.history import Operation
 from ....sim.engines.debugging import ignoring_breakpoints
-from ....sim.record import Record
+from ....sim.record import Record, is_stall
 from ....sim.rerun import Observer, rerun
 from ....sim.scenario import Scenario
 from ....sim.schedule import Schedule
@@ -44,11 +44,11 @@ def answer_trace(question: Question, schedule: Schedule, scenario: type[Scenario
         roots = [span for span in inquiry.causes.spans if _is_first_in_scope(span, question)]
     else:
         related, others = choose_trees(record, inquiry)
-        has_calls = any(choice.root.kind != "start" for choice in related)
+        has_calls = any(choice.root.kind != "start" for choice in related) and not is_stall(record)
         roots = [choice.root for choice in (related if has_calls else related + others)]
     formatter = Formatter(inquiry, traced)
     rows: list[TraceRow] = []
-    for root in sorted(roots, key=lambda root: root.index):
+    for root in sorted(roots, key=lambda root: (root.time, root.kind != "start", root.index)):
         rows += formatter.list_tree(root, _START_STEPS if question.limit else sys.maxsize)
     inquiry.notes += formatter.list_notes()
     return inquiry.answer([row for row in rows if row.depth < (question.depth or sys.maxsize)], traced)
@@ -65,7 +65,7 @@ def _find_calls(question: Question, record: Record) -> list[Operation]:
         raise QuestionError(f"no call has the id {subject}; `trace` shows the id beside each call, and also takes an operation's name")
     if not calls:
         names = [*(each.function for each in operations), *map(str, hosts.values())]
-        raise QuestionError(f"no operation or client {subject!r} made a call{describe_nearest(subject, names)}")
+        raise QuestionError(f"no operation or client {subject!r} made a call{describe_nearest(str(subject), names)}")
     return [each for each in calls if question.covers(hosts.get(each.invoked), each.invoked_at)]
 
 

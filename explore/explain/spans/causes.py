@@ -29,8 +29,9 @@ from ....sim.cpython.bytecode import is_return
 from ....sim.cpython.operands import EMPTY
 from ....sim.kernel.datagram_socket import DatagramSocket
 from ....sim.kernel.tcp import TcpConnection
-from ....sim.machine import REPLY, REQUEST, Delivery, SimHost
+from ....sim.machine import Delivery, SimHost
 from ....sim.net.network import Network
+from ....sim.recording.payload import REPLY, REQUEST
 from ....sim.recording.trace import TRACED_BYTES, TraceEvent
 from ....sim.threaded import SimThread, here, locks
 from ..changes.places import Scope
@@ -44,7 +45,7 @@ _LONGEST_CHAIN = 20
 """The requests that may be nested.  A token that circles for ever then begins a new tree."""
 _SIMPLE_QUEUE = vars(queue)["_PySimpleQueue"]
 _PUTS = (queue.Queue.put, _SIMPLE_QUEUE.put, locks._put, asyncio.Queue.put_nowait, trio.MemorySendChannel.send_nowait)
-_GETS = (queue.Queue.get, _SIMPLE_QUEUE.get, locks._get, asyncio.Queue.get_nowait)
+_GETS: tuple[Any, ...] = (queue.Queue.get, _SIMPLE_QUEUE.get, locks._get, asyncio.Queue.get_nowait)
 _GETS += (trio.MemoryReceiveChannel.receive_nowait, trio.MemoryReceiveChannel.receive)
 
 

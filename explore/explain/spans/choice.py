@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import re
 from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain
 from typing import NamedTuple
 
-from ....properties.history import Observe, Operation
+from ....properties.history import Incident, Observe, Operation
 from ....report.formatting import body_text
+from ....report.segments import carries_data, segment_of
+from ....report.wire import label_server_traffic
 from ....sim.base.frames import is_installed
 from ....sim.record import Record
 from ..items import Items, find_items
@@ -20,6 +23,11 @@ __all__ = ["Choice", "choose_trees", "list_wanted_events"]
 
 _FIRST = 4
 """The trees of each reason that come before those of the next reason."""
+_BACKGROUND = 3000
+"""The last requests outside of calls whose text is read."""
+_RARE = 4
+"""The most requests of a kind that is rare."""
+_NUMBERED = re.compile(r"[\w.-]*\d[\w.-]*")
 
 
 class Choice(NamedTuple):
@@ -62,7 +70,7 @@ def list_wanted_events(record: Record) -> frozenset[int]:
 
 
 def choose_trees(record: Record, inquiry: SpanInquiry) -> tuple[list[Choice], list[Choice]]:
-    """Return the trees that concern the failure, the most direct first, and the remaining calls from the last.
+    """Return the trees that concern the failure, the most direct first, and the other calls and rare requests.
 
     The order is: the evidence, the writers of its values, the restarts, and the last changes of the variables that those trees mention.
     """
@@ -70,8 +78,9 @@ def choose_trees(record: Record, inquiry: SpanInquiry) -> tuple[list[Choice], li
     calls = {span.index: span for span in spans if span.kind == "call"}
     named, writers = ([calls[each.invoked] for each in some if each.invoked in calls] for some in _list_calls(record, items))
     observed = list(_find_causes_of_events(record, inquiry))
+    background = _read_background(record, spans)
     restarts = [span for span in reversed(spans) if span.event is not None and span.event.kind == "restart"]
-    reasons = [named, observed, writers, _find_carriers(record, spans, items), restarts]
+    reasons = [named, observed, writers, _find_carriers(background, items), restarts]
     first = list(dict.fromkeys(_find_root(span) for spans in reasons for span in spans[:_FIRST]))
     choices = {root: Choice(root) for root in first}
     for change in _find_last_changes(first, spans)[: 2 * _FIRST]:
@@ -79,7 +88,9 @@ def choose_trees(record: Record, inquiry: SpanInquiry) -> tuple[list[Choice], li
         choices.setdefault(root, Choice(root, change))
     for root in map(_find_root, chain(named, observed, writers)):
         choices.setdefault(root, Choice(root))
-    return list(choices.values()), [Choice(call) for call in reversed(calls.values()) if call not in choices]
+    remaining = [call for call in reversed(calls.values()) if call not in choices]
+    others = [*remaining[:_FIRST], *_find_rare(record, background)[: 2 * _FIRST], *remaining]
+    return list(choices.values()), [Choice(root) for root in dict.fromkeys(others) if root not in choices]
 
 
 def _find_root(cause: Span) -> Span:
@@ -90,7 +101,7 @@ def _find_root(cause: Span) -> Span:
 
 def _find_causes_of_events(record: Record, inquiry: SpanInquiry) -> Iterator[Span]:
     """Yield the cause of each observation or crash of the evidence."""
-    hosts = {event.index: str(event.host) for event in record.history if getattr(event, "kind", "") == "crash"}
+    hosts = {event.index: str(event.host) for event in record.history if isinstance(event, Incident) and event.kind == "crash"}
     for index in _list_events(record):
         if index in hosts and hosts[index] in inquiry.raising:
             yield inquiry.raising[hosts[index]]
@@ -109,17 +120,41 @@ def _find_trigger(step: Span) -> Span:
     return max(sent, key=lambda span: span.index, default=cause)
 
 
-def _find_carriers(record: Record, spans: Sequence[Span], items: Items) -> list[Span]:
-    """Return the first request of each link and function that has one of the violation's values and belongs to no call."""
-    sends = {event.index: event for event in record.trace or () if event.kind == "send"}
+def _read_background(record: Record, spans: Sequence[Span]) -> dict[Span, str]:
+    """Return the text of each request that belongs to no call, except for handshakes and logins."""
+    requests = [span for span in spans if span.kind == "request" and span.sends and span.list_causes()[-1].kind != "call"]
+    sends = {event.index: event for event in label_server_traffic(record.trace or ()) if event.kind == "send"} if requests else {}
+    texts = {}
+    for span in requests[-_BACKGROUND:]:
+        events = [sends[index] for index in span.sends[:2] if index in sends]
+        if any(carries_data(event) and not getattr(segment_of(event.detail), "setup", False) for event in events):
+            texts[span] = " ".join(body_text(event.detail) for event in events)
+    return texts
+
+
+def _classify(request: Span, text: str) -> tuple[object, ...]:
+    """Return the functions that sent and served a request, and the start of its text without numbers."""
+    functions = dict.fromkeys(step.seen.call.function.name for step in (*request.callers, *request.walk()) if step.seen)
+    return _NUMBERED.sub("#", text)[:40], *functions
+
+
+def _find_carriers(background: Mapping[Span, str], items: Items) -> list[Span]:
+    """Return the first request of each kind and sender that has one of the violation's values."""
     found: dict[object, Span] = {}
-    for span in spans if items.values else ():
-        if span.kind != "request" or span.list_causes()[-1].kind == "call":
-            continue
-        text = " ".join(body_text(sends[index].detail) for index in span.sends[:2] if index in sends)
-        if any(item in items.values and item not in record.hosts for item in items.find_in(text)):
-            found.setdefault((span.sender, span.host, *(each.seen.call.function for each in span.callers if each.seen)), span)
+    for span, text in background.items():
+        if any(item in items.values and item not in (span.host, span.sender) for item in items.find_in(text)):
+            found.setdefault((span.sender, _classify(span, text)), span)
     return list(found.values())
+
+
+def _find_rare(record: Record, background: Mapping[Span, str]) -> list[Span]:
+    """Return the roots of the last two requests of each rare kind after the first fault, from the last."""
+    kinds: defaultdict[object, list[Span]] = defaultdict(list)
+    for span, text in background.items():
+        kinds[_classify(span, text)].append(span)
+    since = min((strike.index for strike in record.strikes if strike.struck), default=0)
+    rare = [span for spans in kinds.values() if len(spans) <= _RARE for span in spans[-2:] if span.index > since]
+    return [_find_root(span) for span in sorted(rare, key=lambda span: -span.index)]
 
 
 def _find_last_changes(roots: Sequence[Span], spans: Sequence[Span]) -> list[Span]:

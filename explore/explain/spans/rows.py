@@ -221,7 +221,12 @@ class Formatter:
         orders = [_order(tree, lambda row: bool(items.find_in(row.text))) for tree in trees]
         ranked = [node for order in orders for node in order[:_FIRST_ROWS]] + [node for order in orders for node in order[_FIRST_ROWS:]]
         ranks = {node: rank for rank, node in enumerate(ranked[:_MOST_ROWS])}
-        nodes = [node for tree in sorted(trees, key=lambda tree: tree.span.index) for node in tree.walk() if node in ranks]
+        nodes = [
+            node
+            for tree in sorted(trees, key=lambda tree: (tree.span.time, tree.row.kind != "start", tree.span.index))
+            for node in tree.walk()
+            if node in ranks
+        ]
         rows = mask_rows([replace(node.row, rank=ranks[node]) for node in nodes])
         for row, node in zip(rows, nodes, strict=True):
             row.steps = tuple(self._list_own_steps(node.span, _MOST_STEPS))
@@ -280,7 +285,7 @@ def _name_functions(spans: Iterable[Span], operation: str) -> tuple[str, ...]:
     first = next(iter(functions), "")
     if operation and first.rpartition(".")[2] == operation:  # the row itself names it
         del functions[first]
-    kept = set()
+    kept: set[str] = set()
     for package in {package for package, _ in functions.values()}:
         names = sorted((name for name in functions if functions[name][0] == package), key=functions.__getitem__)
         kept.update(islice(names, _PACKAGE_FUNCTIONS if package else None))

@@ -19,7 +19,7 @@ from ....report.failures.story import CodePlace, SourceLine, Story
 from ....report.failures.tracebacks import read_crash_frames
 from ....report.failures.wrong_answer import find_wrong_answer
 from ....report.formatting import seconds
-from ....sim.base.frames import name_package
+from ....sim.base.frames import is_installed, name_package
 from ....sim.faults import Preemption
 from ....sim.record import Record
 from ....sim.scenario import Failed, Scenario, Unknown
@@ -39,7 +39,7 @@ __all__ = ["examine_code"]
 
 _INTERRUPTIONS = ("cancellation handler", "cleanup", "preemption", "cancellation")
 """The kinds of fact that any failure lists, because a row of a request cannot show them."""
-_ORDER = ("crash", "stall", *_INTERRUPTIONS, "skipped use", "start", "exception", "handler", "write", "other stall", "timeout")
+_ORDER = ("crash", "stall", *_INTERRUPTIONS, "skipped use", "start", "left", "exception", "other stall", "caller", "write", "handler")
 """The kinds of fact of a crash or a stall."""
 _PLACES, _PLACES_AFTER_REQUESTS = 4, 2
 _PER_KIND = 2
@@ -68,7 +68,11 @@ def examine_code(record: Record, scenario: type[Scenario], end: float, stop: Cal
         return Story(), None
     examiner = _Examiner(record, inquiry)
     begins_with_places = examiner.is_crash_or_stall()
-    chosen = examiner.choose_places(*((_ORDER, _PLACES) if begins_with_places else (_INTERRUPTIONS, _PLACES_AFTER_REQUESTS)))
+    if begins_with_places:
+        chosen = examiner.choose_places(_ORDER, _PLACES)
+    else:
+        is_assertion = record.failure.evidence is not None and record.failure.evidence.category == "crash"
+        chosen = examiner.choose_places((*_INTERRUPTIONS, "skipped use") if is_assertion else _INTERRUPTIONS, _PLACES_AFTER_REQUESTS)
     places = [place for place, _ in chosen]
     if places and traced.digest == record.digest and not stop():
         with suppress(QuestionError):
@@ -81,8 +85,10 @@ def examine_code(record: Record, scenario: type[Scenario], end: float, stop: Cal
     if not begins_with_places:
         answer = find_wrong_answer(judged)
         request = inquiry.causes.messages[answer.index].request if answer and answer.index in inquiry.causes.messages else None
-        places += _list_functions([*filter(None, [request]), *(choice.root for choice in related[:1])], places)
-    named = {place.function for place in places if not place.is_in_tree} | {name for row in requests for name in row.functions}
+        for root in (choice.root for choice in related[:1]):
+            last = [step for step in root.walk() if step.kind == "request" and root.kind == "call"][-1:]
+            places += _list_functions([request, root] if request else [*last, root], places)
+    named = {place.function for place in places if place.kind != "request"} | {name for row in requests for name in row.functions}
     story = Story(
         exceptions=list_first_errors(inquiry, traced),
         places=tuple(places),
@@ -96,15 +102,21 @@ def examine_code(record: Record, scenario: type[Scenario], end: float, stop: Cal
 
 
 def _list_functions(causes: Iterable[Span], others: Sequence[CodePlace]) -> list[CodePlace]:
-    """Return the functions of the first cause that has any.  The user's own come first, and among them the innermost of the last calls."""
+    """Return the functions of the first cause that has any.  The user's own come first.
+
+    Those of a request begin with the last call, which is nearest to the answer.  Those of a client begin with the callee of its operation.
+    """
     for cause in causes:
-        calls = [span.seen.call for span in reversed(list(cause.walk())) if span.seen is not None]
+        calls = [span.seen.call for span in cause.walk() if span.seen is not None and not span.is_idle]
+        calls = calls[1:] + calls[:1] if cause.kind == "call" else calls[::-1]
         places: dict[str, CodePlace] = {}
-        for call in sorted(calls, key=lambda call: bool(name_package(call.function.code.co_filename))):
+        for call in sorted(
+            calls, key=lambda call: (is_installed(call.function.code.co_filename), call.function.code.co_name == "__init__")
+        ):
             source, name = call.function.locate(call.function.code.co_firstlineno), call.function.name
             statement = linecache.getline(source.file, source.line).strip()
             fact = f"ran for the {cause.kind} at {seconds(cause.time)}"
-            places.setdefault(name, CodePlace(name, source, statement, call.host, (fact,), call=call.number, is_in_tree=True))
+            places.setdefault(name, CodePlace(name, source, statement, call.host, (fact,), call=call.number, kind="request"))
         if places:
             return [place for name, place in places.items() if all(name != other.function for other in others)]
     return []
@@ -281,10 +293,20 @@ class _Examiner:
                 outer = "another package"
         return subjects
 
+    def _list_caller_facts(self, facts: Sequence[Fact]) -> Iterator[Fact]:
+        """Yield the callers of a crash or a wait, and the functions of a wait that an exception has left earlier, as in a leak."""
+        waiting = {(site.source.file, site.name) for fact in facts if fact.kind in ("stall", "other stall") for site in fact.stack}
+        for fact in facts:
+            stack = tuple(self._list_subjects(fact.stack))
+            if fact.kind in ("crash", "stall"):
+                yield fact._replace(kind="caller", stack=stack[1:])
+            elif fact.kind in ("exception", "timeout", "cancellation"):
+                yield fact._replace(kind="left", stack=tuple(site for site in stack if (site.source.file, site.name) in waiting))
+
     def choose_places(self, kinds: Sequence[str], most: int) -> list[tuple[CodePlace, Site]]:
         """Return the innermost subject of the first facts of some kinds.  A place has up to two facts, and its callers."""
         facts = [*self.list_crash_facts(), *self.list_stall_facts(), *self.list_exception_facts(), *self.list_preemption_facts()]
-        facts += list(self.list_attribute_facts(facts))
+        facts += [*self.list_attribute_facts(facts), *self._list_caller_facts(facts)]
         found: dict[tuple[str, str], list[Fact]] = {}
         for kind in kinds:
             room = len(found) + _PER_KIND
@@ -299,7 +321,7 @@ class _Examiner:
 def _make_place(facts: Sequence[Fact]) -> CodePlace:
     first, site = facts[0], facts[0].stack[0]
     texts = [first.text]
-    for other in [fact for fact in facts if fact.kind != first.kind][:1]:
+    for other in [fact for fact in facts if fact.text != first.text and not (first.kind == "crash" and fact.kind == "exception")][:1]:
         line = other.stack[0].source.line
         where = [] if line == site.source.line else [f"line {line}"]
         if other.host != first.host:
@@ -307,4 +329,4 @@ def _make_place(facts: Sequence[Fact]) -> CodePlace:
         texts.append(other.text + (f" ({' '.join(where)})" if where else ""))
     statement = linecache.getline(site.source.file, site.source.line).strip()
     chain = tuple(dict.fromkeys(each.name for each in first.stack))
-    return CodePlace(site.name, site.source, statement, first.host, tuple(texts), chain, site.call)
+    return CodePlace(site.name, site.source, statement, first.host, tuple(texts), chain, site.call, kind=first.kind)

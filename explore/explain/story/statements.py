@@ -36,6 +36,10 @@ def propose_statements(context: Context) -> Iterator[Candidate]:
         return
     carried = _find_carriers(context, entries)
     mark_routine(entries, carried)
+    values = set(map(str, context.items.values))
+    for entry, items in carried.items():
+        if entry.routine == "repeated" and _rate_effect(entry) > 1 and not values.isdisjoint(items):
+            entry.routine = ""
     busy = [entry for entry in entries if not entry.routine]
     topics: _Topics = defaultdict(dict)
     _weigh_rarity(context, busy, topics)

@@ -196,7 +196,7 @@ def test_the_explanation_quotes_the_specifications_refusal() -> None:
     verdict = SequentiallyConsistent(KeyValue()).judge([append, operation(1, "get", "x", "", (2, 3), process="c")])
     assert verdict.evidence is not None
     assert verdict.evidence.lines == (
-        "c append(('x', 'a')) -> None   0.000 s .. 0.100 s",
+        "c append('x', 'a') -> None   0.000 s .. 0.100 s",
         "c get('x') -> ''               0.200 s .. 0.300 s   cannot come next: key 'x' holds 'a', not ''",
     )
 
