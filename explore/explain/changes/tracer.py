@@ -281,7 +281,8 @@ class Tracer(Observer):
                     return hook(frame)
                 return self.identities.watch(frame, code) if self.is_live() and is_module(code.co_filename, *CREATING_MODULES) else None
             file = frame.f_globals.get("__file__")
-            if type(file) is str and not self._is_traced(file) and not is_module(file, *CREATING_MODULES):
+            is_watched = type(file) is str and (file in self._hooked_files or is_module(file, *CREATING_MODULES))
+            if type(file) is str and not is_watched and not self._is_traced(file):
                 self._skipped.add(file)
                 return None
             return self.identities.watch(frame, code) if self.is_live() else None

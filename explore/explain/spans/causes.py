@@ -27,6 +27,7 @@ import trio
 from ....report.segments import segment_of
 from ....sim.cpython.bytecode import is_return
 from ....sim.cpython.operands import EMPTY
+from ....sim.interpose.threaded.asyncio_iterations import call_soon
 from ....sim.kernel.datagram_socket import DatagramSocket
 from ....sim.kernel.tcp import TcpConnection
 from ....sim.machine import Delivery, SimHost
@@ -98,6 +99,7 @@ class Causes:
             SimThread.__init__: self._on_new_thread,
             asyncio.Handle._run: self._on_callback,
             loop["_call_soon"]: self._on_call_soon,
+            call_soon: self._on_call_soon,
             reader["feed_data"]: self._on_feed,
             reader["_maybe_resume_transport"]: self._on_buffered_read,
             **dict.fromkeys(_PUTS, self._on_put),

@@ -197,7 +197,7 @@ def test_the_explanation_quotes_the_specifications_refusal() -> None:
     assert verdict.evidence is not None
     assert verdict.evidence.lines == (
         "c append('x', 'a') -> None   0.000 s .. 0.100 s",
-        "c get('x') -> ''               0.200 s .. 0.300 s   cannot come next: key 'x' holds 'a', not ''",
+        "c get('x') -> ''             0.200 s .. 0.300 s   cannot come next: key 'x' holds 'a', not ''",
     )
 
 

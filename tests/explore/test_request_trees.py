@@ -1,0 +1,408 @@
+"""A report follows each request across tasks, threads, queues, sockets and hosts."""
+
+import asyncio
+import json
+import queue
+import socket
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+import trio
+
+import killpoint
+from killpoint import KeyTheft, Scenario, faults, operation, unique
+from killpoint.cli import main
+from killpoint.explore.explain.failure import explain_failure
+from killpoint.explore.explain.spans import recorder
+from killpoint.properties import Linearizable, Register, RevocationEnforced
+from killpoint.report.failures.places import place_lines
+from killpoint.report.failures.requests import shorten_apart
+from killpoint.report.failures.story_html import story_html
+from killpoint.report.failures.wrong_answer import find_wrong_answer
+from killpoint.sim import codec
+from killpoint.sim.schedule import Call, Inject, Schedule
+from killpoint.sim.session import run
+
+pytestmark = pytest.mark.medium
+
+WRITE_AND_READ = Call(0.1, "c1", "write", {"value": 7001}), Call(0.5, "c2", "read", {})
+
+
+def play(scenario, *actions):
+    return killpoint.Run(run(Schedule("test", 1, actions or WRITE_AND_READ), scenario, trace=True), scenario)
+
+
+def explain(scenario, *actions):
+    report = explain_failure(play(scenario, *actions).record, scenario)
+    assert not report.warnings
+    assert not report.story.notes  # the traced run was the identical run
+    return report
+
+
+def list_functions(story, text):
+    [row] = [row for row in story.requests if row.kind == "request" and text in row.text]
+    return {name.rpartition(".")[2] for name in row.functions}
+
+
+def forget(value):
+    return f"stored {value}"
+
+
+def look_up():
+    return None
+
+
+def serve(body):
+    return look_up() if body == "get" else forget(body)
+
+
+class Box(Scenario):
+    properties = (Linearizable(Register()),)
+
+    @operation(value=unique)
+    async def write(self, client, value):
+        await client.request("db", value, timeout=1)
+
+    @operation()
+    async def read(self, client):
+        return await client.request("db", "get", timeout=1)
+
+
+def with_host(program, base=Box, **settings):
+    return type("Planted", (base,), {"hosts": {"db": program}, **settings})
+
+
+async def trio_task(host):
+    async def handle(message):
+        await trio.sleep(0.6 if message.body != "get" else 0.3)
+        serve(message.body)
+
+    async with trio.open_nursery() as nursery:
+        while True:
+            message = await host.receive()
+            nursery.start_soon(handle, message)
+            message.reply(None)
+
+
+async def trio_channel(host):
+    async def work(receiver):
+        async for message in receiver:
+            message.reply(serve(message.body))
+
+    sender, receiver = trio.open_memory_channel(0)
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(work, receiver)
+        while True:
+            await sender.send(await host.receive())
+
+
+async def asyncio_queue(host):
+    async def work():
+        while True:
+            message = await jobs.get()
+            message.reply(await asyncio.to_thread(serve, message.body))
+
+    jobs = asyncio.Queue()
+    async with asyncio.TaskGroup() as group:
+        group.create_task(work())
+        while True:
+            await jobs.put(await host.receive())
+
+
+def new_thread(host):
+    while True:
+        threading.Thread(target=lambda message: message.reply(serve(message.body)), args=(host.receive(),)).start()
+
+
+def thread_queue(host):
+    def work():
+        while True:
+            message = jobs.get()
+            message.reply(serve(message.body))
+
+    jobs = queue.Queue()
+    threading.Thread(target=work, daemon=True).start()
+    while True:
+        jobs.put(host.receive())
+
+
+def thread_pool(host):
+    with ThreadPoolExecutor(1) as pool:
+        while True:
+            message = host.receive()
+            message.reply(pool.submit(serve, message.body).result())
+
+
+@pytest.mark.parametrize("program", [trio_channel, asyncio_queue, new_thread, thread_queue, thread_pool])
+def test_work_that_is_handed_on_stays_with_its_request(program):
+    story = explain(with_host(program, loop="asyncio" if program is asyncio_queue else "trio")).story
+    assert list_functions(story, "7001") & {"forget", "look_up"} == {"forget"}
+    assert list_functions(story, "get") & {"forget", "look_up"} == {"look_up"}
+
+
+def test_a_task_keeps_its_request_while_its_creator_takes_another():
+    rows = play(with_host(trio_task, properties=(), run_for=2.0)).ask("trace", "write")
+    steps = [row["step"].strip() for row in rows]
+    assert "forget(value=7001)" in steps
+    assert "look_up()" not in steps
+
+
+class Lines(Box):
+    def ask(self, text):
+        with socket.create_connection(("db", 9000), timeout=1) as link:
+            link.sendall(text[:2].encode())
+            link.sendall(f"{text[2:]}\n".encode())
+            return json.loads(link.makefile().readline())
+
+    @operation(value=unique)
+    def write(self, client, value):
+        self.ask(str(value))
+
+    @operation()
+    def read(self, client):
+        return self.ask("get")
+
+
+def answer_line(line):
+    return json.dumps(serve(line.decode().strip())).encode() + b"\n"
+
+
+def blocking_socket(_host):
+    with socket.create_server(("", 9000)) as listener:
+        while True:
+            with listener.accept()[0] as link:
+                link.sendall(answer_line(link.makefile("rb").readline()))
+
+
+def asyncio_stream(_host):
+    async def handle(reader, writer):
+        await asyncio.sleep(0.05)  # the data is buffered before it is awaited
+        writer.write(answer_line(await reader.readline()))
+
+    async def listen():
+        await (await asyncio.start_server(handle, "0.0.0.0", 9000)).serve_forever()
+
+    asyncio.run(listen())
+
+
+def asyncio_protocol(_host):
+    class Waking(asyncio.Protocol):
+        def connection_made(self, transport):
+            self.data, self.line = b"", asyncio.get_running_loop().create_future()
+            self.task = asyncio.create_task(self.handle(transport))
+
+        def data_received(self, data):
+            self.data += data
+            if self.data.endswith(b"\n"):
+                self.line.set_result(self.data)
+
+        async def handle(self, transport):
+            transport.write(answer_line(await self.line))
+
+    async def listen():
+        await (await asyncio.get_running_loop().create_server(Waking, "0.0.0.0", 9000)).serve_forever()
+
+    asyncio.run(listen())
+
+
+@pytest.mark.parametrize("program", [blocking_socket, asyncio_stream, asyncio_protocol])
+def test_a_read_from_a_socket_belongs_to_its_write(program):
+    story = explain(with_host(program, Lines)).story
+    assert list_functions(story, "7001") & {"forget", "look_up"} == {"forget"}
+    assert list_functions(story, "get") & {"forget", "look_up"} == {"look_up"}
+    assert [row.outcome for row in story.requests if row.depth] == ['-> "stored 7001"', "-> null"]
+
+
+def test_a_datagram_is_paired_with_its_answer():
+    def listen(_host):
+        with socket.socket(type=socket.SOCK_DGRAM) as port:
+            port.bind(("", 9000))
+            while True:
+                data, sender = port.recvfrom(100)
+                port.sendto(answer_line(data), sender)
+
+    def ask(_self, text):
+        with socket.socket(type=socket.SOCK_DGRAM) as port:
+            port.sendto(text.encode(), ("db", 9000))
+            return json.loads(port.recv(100))
+
+    story = explain(with_host(listen, Lines, ask=ask)).story
+    assert "forget" in list_functions(story, "7001")
+    assert story.requests[-1].outcome == "-> null"
+
+
+def test_a_call_that_reads_the_answer_to_another_says_so():
+    def listen(_host):
+        with socket.create_server(("", 9000)) as listener, listener.accept()[0] as link:
+            for line in link.makefile("rb"):
+                time.sleep(0.2)
+                link.sendall(answer_line(line))
+
+    def ask(client, text, timeout):
+        if "link" not in client.memory:
+            client.memory["link"] = socket.create_connection(("db", 9000))
+        link = client.memory["link"]
+        link.settimeout(timeout)
+        link.sendall(f"{text}\n".encode())
+        return json.loads(link.recv(100))
+
+    class Reusing(Box):
+        hosts = {"db": listen}  # noqa: RUF012
+
+        @operation(value=unique)
+        def write(self, client, value):
+            ask(client, value, 0.1)
+
+        @operation()
+        def read(self, client):
+            return ask(client, "get", 1)
+
+    story = explain(Reusing, WRITE_AND_READ[0], Call(0.5, "c1", "read", {})).story
+    [read] = [row for row in story.requests if row.text == "read()"]
+    assert read.remark == 'reads "stored 7001", the answer to 7001 of 0.102 s'
+
+
+async def replica(host):
+    while True:
+        message = await host.receive()
+        message.reply(forget(message.body))
+
+
+async def coordinator(host):
+    while True:
+        message = await host.receive()
+        for name in ("r1", "r2", "r3") if message.body != "get" else ():
+            with trio.move_on_after(0.05):
+                await host.request(name, message.body, timeout=1)
+        message.reply(None)
+
+
+class Replicated(Box):
+    hosts = {"db": coordinator, **dict.fromkeys(("r1", "r2", "r3"), replica)}  # noqa: RUF012
+    tolerates = 1
+
+
+def test_equal_rows_are_joined_and_a_loss_is_shown():
+    lines = place_lines(explain(Replicated, Inject(0.05, faults.Kill("r3", duration=2)), *WRITE_AND_READ).story)
+    assert "    0.101 s      r1, r2  7001 -> 'stored 7001'  [replica, forget]" in lines
+    assert "    0.105 s      r3  7001 lost (host down)" in lines
+
+
+def test_long_values_keep_the_part_in_which_they_differ():
+    texts = [f"Card(owner='{'x' * 80}', ballot={ballot}, note='{'y' * 80}')" for ballot in (3, 4)]
+    first, second = (shorten_apart(text, texts, 50) for text in texts)
+    assert (first[:5], len(first)) == ("Card(", 50)
+    assert "ballot=3" in first
+    assert "ballot=4" in second
+
+
+def test_a_background_change_that_a_request_reads_gets_a_row():
+    def expire(table):
+        table.clear()
+
+    async def cache(host):
+        table = {}
+        while True:
+            message = await host.receive()
+            if message.body == "tick":
+                expire(table)
+            elif message.body != "get":
+                table["value"] = message.body
+            message.reply(table.get("value"))
+
+    async def ticker(host):
+        while True:
+            await trio.sleep(0.06)
+            await host.request("db", "tick", timeout=1)
+
+    story = explain(type("Expiring", (Box,), {"hosts": {"db": cache, "clock": ticker}})).story
+    [row] = [row for row in story.requests if row.sender == "clock"]
+    assert row.remark == "db: table loses {'value': 7001}"
+    assert "expire" in list_functions(story, "tick")
+    assert f"Left out: {story.other_requests} other requests." in "\n".join(place_lines(story))
+
+
+def test_a_forgery_shows_the_revocation_on_the_accepting_host_and_asks_there():
+    async def gate(host):
+        revoked = set()
+        while True:
+            message = await host.receive()
+            verb, key = message.body
+            if verb == "revoke" and host.name != "g1":
+                revoked.add(key)
+            message.reply(key not in revoked)
+
+    class Gates(KeyTheft):
+        hosts = dict.fromkeys(("g1", "g2"), gate)
+        properties = (RevocationEnforced(),)
+
+        async def steal(self, host, name):
+            return "k1", None
+
+        async def present(self, host, verifier, key, secret, claim):
+            return await host.request(verifier, ("check", key), timeout=1)
+
+        async def revoke(self, host, revoker, key):
+            await host.request(revoker, ("revoke", key), timeout=1)
+
+    report = explain(Gates, Inject(0.1, faults.CompromiseKey("key", duration=0.1)))
+    rows = [(row.host, row.text, row.outcome) for row in report.story.requests]
+    assert ("g1", "('revoke', 'k1')", "-> True") in rows
+    assert rows[-1] == ("g1", "('check', 'k1')", "-> True")
+    assert find_wrong_answer(report.record).host == "g1"
+    assert report.questions[-1][:3] == ("calls", "--host", "g1")
+
+
+async def journal(host):
+    counts = {"requests": 0}
+    while True:
+        message = await host.receive()
+        counts["requests"] += 1
+        await host.disk.append("log", b"<b>")
+        message.reply(log_in("hunter2-Xk29fjq81Lm", "<i>"))
+
+
+def log_in(password, markup):
+    return None
+
+
+class Journal(Box):
+    hosts = dict.fromkeys(["db"], journal)
+
+
+def test_the_question_has_functions_changes_and_disk_operations_without_secrets():
+    played = play(Journal)
+    table = played.ask("trace")
+    assert [row["kind"] for row in table if row["kind"] in ("call", "request")] == ["call", "request"] * 2
+    for part in ("counts['requests'] 1 -> 2", "disk append log, 3 bytes", "markup='<i>'", "answers c2 None"):
+        assert part in str(table)
+    page = story_html(played.explain().story)
+    assert "markup=&#x27;&lt;i&gt;&#x27;" in page
+    assert "Xk29fjq81Lm" not in str(table) + page + repr(played.explain().story.requests)
+    assert [place.function for place in played.explain().places] == ["log_in", "journal"]
+
+
+@pytest.mark.parametrize("subject", ["read", "c2", 2])
+def test_the_question_takes_an_operation_a_client_or_an_id(subject):
+    assert [row["step"] for row in play(Journal).ask("trace", subject, depth=1)] == ["read()"]
+
+
+def test_the_question_names_the_nearest_operation():
+    with pytest.raises(ValueError, match="no operation or client 'raed' made a call; the nearest names are 'read'"):
+        play(Journal).ask("trace", "raed")
+
+
+def test_the_command_prints_typed_rows(tmp_path, capsys):
+    codec.write(tmp_path / "run.json", Schedule(f"{__file__}:Journal", 1, WRITE_AND_READ))
+    assert main(["ask", str(tmp_path / "run.json"), "trace", "--host", "db", "--since", "0.4", "--json"]) == 0
+    rows = json.loads(capsys.readouterr().out)["rows"]
+    assert [(row["type"], row["sender"], row["text"]) for row in rows if row["kind"] == "request"] == [("trace", "c2", "'get'")]
+
+
+def test_a_request_whose_steps_exceed_the_limit_says_so(monkeypatch):
+    monkeypatch.setattr(recorder, "_WORK", 30)
+    story = explain(Journal).story
+    assert story.requests[-1].outcome == "-> None"
+    assert "some requests lack their functions" in story.request_notes[0]
