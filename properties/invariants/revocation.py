@@ -221,7 +221,10 @@ class _RevocationMonitor:
     def count_judged(self) -> Judged:
         prop = self._property
         observed = {prop.signed: bool(self._signed), prop.revoked: bool(self._revoked), prop.accepted: bool(self._trusted)}
-        needs = tuple(Need.for_observation(name, met=met) for name, met in observed.items())
+        needs: tuple[Need, ...] = ()
+        if self._stolen:  # the thief observes it, and not the user's code
+            needs = (Need("a revocation that all `revokers` confirm", met=observed.pop(prop.revoked)),)
+        needs += tuple(Need.for_observation(name, met=met) for name, met in observed.items())
         is_excused = self._thefts and not self._owes_progress
         if is_excused or self._tested:
             needs += (Need("a rejected token that was signed after a revocation", met=bool(self._tested)),)
@@ -251,11 +254,18 @@ class _RevocationMonitor:
             thief = "no outsider that `compromise` returned then signed with a valid key"
             yield f"the key {render(name)} was stolen, but no host observed {prop.revoked}={render(name)}, and {thief}"
         for key in keys:
-            if key not in self._revoked:
+            if key not in self._revoked and stolen:
+                yield self._describe_unconfirmed(key)
+            elif key not in self._revoked:
                 yield f"the key {render(key)} was stolen, but no host observed {prop.revoked}={render(key)}"
             elif key not in self._tested:
                 needed = f"`{prop.signed}` and then `{prop.rejected}` for a token of that key"
                 yield f"the revocation of {render(key)} was not tested: once it applied, no hosts observed {needed}"
+
+    def _describe_unconfirmed(self, key: Value) -> str:
+        silent = [host for host in self._has_answered if (host, key) not in self._learned]
+        who = f"{', '.join(silent)} never confirmed" if silent else "not every host confirmed"
+        return f"the key {render(key)} was stolen, but {who} its revocation; list only the hosts that revoke keys in `revokers`"
 
     def _list_used_keys(self, theft: Incident) -> list[Value]:
         """Return the keys with which the thieves signed after a theft.  A key that no host accepted or revoked may be their own."""

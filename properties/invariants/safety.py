@@ -195,7 +195,10 @@ class _DuplicateMonitor:
             if first is not operation or chosen.count(item) > 1:
                 both = {one.id: one for one in (first, operation)}
                 lines = (f"{render(item)}:", *(f"    {one.describe()}" for one in both.values()))
-                where = " and ".join(map(_name_operation, both.values()))
+                names = [_name_operation(one) for one in both.values()]
+                if len(set(names)) < len(names):
+                    names = [f"{name} at {one.invoked_at:.3f} s" for name, one in zip(names, both.values(), strict=True)]
+                where = " and ".join(names)
                 return self._invalid(item, where, Evidence("duplicate", lines, (*both,), (event.index,), items=flatten_items([item])))
         return None
 
