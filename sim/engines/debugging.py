@@ -171,6 +171,9 @@ class _GuardedSys(ModuleType):
     stdout = _guarded_stream("stdout")
     stderr = _guarded_stream("stderr")
 
+    def __new__(cls, *arguments: Any, **options: Any) -> Any:
+        return ModuleType(*arguments, **options)  # importlib creates every module with `type(sys)`
+
 
 def guard_streams() -> None:
     """Redirect a debugger's use of `sys.stdout` and `sys.stderr`.  This slows all attributes of `sys`, so runs start without it."""
