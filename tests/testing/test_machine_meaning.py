@@ -217,6 +217,31 @@ def test_the_printed_program_and_the_blob_repeat_the_failure():
     assert "@reproduce_failure" not in again
 
 
+class Counting(Short):
+    count = last = 0
+
+    @rule()
+    def step(self):
+        self.count += 1
+
+    @invariant()
+    def is_positive(self):
+        assert self.count >= 0
+
+    @invariant()
+    def remembers(self):
+        assert self.last < 3, "third"
+        self.last = self.count
+
+
+def test_the_program_repeats_a_check_only_if_it_changes_something():
+    program = textwrap.dedent(re.search(r"Program:\n(.*state.teardown\(\))", fail(Counting, max_examples=50), re.DOTALL)[1])
+    assert program.count("state.is_positive()") == 1
+    assert program.count("state.remembers()") >= 4
+    with pytest.raises(AssertionError, match="third"):
+        exec(program, {"Counting": Counting})
+
+
 def test_a_factory_makes_one_machine_for_each_example_and_leaves_the_database_alone():
     made, database = [], InMemoryExampleDatabase()
 

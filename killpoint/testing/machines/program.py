@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import dataclasses
 import sys
-from collections.abc import Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
 from datetime import datetime, time
 from typing import Any
 
@@ -12,6 +13,8 @@ import msgspec
 from hypothesis.strategies import DataObject
 
 from ... import faults
+from ...explore.explain.changes.places import Layouts
+from ...explore.explain.changes.snapshots import Copier
 from ...properties._secrets.masking import mask_document
 from ...properties.rendering import render
 from ...report.value_secrets import list_parts
@@ -22,6 +25,8 @@ from ..hypothesis_adapter.manual_engine import Results
 __all__ = ["Program"]
 
 _PUBLIC = ("killpoint", faults.__name__)
+_DEEPEST = 12
+"""The levels of a machine's attributes that are compared."""
 
 
 class Program:
@@ -34,6 +39,8 @@ class Program:
         self._has_data = False
         self._has_hidden_field = False
         self._now = 0.0
+        self._held: set[str] = set()
+        self._skipped_until = 0.0
 
     def add_action(self, action: Action) -> None:
         """Add the action of a standard rule."""
@@ -63,6 +70,22 @@ class Program:
             targets.append(f"[{names}]" if results.is_multiple else names)
         self._lines[-1] = " = ".join([*targets, self._lines[-1]])
 
+    @contextmanager
+    def add_invariant(self, name: str, machine: object, measure: Callable[[], tuple[float, int]]) -> Iterator[None]:
+        """Add the call of an invariant that the block makes.  `measure` returns the time and the number of applied actions.
+
+        The call is left out if it holds again, unless it changes the cluster or an attribute of the machine.
+        """
+        length, now = len(self._lines), self._now
+        before = measure(), _copy_attributes(machine)
+        self.add_call(before[0][0], name, {})
+        yield
+        self.end_call(measure()[0])
+        if name in self._held and before == (measure(), _copy_attributes(machine)):
+            del self._lines[length:]
+            self._skipped_until, self._now = self._now, now
+        self._held.add(name)
+
     def list_lines(self, schedule: Schedule) -> list[str]:
         """Return the whole program for the run of `schedule`."""
         header = self._format(schedule.replace(scenario="", actions=(), machine=None))
@@ -72,7 +95,8 @@ class Program:
         imports = []
         for module, names in sorted(self._imports.items()):
             imports.append(f"from {module} import {', '.join(sorted(names))}" if names else f"import {module}")
-        lines = [*imports, *opening, *self._lines, "state.teardown()"]
+        rest = [f"state.cluster.advance({round(self._skipped_until - self._now, 6)})"] if self._skipped_until > self._now else []
+        lines = [*imports, *opening, *self._lines, *rest, "state.teardown()"]
         text = "\n".join(lines)
         if self._has_hidden_field or mask_document(text) != text:
             lines.insert(0, "# Incomplete: fill in the masked secrets and the fields with repr=False.")
@@ -120,6 +144,14 @@ class Program:
             if getattr(sys.modules.get(module), kind.__name__, None) is kind:
                 self._imports.setdefault(module, set()).add(kind.__name__)
                 return
+
+
+def _copy_attributes(machine: object) -> object:
+    """Return a copy that shows changes.  It equals no other copy if a limit has left out some of the user's values."""
+    copier = Copier(Layouts())
+    own = {name: value for name, value in vars(machine).items() if not type(value).__module__.startswith("hypothesis.")}
+    copy = copier.copy({name: value for name, value in own.items() if not name.startswith("_kp_")}, _DEEPEST)
+    return object() if copier.omitted else copy
 
 
 def _list_parts(value: Any) -> list[object]:

@@ -268,11 +268,12 @@ class StepPlayer(Player):
     def _check_one(self, invariant: Invariant) -> None:
         if not all(holds(self._machine) for holds in invariant.preconditions):
             return
-        if self._program is not None:
-            self._program.add_call(self._session.now, invariant.function.__name__, {})
-        invariant.function(self._machine)
-        if self._program is not None:
-            self._program.end_call(self._session.now)
+        session = self._session
+        if self._program is None:
+            invariant.function(self._machine)
+            return
+        with self._program.add_invariant(invariant.function.__name__, self._machine, lambda: (session.now, session.applied)):
+            invariant.function(self._machine)
 
     @contextmanager
     def _judging(self) -> Iterator[None]:
