@@ -28,7 +28,7 @@ from ..interpose.entropy import object_hashes, object_ids, randomness, shared_ge
 from ..interpose.entropy.c_generator import CGenerator
 from ..interpose.filesystem import descriptors, file_locks, files, listing, memory_maps, metadata, posix, procfs, real_files, temporary
 from ..interpose.filesystem.os_aliases import list_aliases
-from ..interpose.imported_names import Replacements, forget_module, restore_originals, search_modules
+from ..interpose.imported_names import ModuleScan, Replacements, restore_originals, search_modules
 from ..interpose.network import (
     dns,
     kqueue,
@@ -107,44 +107,20 @@ platform.uname()  # `platform` caches this, so fill the cache with real values
 
 _FOR_HOSTS = _prepare_hosts()
 _IMPORTED = Replacements(_FOR_HOSTS.attributes)
-_seen: set[str] = set()
-_last_scanned: list[object] = []
-_unfinished: dict[str, object] = {}
-"""The specs of the modules that were scanned during their import.  The garbage collector can tear a world down at any time."""
-
-
-def _is_importing(spec: object) -> bool:
-    return getattr(spec, "_initializing", False) is True
-
-
-def _forget_early_scans() -> None:
-    """Let the next scan include the modules whose import has ended since their last one."""
-    for name in [name for name, spec in _unfinished.items() if not _is_importing(spec)]:
-        _unfinished.pop(name, None)
-        _seen.discard(name)
-        _last_scanned.clear()
-        forget_module(name)
+_scan = ModuleScan()
 
 
 def rebind_imported_names() -> None:
     """Prepare the modules that were imported since the last call: find their references to functions that hosts must not reach."""
-    _forget_early_scans()
     search_modules()
-    # A count alone would miss a module that replaces another.  A new module is the last one.
-    state = [len(sys.modules), next(reversed(sys.modules))]
-    if state == _last_scanned:
-        return
     dated = has_programs = False
-    for name in [name for name in list(sys.modules) if name not in _seen]:
-        _seen.add(name)
+    for name, module in _scan.take_new():
         top = name.partition(".")[0]
         if top in sys.stdlib_module_names or top in RUNTIME_PACKAGES:
             continue
         has_programs = True
-        names = getattr(sys.modules[name], "__dict__", None)
+        names = getattr(module, "__dict__", None)
         if type(names) is dict:
-            if _is_importing(names.get("__spec__")):
-                _unfinished[name] = names["__spec__"]
             dated = dated or times.uses_dates(names.values())
             foreign.guard_all(list(names.values()))
             cffi_functions.guard_cffi(names)
@@ -152,7 +128,6 @@ def rebind_imported_names() -> None:
         times.rebind()
     if has_programs:
         shared_generators.redirect_unseeded()
-    _last_scanned[:] = state
 
 
 class Interposition:

@@ -14,14 +14,15 @@ import atexit
 import sys
 import time
 from builtins import id  # noqa: A004  # its replacement during runs is several times slower
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
+from operator import is_
 from types import ModuleType
 from typing import Any
 
 from ..state.holders import attributes_of, globals_of
 from . import current as running
 
-__all__ = ["Replacements", "forget_module", "restore_originals", "search_modules"]
+__all__ = ["ModuleScan", "Replacements", "restore_originals", "search_modules"]
 
 _EARLY = ("tarfile", "bz2", "tokenize")
 """Modules of the standard library that keep their own reference to `open`."""
@@ -37,8 +38,49 @@ _references: dict[tuple[int, str], tuple[Any, Mapping[str, Any], str]] = {}
 """Each reference, as (module or class, its namespace, name)."""
 _patched: set[tuple[int, str]] = set()
 """The attributes that are patched directly, and are therefore not references."""
-_searched: dict[str, object] = {}
-_last_state: list[object] = []
+_main_values: list[int] = []
+"""The addresses of the globals of `__main__` at its last search."""
+
+
+class ModuleScan:
+    """The modules that one kind of search has covered.  They are compared by identity, because a name can get another module."""
+
+    def __init__(self) -> None:
+        self._scanned: dict[str, object] = {}
+        self._loaded: list[object] = []
+        """The values of `sys.modules` at the last scan, or none if some must be scanned again."""
+        self._unfinished: dict[str, object] = {}
+        """The specs of the modules that were scanned during their import.  The garbage collector can tear a world down at any time."""
+        atexit.register(self.forget, lambda _name, _module: True)  # or the interpreter would finalize the modules' objects too late
+
+    def take_new(self) -> list[tuple[str, object]]:
+        """Return the names and modules that no earlier call has returned in their final state.  Cost: about 20 ns per loaded module."""
+        if not all(map(_is_importing, self._unfinished.values())):
+            self.forget(lambda name, _module: name in self._unfinished)
+            self._unfinished.clear()
+        loaded: list[object] = list(sys.modules.values())
+        if len(loaded) == len(self._loaded) and all(map(is_, loaded, self._loaded)):
+            return []
+        self._loaded = loaded
+        new: list[tuple[str, object]] = [each for each in list(sys.modules.items()) if self._scanned.get(each[0]) is not each[1]]
+        self._scanned.update(new)
+        for name, module in new:
+            if _is_importing(spec := globals_of(module).get("__spec__")):
+                self._unfinished[name] = spec
+        return new
+
+    def forget(self, selects: Callable[[str, object], bool]) -> None:
+        """Let `take_new` return the modules again that `selects` accepts."""
+        self._scanned = {name: module for name, module in self._scanned.items() if not selects(name, module)}
+        self._loaded = []
+
+
+def _is_importing(spec: object) -> bool:
+    return getattr(spec, "_initializing", False) is True
+
+
+_scan = ModuleScan()
+atexit.register(_references.clear)
 
 
 class Replacements:
@@ -62,9 +104,7 @@ class Replacements:
                 self._by_original[id(original)] = replacement
                 _wanted.add(id(original))
         # The new originals can be in modules that were searched already.
-        for name in [name for name, module in _searched.items() if not _is_standard(name, globals_of(module))]:
-            del _searched[name]
-        _last_state.clear()
+        _scan.forget(lambda name, module: not _is_standard(name, globals_of(module)))
 
     def install(self) -> None:
         """Give every reference to one of the originals its replacement."""
@@ -105,31 +145,13 @@ def _assign(owner: Any, namespace: Mapping[str, Any], name: str, value: Any) -> 
 
 def search_modules() -> None:
     """Find the references in the modules that were imported since the last call."""
-    modules = sys.modules
-    main = globals_of(modules.get("__main__"))
-    state = [len(modules), next(reversed(modules.values())), len(main)]
-    if state == _last_state:
-        return
-    _last_state[:] = state
-    _searched.pop("__main__", None)  # a script or a notebook can import more names between two runs
-    for name, module in list(modules.items()):
-        if _searched.get(name) is not module:
-            _searched[name] = module
-            _search_module(name, globals_of(module))
-
-
-def forget_module(name: str) -> None:
-    """Let the next call of `search_modules` search a module again."""
-    _searched.pop(name, None)
-    _last_state.clear()
-
-
-@atexit.register
-def _release_modules() -> None:
-    """Drop the references to modules, so that the interpreter can finalize their objects before it sets their globals to None."""
-    _searched.clear()
-    _references.clear()
-    _last_state.clear()
+    for name, module in _scan.take_new():
+        _search_module(name, globals_of(module))
+    main = globals_of(sys.modules.get("__main__"))
+    values = list(map(id, main.values()))
+    if values != _main_values:  # a script or a notebook can import more names between two runs
+        _main_values[:] = values
+        _search_module("__main__", main)
 
 
 def _packages(name: str, namespace: dict[str, Any]) -> set[str]:

@@ -30,7 +30,7 @@ def load(tmp_path, monkeypatch):
 
     yield load
     for name in names:
-        del sys.modules[name]
+        sys.modules.pop(name, None)
 
 
 def run(programs, *, seed=0, repeatable=True, loop="trio", ids=()):
@@ -112,12 +112,17 @@ def test_a_generator_from_import_depends_on_the_seed_and_the_host(load, runtime)
     assert call_in_hosts(module.draw, runtime) == [first, second]
 
 
-def test_a_new_module_is_prepared_although_the_count_and_the_last_module_are_unchanged(load, monkeypatch):
-    module = load(GENERATORS)
-    load("")
-    monkeypatch.setattr("killpoint.sim.activation.patching._seen", {"removed", *sys.modules} - {module.__name__})
-    importlib.import_module("killpoint.sim.activation.patching").rebind_imported_names()
-    assert "random" in vars(module.draw.__defaults__[0])
+@pytest.mark.parametrize("keeps_name", [False, True])
+def test_a_new_module_is_prepared_although_the_count_and_the_last_module_are_unchanged(load, keeps_name):
+    old, last = load(""), load("")
+    call_in_hosts(int)
+    module = load("import random\nfrom os import urandom\nsource = random.Random()")
+    del sys.modules[old.__name__]
+    if keeps_name:
+        sys.modules[old.__name__] = sys.modules.pop(module.__name__)
+    sys.modules[last.__name__] = sys.modules.pop(last.__name__)
+    for draw in (module.source.random, lambda: module.urandom(8)):
+        assert call_in_hosts(draw) == call_in_hosts(draw)
 
 
 def test_a_module_is_prepared_again_if_a_world_ran_during_its_import(load):
