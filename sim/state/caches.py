@@ -7,6 +7,7 @@ import re
 import sys
 from collections.abc import Callable
 from enum import Enum
+from functools import partial
 from types import BuiltinFunctionType, CodeType, FunctionType, MethodType, ModuleType
 from typing import Any
 from weakref import ref
@@ -48,7 +49,12 @@ def is_state(change: Change, is_own: Callable[[str], bool]) -> bool:
         return False
     if type(holder) is Attributes and _is_empty(old) and _is_empty(new):
         return False
-    return not is_lazy_import(change, is_own)
+    return not is_lazy_import(change, is_own) and not _is_own_patch(new)
+
+
+def _is_own_patch(value: object) -> bool:
+    """Return True for a function with which the simulator has replaced one of a package."""
+    return type(value) is partial and find_module(value.func).startswith("killpoint.sim.interpose.")
 
 
 def is_lazy_import(change: Change, is_own: Callable[[str], bool]) -> bool:

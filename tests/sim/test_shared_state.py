@@ -286,6 +286,15 @@ def test_the_state_of_a_package_is_left_as_the_run_has_changed_it(write, importe
     assert sys.modules["ledger"].count == len(sys.modules["ledger"].names) == 3
 
 
+def test_a_function_that_the_simulator_has_replaced_in_a_package_is_not_named(write, monkeypatch):
+    monkeypatch.setattr("killpoint.sim.interpose.packages.numpy_files._MODULES", ["arrays.format"])
+    write("site-packages/arrays/__init__.py", "")
+    write("site-packages/arrays/format.py", "def isfileobj(file): return True")
+    write("site-packages/arrays/extra.py", "")
+    scenario = load(write, "import arrays.format\ndef start(host):\n  import arrays.extra\n" + PROGRAMS["threads"] + SYSTEM)
+    assert run(RESTART, scenario).statistics.shared_state == ()
+
+
 def test_the_known_attributes_of_a_driver_are_set_back_and_not_named(write):
     lock = pytest.importorskip("redis.lock").Lock
     before = lock.lua_release
