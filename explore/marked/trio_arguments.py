@@ -1,7 +1,7 @@
 """Honour the arguments of a test that pytest-trio would pass to `trio.run`: a clock, and instruments.
 
-Virtual time is an autojump clock, once its timers are exact.  It replaces any `MockClock`, whose rate and threshold only say how much real
-time to spend.  Any other clock is refused.
+Virtual time is an autojump clock, once its timers are exact.  It replaces any `MockClock`, and any other clock is refused.  A `MockClock`
+without a rate and a threshold **stands**: the time that threads, servers and blocking calls take does not show on it.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ import trio
 import trio.testing
 
 from ...sim.engines import note_refusal
+from ...sim.trio_engine import list_thread_timers, move_timer
 
 if TYPE_CHECKING:
     from ...sim.machine import Machine
@@ -21,18 +22,27 @@ __all__ = ["adopt_argument"]
 
 __tracebackhide__ = True  # pytest shows the user's frames only
 
+_MOST_HOLDS = 500
+"""How often a standing clock hides the waits of threads between two jumps.  A thread that ticks for ever must not stop all timers."""
+
 
 def _refuse(what: str) -> NoReturn:
     advice = "use `autojump_clock` or `mock_clock`, and set timers after that"
     raise note_refusal(RuntimeError(f"a marked test runs in virtual time, and cannot {what}; {advice}"), "trio.testing.MockClock")
 
 
-class _VirtualClock(trio.abc.Clock):
-    """The replacement for a `MockClock`.  Its settings are kept, and have no effect."""
+class _VirtualClock(trio.abc.Clock, trio.abc.Instrument):
+    """The replacement for a `MockClock`.  Its settings only decide whether it stands."""
 
     def __init__(self, machine: Machine, clock: trio.testing.MockClock) -> None:
         self._machine = machine
         self.rate, self.autojump_threshold = clock.rate, clock.autojump_threshold
+        self._reading = trio.current_time()
+        self._holds = 0
+
+    @property
+    def _stands(self) -> bool:
+        return not self.rate and self.autojump_threshold == inf
 
     def start_clock(self) -> None:
         """Do nothing, because the world advances virtual time."""
@@ -46,7 +56,38 @@ class _VirtualClock(trio.abc.Clock):
     def jump(self, seconds: float) -> None:
         if seconds < 0:
             raise ValueError("time can't go backwards")
-        self._machine.clock.set_trio_clock(trio.current_time() + seconds)
+        self._set(trio.current_time() + seconds)
+        self._holds = 0
+
+    def after_io_wait(self, timeout: float) -> None:  # noqa: ARG002  # the instrument's signature
+        """Take back the time that has passed, unless only a timer of the test could end the wait."""
+        now = trio.current_time()
+        if now == self._reading or not self._stands:
+            self._reading = now
+            return
+        is_due = trio.lowlevel.current_statistics().seconds_to_next_deadline <= 0
+        has_sleepers = bool(list_thread_timers())
+        self._holds += has_sleepers
+        if self._holds > _MOST_HOLDS or (is_due and not has_sleepers):
+            self._reading = now
+        self.take_time_back()
+
+    def take_time_back(self) -> None:
+        """Return to the last reading, if the clock stands."""
+        now = trio.current_time()
+        if not self._stands:
+            self._reading = now
+        elif now != self._reading:
+            self._set(self._reading)
+
+    def _set(self, reading: float) -> None:
+        """Set trio's time.  On a standing clock, the waits of threads keep their lengths."""
+        now = trio.current_time()
+        self._machine.clock.set_trio_clock(reading)
+        self._reading = trio.current_time()
+        if self._stands:
+            for timer in list_thread_timers():
+                move_timer(timer, self._reading + (timer.deadline - now))
 
 
 class _InstantLoopback(trio.abc.Instrument):
@@ -79,4 +120,7 @@ def adopt_argument(machine: Machine, value: object) -> object:
     trio.lowlevel.add_instrument(_InstantLoopback(machine))
     if machine.delays is not None:
         machine.delays.be_punctual()
-    return _VirtualClock(machine, value)
+    clock = _VirtualClock(machine, value)
+    trio.lowlevel.add_instrument(clock)
+    machine.clock.on_block = clock.take_time_back
+    return clock

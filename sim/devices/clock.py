@@ -17,6 +17,7 @@ computed from the monotonic clock therefore always advances time.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from math import floor, inf, nextafter, ulp
 from typing import Protocol
 
@@ -78,13 +79,14 @@ class MachineClock:
         offset: Seconds by which faults have shifted the wall clock.
         blocked: Seconds that the program has spent in blocking calls during the current slice.  All clocks include them.
         send_delay: Seconds of world time by which a busy loop has delayed the later messages of the current slice.
+        on_block: Called after a blocking call of the event loop has advanced the clocks.
         highest_lead: The most seconds by which repeated readings have put the wall clock ahead.  See `choose_lead`.
     """
 
     __slots__ = (
         *("_boots", "_drifted", "_frozen", "_machine", "_monotonic", "_readings", "_since", "_start", "_stray", "_switched_on", "_wrong"),
         *("_last_reading", "_lead", "_lead_at", "ahead", "blocked", "drifts", "highest_lead", "offset", "rate", "true", "wall_readings"),
-        *("epoch", "send_delay"),
+        *("epoch", "on_block", "send_delay"),
     )
 
     def __init__(self, machine: _Host, epoch: int | None = None) -> None:
@@ -105,6 +107,7 @@ class MachineClock:
         self._lead_at = 0.0  # the latest `_elapsed()` at which the program may have seen the lead
         self.ahead = 0.0
         self.blocked = self.send_delay = 0.0
+        self.on_block: Callable[[], None] | None = None
         self.drifts = False
         self.offset = 0.0
         self.rate = 1.0
@@ -284,6 +287,8 @@ class MachineClock:
         if self._start:
             self._machine.suspend()
         self.run_ahead(seconds)
+        if self.on_block is not None:
+            self.on_block()
 
     def run_ahead(self, seconds: float) -> None:
         """Advance the host's clocks without ending its slice.  The machine then pauses until the world has caught up."""

@@ -22,8 +22,9 @@ require_trio()
 
 # ruff: noqa: E402  # these modules import only on a supported platform
 from .engine import TrioEngine
+from .waiters import list_thread_timers, move_timer
 
-__all__ = ["NURSERY_MODULE", "SYNC_MODULE", "TrioEngine"]
+__all__ = ["NURSERY_MODULE", "SYNC_MODULE", "TrioEngine", "list_thread_timers", "move_timer"]
 
 NURSERY_MODULE = "trio._core._run"
 """The module whose frames wait for a nursery's tasks."""

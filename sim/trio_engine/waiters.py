@@ -5,7 +5,7 @@ trio would build each from a new cancel scope, and end it with an exception.  Th
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Generator
+from collections.abc import Awaitable, Callable, Generator, Iterable
 from math import inf, nextafter
 from types import TracebackType, coroutine
 from typing import Any
@@ -22,7 +22,7 @@ from ..engines.patches import Patch, for_hosts_with_real
 from .thread_cache import host_threads
 from .timers import DEADLINE_REASON, Timer, get_deadlines
 
-__all__ = ["ENDLESS", "PATCHES", "ResumeValue", "SleepTimer", "TimeLimit", "TrioWaiter"]
+__all__ = ["ENDLESS", "PATCHES", "ResumeValue", "SleepTimer", "TimeLimit", "TrioWaiter", "list_thread_timers", "move_timer"]
 
 ENDLESS = nextafter(inf, 0.0)
 """The largest finite number of seconds, which means no timeout."""
@@ -68,6 +68,30 @@ class SleepTimer(Timer):
         self._task = None
         self.silence()
         return Abort.SUCCEEDED
+
+
+def list_thread_timers() -> list[SleepTimer | trio.CancelScope]:
+    """Return the timers at which the waits of the host's threads end.  System tasks wait on behalf of those threads."""
+    runner: Runner = GLOBAL_RUN_CONTEXT.runner
+    found: dict[SleepTimer | trio.CancelScope, None] = {}
+    heap: list[tuple[float, int, Any]] = runner.deadlines._heap
+    for _, _, timer in heap:
+        tasks: Iterable[Task | None] = ()
+        if isinstance(timer, SleepTimer):
+            tasks = [timer._task]
+        elif isinstance(timer, trio.CancelScope) and timer._cancel_status is not None:
+            tasks = timer._cancel_status._tasks
+        if timer.deadline < inf and any(task is not None and task.parent_nursery is runner.system_nursery for task in tasks):
+            found[timer] = None
+    return list(found)
+
+
+def move_timer(timer: SleepTimer | trio.CancelScope, deadline: float) -> None:
+    """Give a result of `list_thread_timers` another deadline."""
+    if isinstance(timer, SleepTimer):
+        get_deadlines(GLOBAL_RUN_CONTEXT.runner).set(timer, deadline)
+    else:
+        timer.deadline = deadline
 
 
 async def sleep_until(_machine: object, real: Callable[[float], Awaitable[None]], deadline: float) -> None:
