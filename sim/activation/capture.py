@@ -6,7 +6,8 @@ A warning is logged once per incarnation and location.  The process's warning fi
 and outside pytest.
 
 **A coroutine that was never awaited** crashes its host, because the author believes that the operation, such as an fsync, took place.
-CPython reports it at the statement that drops the last reference, so this is deterministic.
+CPython reports it at the statement that drops the last reference, so this is deterministic.  A coroutine that a cancelled
+asyncio task held gets only the usual warning.
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ from typing import TYPE_CHECKING, Any, TextIO
 from ..base.frames import defined_at, is_installed, is_program
 from ..cpython.opcodes import is_discarding
 from ..engines.error_log import HostWarning
+from ..engines.unawaited import is_excused
 from ..interpose import current as running
 from ..threaded.context import here
 from ..trio_engine.engine import TrioEngine
@@ -185,6 +187,9 @@ class HostWarnings:
         if machine is None or running.in_debugger():
             self._unawaited_elsewhere(coroutine)
         elif machine.alive and not world.stopped:
+            if is_excused(coroutine):
+                self._unawaited_elsewhere(coroutine)
+                return
             where, made_there = _find_drop_site(sys._getframe(1))
             in_library = is_installed(where) and is_installed(coroutine.cr_code.co_filename)
             if in_library and not made_there and here.thread is not None:

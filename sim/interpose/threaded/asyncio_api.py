@@ -14,6 +14,7 @@ from itertools import count
 from typing import Any
 
 from ...engines.patches import Toggle
+from ...engines.unawaited import excuse_held_coroutines
 from ...threaded.context import here
 from ..current import machine_of
 from ..process.lifetimes import Life, note_task_end
@@ -62,6 +63,12 @@ class Task(asyncio.Task[Any]):
             if thread is not None and getattr(self, "_coro", None) is None:  # `get_coro` would crash the interpreter
                 thread.engine.asyncio_tasks.pop(self._killpoint_number, None)
             raise
+
+    def cancel(self, msg: Any = None) -> bool:
+        """Cancel the task, which may then never reach the awaits of the coroutines that it holds."""
+        if not self.done():
+            excuse_held_coroutines(self.get_coro())
+        return super().cancel(msg)
 
 
 def patch_eager_tasks() -> list[Toggle]:
