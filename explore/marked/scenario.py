@@ -29,6 +29,7 @@ from .overlap import OverlapWatch, TrioTurns
 from .own_process import OwnProcess, read_own_process
 from .schedules import MarkedSchedules
 from .server_plans import HEAD_START
+from .stop_requests import StopRequests
 from .trio_arguments import adopt_argument
 from .unfinished import describe_unfinished, noting_abandoned_tasks
 from .waiting import wait_for_return
@@ -156,16 +157,18 @@ def make_scenario(body: Body, reference: str, file: Path, settings: Mapping[str,
         observer = host.world.noise.observer
         if isinstance(observer, OverlapWatch):
             trio.lowlevel.add_instrument(TrioTurns(observer))
+        requests = StopRequests(host._machine)
         with _own_environment(), _mocks_of(host):
             await _begin(body, host, process).run_on_trio(partial(adopt_argument, host._machine))
         _end(host)
         with _own_environment():
-            await let_daemons_finish(host._machine)
+            await let_daemons_finish(host._machine, requests)
 
     def run_on_threads(host: SimHost) -> None:
         if has_servers:
             time.sleep(HEAD_START)
         run = _begin(body, host, process)
+        requests = StopRequests(host._machine)
         with _own_environment(), _mocks_of(host), noting_abandoned_tasks(host.sometimes):
             if is_async(body.function):
                 run.run_on_asyncio()
@@ -179,7 +182,7 @@ def make_scenario(body: Body, reference: str, file: Path, settings: Mapping[str,
         host.world.unretrieved.begin_recovery()  # the test has had its chance to retrieve the errors of its tasks
         host.world.unretrieved.check(host.world.machines)
         with _own_environment():
-            let_threads_finish(calling_thread(), host.world)
+            let_threads_finish(calling_thread(), host.world, requests)
         engine.finish()
 
     on_trio = is_async(body.function) and settings["loop"] == "trio"

@@ -14,73 +14,65 @@ from typing import TYPE_CHECKING
 import trio
 
 from ...sim.engines import state_of
-from ...sim.engines.spins import has_while_loop
-from .overlap import select_program_frames
 
 if TYPE_CHECKING:
     from ...sim.machine import Machine, MachineWorld
     from ...sim.threaded import SimThread
+    from .stop_requests import StopRequests
 
 __all__ = ["let_daemons_finish", "let_threads_finish"]
 
 _SECONDS = 60.0
 """The virtual time in which a thread must notice that it should stop."""
-_POLLING_SECONDS = 10.0
-"""The same for daemon threads.  Nothing waits for those, so a later timer of theirs would fire only because virtual time is fast."""
+_UNASKED_SECONDS = 10.0
+"""The same for daemon threads without a request to stop.  A later timer of theirs would fire only because virtual time is fast."""
 _BRIEFLY = 2.0
-"""The same for daemon threads without a loop that could notice a request to stop, and with servers, whose timers are expensive."""
+"""The longest single wait of those threads.  It is also the whole time in a test with servers, whose timers are expensive."""
 _MOST_ROUNDS = 300
 """The most times that the threads are woken.  It bounds the cost of a thread that polls for ever."""
 _SETTLING = 0.001
 """The seconds in which the data and the closing of a local socket arrive."""
 
 
-def let_threads_finish(main: SimThread, world: MachineWorld) -> None:
+def let_threads_finish(main: SimThread, world: MachineWorld, requests: StopRequests) -> None:
     """Suspend the calling main thread until the other threads have ended, wait for ever, or have used up their time."""
     engine = main.engine
     if all(thread is main or thread.is_idle_worker for thread in engine.threads):
         return
-    end = engine.now() + _stop_judging(world, [thread.public for thread in engine.threads if thread is not main])
-    began, due = engine.now(), -inf
-    for number in range(_MOST_ROUNDS):
-        if len(engine.threads) == 1 or due > end:
+    seconds = _stop_judging(world, [thread.public for thread in engine.threads if thread is not main], requests)
+    longest_wait = _BRIEFLY if seconds == _UNASKED_SECONDS else inf
+    end, due = engine.now() + seconds, -inf
+    for _ in range(_MOST_ROUNDS):
+        if len(engine.threads) == 1 or due > min(end, engine.now() + longest_wait):
             return
         main.park(max(due, engine.now()) + _SETTLING)
         due = engine.next_deadline()
-        if not number and all(thread is main or _is_timer(thread) for thread in engine.threads):  # each has begun to wait by now
-            end = min(end, began + _BRIEFLY)
 
 
-def _is_timer(thread: SimThread) -> bool:
-    """Return True for a daemon thread that waits once, and so does the work of a `Timer`."""
-    places = ((frame.f_code.co_filename, frame.f_lineno, frame.f_code.co_name) for frame in select_program_frames(thread.frames()))
-    return thread.public is not None and thread.public.daemon and not has_while_loop(places)
-
-
-async def let_daemons_finish(machine: Machine) -> None:
+async def let_daemons_finish(machine: Machine, requests: StopRequests) -> None:
     """Do the same for the daemon threads of a test on trio."""
     threads = state_of(machine).daemon_threads
     if not threads:
         return
     last_slice = machine.slices + _MOST_ROUNDS
-    end = trio.current_time() + _stop_judging(machine.world, list(threads))
+    end = trio.current_time() + _stop_judging(machine.world, list(threads), requests)
     pause = _SETTLING
     while threads and machine.slices < last_slice and trio.current_time() < end:
         await trio.sleep_until(min(trio.current_time() + pause, end))
         pause *= 2
 
 
-def _stop_judging(world: MachineWorld, threads: Iterable[Thread | None]) -> float:
+def _stop_judging(world: MachineWorld, threads: Iterable[Thread | None], requests: StopRequests) -> float:
     """Turn checks, noise and pending timers off.  Return the virtual seconds that the threads have."""
     world.errors.close()
     world.noise.detach_observer()
     world.noise.calm()
-    is_awaited = False
+    may_stop = False
     for thread in threads:
         if isinstance(thread, Timer):  # it would fire only because virtual time is fast
             thread.cancel()
-        elif thread is not None and not thread.daemon:
-            is_awaited = True
+        elif thread is not None and (not thread.daemon or requests.may_include(thread)):
+            may_stop = True
     if len(world.machines) > 1:
         return _BRIEFLY
-    return _SECONDS if is_awaited else _POLLING_SECONDS
+    return _SECONDS if may_stop else _UNASKED_SECONDS

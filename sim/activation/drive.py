@@ -19,10 +19,13 @@ from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, Any
 
+from ...properties.verdict import Status, Verdict
 from ..engines import debugging
 from ..engines.spins import describe_loops
 from ..engines.watchdog import Alarm, NeverYieldsError, watchdog
 from ..interpose import current as running
+from ..threaded.engine import ThreadEngine
+from ..threaded.spinning import HOST_WAITS
 from ..trio_engine.batches import TaskTrap
 from ..trio_engine.global_state import driving
 from .capture import HostLogs, HostOutput, HostWarnings
@@ -136,7 +139,7 @@ class Drive:
         self._aborted = self._aborted or error
 
     def check(self) -> bool:
-        """Return True if the watchdog interrupted the last slice.  If so, record a crash of that host and stop the run."""
+        """Return True if the watchdog interrupted the last slice.  If so, stop the run."""
         alarm = watchdog.claim(self._world)
         if alarm is not None:
             self._report_alarm(alarm)
@@ -145,6 +148,13 @@ class Drive:
     def _report_alarm(self, alarm: Alarm) -> None:
         self._alarmed = True
         world = self._world
-        if not world.stopped:
-            world.crash(alarm.machine, "NeverYields", watchdog.complaint(), alarm.where, (), advice=describe_loops(alarm.places))
-            world.stopped = True
+        if world.stopped:
+            return
+        engine, loops = world.machines[alarm.machine.name].engine, describe_loops(alarm.places)
+        if isinstance(engine, ThreadEngine) and engine.has_ready_threads():  # on CPython they would have run, and might have ended the loop
+            problem = f"a thread of {alarm.machine.name} kept the others from running for {watchdog.limit:g} s of real time"
+            reason = f"{problem}, {loops or f'at {alarm.where}'}.  If it waits for one of them, let that loop sleep"
+            world.event_log.give_up(Verdict(HOST_WAITS, Status.UNKNOWN, reason))
+            return
+        world.crash(alarm.machine, "NeverYields", watchdog.complaint(), alarm.where, (), advice=loops)
+        world.stopped = True

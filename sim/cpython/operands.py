@@ -7,11 +7,12 @@ values back to shared cells when a trace function returns.
 from __future__ import annotations
 
 import ctypes
+import inspect
 import sys
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from types import FrameType
 
-__all__ = ["EMPTY", "read_slot", "write_back_locals"]
+__all__ = ["EMPTY", "read_slot", "read_variables", "write_back_locals"]
 
 
 EMPTY = object()
@@ -45,6 +46,13 @@ def read_slot(frame: FrameType, slot: int) -> object:
         return EMPTY
     word.value &= ~_TAGS
     return ctypes.py_object.from_buffer(word).value
+
+
+def read_variables(frame: FrameType) -> list[object]:
+    """Return the local variables of a running frame, or the globals if it is not a function's."""
+    if not frame.f_code.co_flags & inspect.CO_OPTIMIZED:
+        return list(frame.f_globals.values())
+    return [read_slot(frame, slot) for slot in range(frame.f_code.co_nlocals)]
 
 
 def write_back_locals(frame: FrameType) -> None:

@@ -60,6 +60,7 @@ class ProcessState:
         libpq: The sockets and connections of PostgreSQL's C client, once the program has used it.
         tls_contexts: The process's additions to each `ssl.SSLContext` that it has used.
         daemon_threads: The threads that a program on trio has started, and that have not ended.
+        on_daemon: Called with each daemon thread before it begins to run.
         busy_loop: The calls that trio's event loop repeats.
         previous: The state of the last incarnation.  Freeing its hooks before teardown could run finalizers.
     """
@@ -89,12 +90,18 @@ class ProcessState:
     libpq: Any = None
     tls_contexts: WeakKeyDictionary[Any, Any] = field(default_factory=WeakKeyDictionary)
     daemon_threads: list[Thread] = field(default_factory=list)
+    on_daemon: Callable[[Thread], None] | None = None
     busy_loop: BusyLoop = field(default_factory=BusyLoop)
     previous: ProcessState | None = None
 
     def stand_for(self, identity: Identity) -> None:
         """Accept the id of a real process as a second name.  The host keeps its own id, because the real one differs between runs."""
         self.identity = identity
+
+    def note_daemon(self, thread: Thread) -> None:
+        """Pass a new daemon thread to `on_daemon`."""
+        if self.on_daemon is not None:
+            self.on_daemon(thread)
 
     def has_alias(self, pid: int) -> bool:
         """Return True if `pid` is the id of the real process that the host stands for."""

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from .stacks import list_program_entries
 from .waits import Wait
 
-__all__ = ["describe_busy_loops", "describe_loops", "has_while_loop"]
+__all__ = ["describe_busy_loops", "describe_loops"]
 
 _SHOWN = 3
 """The most loops that are named.  One look at a stack does not show which of them never ends."""
@@ -25,11 +25,6 @@ def describe_loops(places: Iterable[tuple[str, int, str]]) -> str:
         header = ast.unparse(loop).partition("\n")[0].removesuffix(":")
         parts.append(f"in the loop `{header}` at {file}:{loop.lineno} in {function}")
     return "; ".join(dict.fromkeys(parts))
-
-
-def has_while_loop(places: Iterable[tuple[str, int, str]]) -> bool:
-    """Return True if a `while` loop is around one of the places.  A `for` loop usually ends."""
-    return any(isinstance(loop, ast.While) for place in places for loop in _find_loops(*place))
 
 
 def describe_busy_loops(waits: Iterable[Wait], where: str) -> str:

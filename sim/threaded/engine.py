@@ -24,6 +24,7 @@ from ..engines.waits import Wait
 from .carriers import GreenletCarrier, choose_carrier
 from .context import here
 from .deadlocks import check_at_end, list_waits
+from .flag_loops import QuietLines
 from .lost_tasks import TaskCollector
 from .preemption import Preemptor
 from .thread import SimThread
@@ -90,6 +91,7 @@ class ThreadEngine:
         self._carrier = choose_carrier()
         self._os_thread = 0
         self._preemptor: Preemptor | None = None
+        self._quiet_lines: QuietLines | None = None
         self.main = self.spawn(partial(self._run_process, program))
 
     def now(self) -> float:
@@ -254,9 +256,8 @@ class ThreadEngine:
         raise LivelockError(f"the host's threads ran {_MAX_ROUNDS:,} times without virtual time advancing: they must sleep or wait")
 
     def _enter(self, thread: SimThread) -> None:
-        carrier = thread.carrier
-        if carrier is None:
-            carrier = thread.carrier = self._carrier(thread.run)
+        if thread.carrier is None:
+            thread.carrier = self._carrier(thread.run)
         noise = self.world.noise
         if noise.observer is not None:
             noise.observer.on_switch(self)
@@ -268,7 +269,7 @@ class ThreadEngine:
                 self._preemptor = self._preemptor or Preemptor(self)
                 self._preemptor.enter(thread)
             else:
-                carrier.enter()
+                self.enter_unpreempted(thread)
         finally:
             if self.app_state is not None:
                 self.app_state.leave()
@@ -276,9 +277,21 @@ class ThreadEngine:
         if thread.done:
             self._forget(thread)
 
+    def enter_unpreempted(self, thread: SimThread) -> None:
+        """Run a thread for which no preemption needs line events."""
+        assert thread.carrier is not None
+        if self.poisoned or len(self.threads) == 1:
+            thread.loop_watch = None
+        if thread.loop_watch is not None and self._quiet_lines is None:
+            self._quiet_lines = QuietLines(self.world.config.preemption)
+        if self._quiet_lines is None:
+            thread.carrier.enter()
+        else:
+            self._quiet_lines.enter(thread)
+
     def _forget(self, thread: SimThread) -> None:
         self.threads.pop(thread, None)  # Ctrl-C may have arrived in `shelve`
-        thread.carrier = thread.call = None
+        thread.carrier = thread.call = thread.loop_watch = None
         if thread.public is not None:
             _threads_queues.pop(thread.public, None)  # type: ignore[attr-defined]  # or the interpreter would join it at exit
             vars(thread.public)["_is_stopped"] = True
@@ -322,6 +335,10 @@ class ThreadEngine:
         if forever:
             calling_thread().leave()  # raises, because only teardown runs a dead host
         return DONE
+
+    def has_ready_threads(self) -> bool:
+        """Return True if a thread waits only for its turn."""
+        return bool(self.runnable) or (self._preemptor is not None and self._preemptor.has_suspended_threads)
 
     def is_alone(self) -> bool:
         """Return True if no other thread is runnable."""
@@ -375,6 +392,9 @@ class ThreadEngine:
         if self._preemptor is not None:
             self._preemptor.close()
             self._preemptor = None
+        if self._quiet_lines is not None:
+            self._quiet_lines.close()
+            self._quiet_lines = None
         tracer = sys.gettrace()
         reachable = self._carrier is not GreenletCarrier or self._os_thread == get_ident()
         self.threads.update(self.shelved)

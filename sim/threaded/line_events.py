@@ -10,11 +10,13 @@ import inspect
 import os
 import sys
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from types import CodeType, FrameType, FunctionType, MethodType
 from typing import TYPE_CHECKING, Any, ClassVar, Protocol
 
 from ..base.origins import on_new_project
+from ..cpython.operands import write_back_locals
+from ..cpython.tracing import callback_depth
 from ..engines.watchdog import watchdog
 from .code_files import CodeFile, classify
 from .context import here
@@ -25,7 +27,7 @@ if TYPE_CHECKING:
     from .thread import SimThread
     from .watchlist import WatchedCode, Watchlist
 
-__all__ = ["FrameState", "LineEvents", "Listener"]
+__all__ = ["FrameState", "LineEvents", "Listener", "call_as_program", "enter_with_events"]
 
 _TOOL_IDS = (4, 3)
 """The `sys.monitoring` ids that are not reserved for debuggers, coverage, profilers and optimizers."""
@@ -110,6 +112,10 @@ class _Monitor:
         for frame in frames:
             if classify(frame.f_code.co_filename).name:
                 _instrument(frame.f_code)
+
+    def add(self, code: CodeType) -> None:
+        """Turn on the events of a function that the watchlist has gained."""
+        _instrument(code)
 
     def restart(self, frames: Iterable[FrameType]) -> None:
         """Forget the past of all frames, because events may have been missed.  This also undoes `close`."""
@@ -247,6 +253,9 @@ class _Tracer:
     def include(self, frames: Iterable[FrameType]) -> None:
         """Do nothing, because `attach` finds the frames."""
 
+    def add(self, code: CodeType) -> None:
+        """Do nothing, for the same reason."""
+
     def restart(self, frames: Iterable[FrameType]) -> None:
         """Forget the past of the frames, because events may have been missed."""
         for frame in frames:
@@ -262,7 +271,7 @@ class _Tracer:
             is_skipped = frame.f_globals.get("__name__") in _skipped_modules
             if not is_skipped and (watched := find(frame.f_code)) is not None:
                 if isinstance(frame.f_trace, _FrameTracer):
-                    frame.f_trace.watched = watched  # a fault may have changed the watchlist
+                    frame.f_trace.watched, frame.f_trace.tracer = watched, self  # a fault may have changed both
                 else:
                     frame.f_trace = _FrameTracer(self, watched, frame.f_trace)
                     frame.f_trace_lines = True  # the other trace function may have turned them off
@@ -330,10 +339,10 @@ def _note_python_call(frame: FrameType) -> None:
 class _FrameTracer(FrameState):
     """The local trace function of a watched frame.  `other` gets opcode events only if it has the attribute `wants_opcodes`."""
 
-    __slots__ = ("_delays_lines", "_forwards_opcodes", "_other", "_tracer")
+    __slots__ = ("_delays_lines", "_forwards_opcodes", "_other", "tracer")
 
     def __init__(self, tracer: _Tracer, watched: WatchedCode, other: Any) -> None:
-        self.watched, self._tracer, self._other = watched, tracer, other
+        self.watched, self.tracer, self._other = watched, tracer, other
         self._forwards_opcodes = other is not None and hasattr(other, "wants_opcodes")
         self._delays_lines = other is not None and is_coverage(other)  # a thread that is preempted before a line may never run it
         self.previous_line = self.python_call = -1
@@ -341,7 +350,7 @@ class _FrameTracer(FrameState):
     def __call__(self, frame: FrameType, event: str, argument: object) -> Any:
         thread = here.thread
         is_late = event == "opcode" or (event == "line" and self._delays_lines)
-        if self._other is not None and self._tracer.other is not None and not is_late:
+        if self._other is not None and self.tracer.other is not None and not is_late:
             self._other = self._other(frame, event, argument) or self._other
         if thread is None or thread.lines is None:
             if is_late and (self._forwards_opcodes or event == "line"):
@@ -362,11 +371,35 @@ class _FrameTracer(FrameState):
                 if self._forwards_opcodes:  # after the preemption, because the instruction runs after it
                     self._other(frame, event, argument)
         except BaseException:
-            self._tracer.raised = True  # Python now removes the trace function
+            self.tracer.raised = True  # Python now removes the trace function
             if self._delays_lines:
                 frame.f_trace = ResumeTracing(frame, self._other)  # type: ignore[assignment]  # it is never called
             raise
         return self
+
+
+def enter_with_events(thread: SimThread) -> None:
+    """Run a thread with its `lines`.  Python sends no events at a debugger's prompt, so that debugger is left out meanwhile."""
+    assert thread.carrier is not None
+    if thread.lines is not None and thread.loop_watch is not None:
+        for code in filter(thread.lines.listener.watchlist.add, thread.loop_watch.codes):
+            thread.lines.add(code)
+    if not callback_depth():
+        thread.carrier.enter()
+        return
+    debugger = sys.gettrace()
+    sys.settrace(None)
+    try:
+        sys.call_tracing(thread.carrier.enter, ())
+    finally:
+        sys.settrace(debugger)
+
+
+def call_as_program(frame: FrameType, function: Callable[..., None], *arguments: object) -> None:
+    """Call a function from the callback for an event of `frame`."""
+    write_back_locals(frame)  # later, it would undo other threads' stores to cells
+    # Python sends no events while a callback runs, and the simulator would take all code for a debugger's.
+    sys.call_tracing(function, arguments)
 
 
 _write = os.write

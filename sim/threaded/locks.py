@@ -84,6 +84,7 @@ def _release(thread: SimThread, lock: object, *_: object) -> None:
 
 
 def _is_locked(thread: SimThread, lock: object) -> bool:
+    thread.count_check()
     return lock in thread.engine.held
 
 

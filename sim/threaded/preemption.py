@@ -23,7 +23,7 @@ from __future__ import annotations
 
 import sys
 from _thread import RLock
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import AbstractContextManager, nullcontext, suppress
 from types import FrameType
 from typing import TYPE_CHECKING
@@ -31,14 +31,12 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from ..base.decisions import CodeUse, CollectionNoise, Place, PreemptNoise
-from ..cpython.operands import write_back_locals
 from ..cpython.switch_points import InnerPoint, find_switch_points
-from ..cpython.tracing import callback_depth
 from ..engines.stacks import list_running_frames
 from .code_files import CodeFile, can_suspend
 from .context import here
 from .garbage import Collector
-from .line_events import FrameState, LineEvents
+from .line_events import FrameState, LineEvents, call_as_program, enter_with_events
 from .thread import EndedError
 from .watchlist import Watchlist
 
@@ -98,17 +96,16 @@ class Preemptor:
 
     def enter(self, thread: SimThread) -> None:
         """Run a thread until it waits, ends or is preempted."""
-        assert thread.carrier is not None
         if self._faults_seen != self._noise.forced_count:
             self._update_watchlist(thread.engine)
         self._is_alone = len(thread.engine.threads) == 1
         if self._lines is not None:
             self._choose_events(thread, self._lines)
         try:
-            if self._lines is not None and callback_depth():
-                _call_from_prompt(thread.carrier.enter)
+            if self._lines is None:
+                thread.engine.enter_unpreempted(thread)
             else:
-                thread.carrier.enter()
+                enter_with_events(thread)
         finally:
             thread.lines = self._uncontended = None
 
@@ -141,6 +138,11 @@ class Preemptor:
         self._watch(thread, self._lines)
         if not was_watched and thread is here.thread:
             self._lines.attach()
+
+    @property
+    def has_suspended_threads(self) -> bool:
+        """Whether a thread is preempted now."""
+        return bool(self._deadlines)
 
     def close(self) -> None:
         """Stop receiving line events."""
@@ -182,7 +184,11 @@ class Preemptor:
 
     def on_line(self, thread: SimThread, frame: FrameType, state: FrameState, line: int) -> None:
         """Preempt the thread before a line if a fault, an override or the noise decides so."""
+        if thread.loop_watch is not None:
+            thread.loop_watch.on_line(thread, frame, state, line)
         file = state.watched.file
+        if not file.name:  # only the loop watch has asked for it
+            return
         place = Place(file.name, line)
         if self._collector is not None and (collection := self._visit_for_collection(thread, place)) is not None:
             points = find_switch_points(frame.f_code)
@@ -294,7 +300,7 @@ class Preemptor:
         if observer is not None:
             observer.on_collection(thread, frame, decision)
         with _ending_safely(file):
-            _call_as_program(frame, collector.collect, thread)
+            call_as_program(frame, collector.collect, thread)
 
     # -- suspending -------------------------------------------------------------------------------
 
@@ -340,7 +346,7 @@ class Preemptor:
     def _suspend(self, thread: SimThread, frame: FrameType, deadline: float) -> None:
         self._deadlines[thread.number] = deadline
         try:
-            _call_as_program(frame, _wait_until, thread, deadline)
+            call_as_program(frame, _wait_until, thread, deadline)
         finally:
             self._deadlines.pop(thread.number, None)  # a signal handler may have been preempted meanwhile
 
@@ -355,13 +361,6 @@ def _walk_frames(engine: ThreadEngine) -> Iterator[FrameType]:
         yield from list_running_frames() if thread is here.thread else thread.frames()
 
 
-def _call_as_program(frame: FrameType, function: Callable[..., None], *arguments: object) -> None:
-    """Call a function from the callback for an event of `frame`."""
-    write_back_locals(frame)  # later, it would undo other threads' stores to cells
-    # Python sends no events while a callback runs, and the simulator would take all code for a debugger's.
-    sys.call_tracing(function, arguments)
-
-
 def _ending_safely(file: CodeFile) -> AbstractContextManager[None]:
     """Return a block that keeps `EndedError` out of a package, whose globals it could corrupt.  The next wait raises it again."""
     return suppress(EndedError) if file.module else nullcontext()
@@ -373,18 +372,7 @@ def list_held_locks(thread: SimThread) -> list[object]:
     return [lock for lock, hold in owned if hold.scoped or hold.waiters is None or isinstance(lock, RLock)]
 
 
-def _call_from_prompt(function: Callable[[], None]) -> None:
-    """Call a function with line events, which Python does not send at a debugger's prompt.  That debugger does not get them."""
-    debugger = sys.gettrace()
-    sys.settrace(None)
-    try:
-        sys.call_tracing(function, ())
-    finally:
-        sys.settrace(debugger)
-
-
 def _wait_until(thread: SimThread, deadline: float) -> None:
     count = thread.preempted + 1
-    while thread.engine.now() < deadline:
-        thread.park(deadline)
+    thread.pause_until(deadline)
     thread.preempted = count

@@ -10,7 +10,7 @@ import time
 from typing import TYPE_CHECKING
 
 from ..engines.driving import outside
-from ..engines.spins import describe_loops, has_while_loop
+from ..engines.spins import describe_loops
 from ..engines.stacks import list_program_entries, running_stack
 from ..engines.watchdog import watchdog
 
@@ -21,6 +21,8 @@ __all__ = ["HOST_WAITS", "Spin"]
 
 HOST_WAITS = "HostWaits"
 """The name of the verdict."""
+_LEAST_ROUNDS = 2500
+"""The rounds that any loop may take, which are about 150,000 polls.  A batch of slow steps may yield between them."""
 
 
 class Spin:
@@ -35,10 +37,10 @@ class Spin:
         """Begin the next round of polls."""
         self._resumed = _read_cpu()
 
-    def check(self, engine: ThreadEngine) -> None:
-        """End a round of polls, and give the run up after the watchdog's limit."""
+    def check(self, engine: ThreadEngine, rounds: int) -> None:
+        """End a round of polls, and give the run up after `_LEAST_ROUNDS` and the watchdog's limit."""
         self._seconds += _read_cpu() - self._resumed
-        if not 0 < watchdog.limit <= self._seconds:
+        if rounds < _LEAST_ROUNDS or not 0 < watchdog.limit <= self._seconds:
             return
         # One more round shows the busy tasks: they are ready to run, or they await another future by then.
         before = self._awaited
@@ -52,10 +54,7 @@ class Spin:
             if awaited[wait.waiter] is None or awaited[wait.waiter] is not before.get(wait.waiter):
                 entries += list_program_entries(reversed(wait.frames))
         places = [(entry.frame.f_code.co_filename, entry.line, entry.frame.f_code.co_name) for entry in entries]
-        if not has_while_loop(places):  # a long computation may yield between its steps
-            self._seconds, self._awaited = 0.0, None
-            return
-        problem = f"{engine.machine.name} ran for {watchdog.limit:g} s of real time without waiting, {describe_loops(places)}"
+        problem = f"{engine.machine.name} polled for over {watchdog.limit:g} s of real time without waiting, {describe_loops(places)}"
         reason = f"{problem}.  Let that loop sleep or end, or raise KILLPOINT_WATCHDOG"
         engine.world.give_up(HOST_WAITS, reason)
 

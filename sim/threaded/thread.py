@@ -21,6 +21,7 @@ from .spinning import Spin
 if TYPE_CHECKING:
     from .carriers import Carrier
     from .engine import ThreadEngine
+    from .flag_loops import LoopWatch
     from .line_events import LineEvents
 
 __all__ = ["EndedError", "SimThread"]
@@ -32,9 +33,11 @@ _ROUNDING = 1e-9
 _YIELD = 1e-5
 """The seconds that `time.sleep(0)` takes.  Without it, a loop that waits for the clock would never end."""
 _SPINS, _SPIN_SECONDS = 1000, 0.001
+"""This many polls in a row that find nothing take this long, for the same reason."""
 _PATIENT_ROUNDS, _LATE_SPINS = 20, 50
 """After this many rounds of busy waiting, a round has fewer polls.  A wait of one second would otherwise cost a million of them."""
-"""This many polls in a row that find nothing take this long, for the same reason."""
+_CHECK = 1 / 16
+"""The part of a poll for which a check such as `Event.is_set` counts.  Useful work makes these too, so they must take little time."""
 _MAX_UNWINDS = 200
 """How often a thread may wait again during teardown before it is abandoned."""
 
@@ -56,6 +59,7 @@ class SimThread:
         masked: Above 0 while it is inside C code, where Python runs no signal handlers.
         entering: Whether it is acquiring a `Lock` for a `with` statement.
         lines: The source of line events, while the thread runs and can be preempted.
+        loop_watch: Looks for a loop that spins on a variable, from the start of a thread until this one waits by itself.
         preempted: How often it was preempted since it last waited by itself.
         unwinds: 0 until teardown, then the number of `EndedError`s raised in it plus 1.
     """
@@ -63,7 +67,7 @@ class SimThread:
     __slots__ = (
         *("__weakref__", "call", "carrier", "daemon", "deadline", "done", "engine", "ident", "interrupts", "joiners", "parked"),
         *("entering", "lines", "masked", "number", "preempted", "public", "spin_rounds", "spins", "ticket", "unwinds", "waiting_for"),
-        *("_spin", "busy_loop", "idle_waits"),
+        *("_spin", "busy_loop", "idle_waits", "loop_watch"),
     )
 
     def __init__(self, engine: ThreadEngine, call: Callable[[], object]) -> None:
@@ -80,10 +84,12 @@ class SimThread:
         self.idle_waits: Container[object] | None = None
         self.joiners: list[SimThread] = []
         self.interrupts: list[Callable[[], None]] = []
-        self.spins = self.spin_rounds = self.unwinds = self.masked = self.preempted = 0
+        self.spins = 0.0
+        self.spin_rounds = self.unwinds = self.masked = self.preempted = 0
         self.busy_loop = BusyLoop()
         self._spin: Spin | None = None
         self.lines: LineEvents | None = None
+        self.loop_watch: LoopWatch | None = None
 
     @property
     def name(self) -> str:
@@ -170,12 +176,14 @@ class SimThread:
         """Return the time on the host's clock at which a timeout expires.  None means never."""
         return inf if seconds is None else self.engine.now() + max(seconds, _SHORTEST_WAIT) + _ROUNDING
 
-    def park(self, deadline: float = inf) -> None:
+    def park(self, deadline: float = inf, *, keeps_watch: bool = False) -> None:
         """Wait until `wake` is called or the deadline passes.  It may return early, so callers must check their condition again."""
         if deadline < inf:
             engine = self.engine
             engine.timer_count += 1
             heappush(engine.timers, (deadline, engine.timer_count, self, self.ticket))
+        if not keeps_watch:
+            self.loop_watch = None
         self.parked, self.deadline = True, deadline
         self.spins = self.spin_rounds = self.preempted = 0
         self.leave()
@@ -231,14 +239,24 @@ class SimThread:
         """Wait for `seconds` by the host's clock."""
         self.wait_for(bool, seconds if seconds > 0 else _YIELD)
 
-    def spin(self) -> None:
-        """Count a poll that found nothing, and let time pass after many."""
-        self.spins += 1
+    def pause_until(self, deadline: float) -> None:
+        """Suspend the thread until a time by the host's clock, although it has not asked to wait."""
+        while self.engine.now() < deadline:
+            self.park(deadline, keeps_watch=True)
+
+    def count_check(self) -> None:
+        """Count a call that asks about the state of other threads without waiting."""
+        if len(self.engine.threads) > 1:
+            self.spin(_CHECK)
+
+    def spin(self, polls: float = 1) -> None:
+        """Count polls that found nothing, and let time pass after many."""
+        self.spins += polls
         rounds = self.spin_rounds
-        if self.spins >= (_SPINS if rounds < _PATIENT_ROUNDS else _LATE_SPINS) or self.unwinds:
+        if self.spins >= (_SPINS if rounds < _PATIENT_ROUNDS else _LATE_SPINS) or (self.unwinds and polls >= 1):
             if rounds and self._spin is not None:
-                self._spin.check(self.engine)
-            self.sleep(_SPIN_SECONDS)
+                self._spin.check(self.engine, rounds)
+            self.pause_until(self.deadline_after(_SPIN_SECONDS))
             self.spin_rounds = rounds + 1
             if rounds and self._spin is not None:
                 self._spin.resume()

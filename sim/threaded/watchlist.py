@@ -76,6 +76,13 @@ class Watchlist:
             self._codes.append(code)
             return watched
 
+    def add(self, code: CodeType) -> bool:
+        """Watch the lines of a function, but give it no name for preemptions.  Return False if it was watched already."""
+        if self.find(code) is not None:
+            return False
+        self._found[id(code)] = WatchedCode(code, CodeFile(), {}, frozenset(), may_preempt_inside_lines=False)
+        return True
+
     def _classify(self, filename: str) -> CodeFile:
         """Describe a file for this run.  It has no name if the scope leaves it out."""
         file, origin = classify(filename), find_origin(filename)

@@ -83,6 +83,7 @@ def _mark_started(machine: Machine, public: Any) -> HostLock:
     del _INTERNALS._limbo[public]
     public._started.set()
     state_of(machine).daemon_threads.append(public)
+    state_of(machine).note_daemon(public)
     return alive
 
 

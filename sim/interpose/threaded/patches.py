@@ -29,6 +29,7 @@ from . import (
     background_errors,
     loggers,
     pipes,
+    polls,
     real_pollers,
     threading_api,
 )
@@ -45,6 +46,7 @@ PATCHES: tuple[Patch | Toggle, ...] = (
     *locks.PATCHES,
     *task_waits.PATCHES,
     *pipes.PATCHES,
+    *polls.PATCHES,
     *real_pollers.PATCHES,
     *loggers.PATCHES,
     *background_errors.PATCHES,

@@ -15,8 +15,10 @@ from queue import SimpleQueue
 from typing import Any
 
 from ...engines.patches import Patch, patch_each
+from ...engines.process_state import state_of
 from ...engines.refused_calls import note_refusal
 from ...threaded.context import for_threads, here
+from ...threaded.flag_loops import watch_start
 from ...threaded.thread import SimThread
 from ...threaded.timeouts import check_timeout
 from ..current import machine_of
@@ -79,6 +81,9 @@ def _start(thread: SimThread, public: Any) -> None:
     thread.engine.may_be_trio = False
     if thread.engine.machine.delays is not None:
         slow_anyio_worker(public)
+    if started.daemon and started.idle_waits is None:
+        state_of(thread.engine.machine).note_daemon(public)
+    watch_start(thread, started)
     thread.yield_to_others()
 
 
@@ -135,6 +140,11 @@ def _is_alive(thread: SimThread, public: Any) -> bool:
     return other is not None and not other.done and other.engine is thread.engine
 
 
+def _check_alive(thread: SimThread, public: Any) -> bool:
+    thread.count_check()
+    return _is_alive(thread, public)
+
+
 def _create_pool(
     thread: SimThread, pool: ThreadPoolExecutor, max_workers: int | None = None, thread_name_prefix: str = "", *args: Any, **kwargs: Any
 ) -> None:
@@ -180,7 +190,7 @@ PATCHES = (
     *patch_each(os, for_threads, {"sched_yield": lambda thread: thread.sleep(0)}),
     Patch(threading.Thread, "start", _start, for_threads),
     Patch(threading.Thread, "join", _join, for_threads),
-    Patch(threading.Thread, "is_alive", _is_alive, for_threads),
+    Patch(threading.Thread, "is_alive", _check_alive, for_threads),
     Patch(ThreadPoolExecutor, "__init__", _create_pool, for_threads),
     Patch(ThreadPoolExecutor, "submit", _submit, for_threads),
     Patch(threading.Thread, "__hash__", hash_by_age),

@@ -155,6 +155,56 @@ def test_a_distant_timer_of_a_daemon_thread_does_not_fire(seconds, repeats):
     assert not expired
 
 
+class Sweeper(threading.Thread):
+    is_wanted = True
+
+    def run(self):
+        for _ in iter(int, 1):
+            time.sleep(40)
+            if not self.is_wanted:
+                break
+        self.has_signed_off = True
+
+
+SWEEPING = {"wanted": True}
+
+
+def sweep_once(ended):
+    time.sleep(40)
+    ended.append(SWEEPING["wanted"])
+
+
+def test_a_daemon_that_sleeps_long_finishes_if_its_object_has_changed():
+    def test():
+        sweepers.append(Sweeper(daemon=True))
+        sweepers[0].start()
+        sweepers[0].is_wanted = False
+
+    sweepers = []
+    assert run_once(test).failure is None
+    assert sweepers[0].has_signed_off
+
+
+@pytest.mark.parametrize("is_told", [False, True])
+def test_a_daemon_that_sleeps_long_finishes_only_if_a_global_that_it_reads_has_changed(is_told, monkeypatch):
+    def test():
+        threading.Thread(target=sweep_once, args=[ended], daemon=True).start()
+        monkeypatch.setitem(SWEEPING if is_told else OPENED, "wanted", False)
+
+    ended = []
+    assert run_once(test).failure is None
+    assert ended == [False] * is_told
+
+
+def test_the_timeout_of_a_daemon_that_waits_for_an_event_does_not_expire():
+    def expire(event):
+        expired.append(event.wait(30))
+
+    expired = []
+    assert run_once(lambda: threading.Thread(target=expire, args=[threading.Event()], daemon=True).start()).failure is None
+    assert not expired
+
+
 def test_a_daemon_thread_of_a_test_on_trio_finishes():
     def work(stop):
         while not stop:
@@ -281,6 +331,58 @@ def test_tasks_are_reordered_under_an_autojump_clock():
         assert order == ["a", "b"]
 
     assert find_failure(mark(test, loop="trio", clock=trio.testing.MockClock(autojump_threshold=0)), 50) == "crash:AssertionError"
+
+
+async def stand_still(clock):
+    async def sleep(seconds):
+        began = time.monotonic()
+        await trio.to_thread.run_sync(time.sleep, seconds)
+        assert time.monotonic() - began == pytest.approx(seconds)
+
+    with trio.fail_after(3):
+        time.sleep(4)  # noqa: ASYNC251
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(sleep, 0.5)
+            nursery.start_soon(sleep, 7)
+            await trio.to_thread.run_sync(threading.Event().wait, 0.1)
+            assert trio.current_time() == 0
+            clock.jump(2)
+    assert trio.current_time() == 2
+
+
+async def sleep_beside_a_ticking_daemon(clock):
+    def tick():
+        while True:
+            time.sleep(0.5)
+
+    threading.Thread(target=tick, daemon=True).start()
+    await trio.sleep(1)
+    assert clock.current_time() >= 1
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("test", [stand_still, sleep_beside_a_ticking_daemon])
+def test_the_time_of_threads_does_not_show_on_a_standing_clock(test):
+    assert find_failure(mark(test, loop="trio", clock=trio.testing.MockClock()), 3) is None
+
+
+@pytest.mark.parametrize("ending", ["cancel", "cancel at once", "timeout", "return"])
+def test_only_a_cancellation_excuses_a_coroutine_that_was_not_awaited(ending):
+    async def run_later(*coroutines):
+        await asyncio.sleep(1)
+        if ending != "return":
+            await asyncio.gather(*coroutines)
+
+    async def test():
+        task = asyncio.create_task(asyncio.wait_for(run_later(stand_still(None)), 0.5 if ending == "timeout" else None))
+        if ending == "cancel":
+            await asyncio.sleep(0.1)
+        if ending.startswith("cancel"):
+            task.cancel()
+        await asyncio.gather(task, return_exceptions=True)
+
+    failure = run_once(test, loop="asyncio").failure
+    assert (failure and failure.signature[1]) == ("crash:NeverAwaited" if ending == "return" else None)
 
 
 async def speed_up(clock):

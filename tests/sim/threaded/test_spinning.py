@@ -1,6 +1,7 @@
 """A thread or task that polls without ever waiting ends its run as unknown, and the verdict names its loop."""
 
 import asyncio
+import itertools
 import select
 import time
 
@@ -15,11 +16,14 @@ from killpoint.sim.threaded import spinning
 
 pytestmark = pytest.mark.medium
 
+LEAST_ROUNDS = spinning._LEAST_ROUNDS
+
 
 @pytest.fixture(autouse=True)
 def _count_rounds_as_time(monkeypatch):
     readings = iter(range(10**9))
     monkeypatch.setattr(spinning, "_read_cpu", lambda: next(readings) * watchdog.limit / 25)
+    monkeypatch.setattr(spinning, "_LEAST_ROUNDS", 25)
 
 
 async def idle():
@@ -58,9 +62,20 @@ async def yield_briefly(_host):
         await asyncio.sleep(0.2)
 
 
+async def count_for_ever(_host):
+    for _ in itertools.count():
+        await asyncio.sleep(0)
+
+
 async def compute_in_steps(_host):
     for _ in range(40_000):
         await asyncio.sleep(0)
+
+
+async def drain_in_steps(_host):
+    items = list(range(40_000))
+    while items:
+        await asyncio.sleep(0, items.pop())
 
 
 def play(program):
@@ -77,8 +92,14 @@ def test_endless_polling_names_only_the_busy_loop(program, loop):
     assert "in idle" not in verdict.reason
 
 
-@pytest.mark.parametrize("program", [yield_briefly, compute_in_steps])
-def test_a_loop_that_waits_or_ends_is_left_alone(program):
+def test_a_for_loop_may_poll_endlessly_too():
+    assert [verdict.name for verdict in play(count_for_ever).verdicts] == ["HostWaits"]
+
+
+@pytest.mark.parametrize("program", [yield_briefly, compute_in_steps, drain_in_steps])
+def test_a_loop_that_waits_or_ends_is_left_alone(program, monkeypatch):
+    if program is not yield_briefly:
+        monkeypatch.setattr(spinning, "_LEAST_ROUNDS", LEAST_ROUNDS)
     assert play(program).status is Status.VALID
 
 
