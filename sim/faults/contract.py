@@ -21,7 +21,7 @@ from .allowances import Allowance, list_allowances
 from .clock import ClockDrift, ClockJump, _Clock
 from .crash import Kill
 from .disk import SlowDisk
-from .packet import Delay, Hold, _Packets
+from .packet import Delay, Hold, Loss, Reorder, _Packets
 from .partition import Partition
 from .pause import Pause
 from .process import SlowCpu
@@ -120,10 +120,12 @@ class Contract:
         if not self._is_limited:
             return action
         allowances = self._find_allowances(action.fault)
+        faults = [each for each in earlier if isinstance(each, Inject)]
+        if not allowances and isinstance(action.fault, Delay):
+            return self._fit_extra_delay(action, action.fault, faults)
         if not allowances:
             is_forbidden = isinstance(action.fault, SlowDisk) and self._spares(action)
             return None if is_forbidden else action
-        faults = [each for each in earlier if isinstance(each, Inject)]
         options = [self._fit_to(each, action, faults) for each in self._select_covering(allowances, action) or allowances]
         if action in options:
             return action
@@ -239,6 +241,18 @@ class Contract:
         if type(first.fault) is not type(second.fault):
             return False
         return isinstance(first.fault, _Packets) or self._may_share_host(first, second)
+
+    def _fit_extra_delay(self, action: Inject, fault: Delay, earlier: Sequence[Inject]) -> Inject | None:
+        """Shorten a delay that the mix lacks, so that it and the simultaneous ones together are no longer than the mix's stalls."""
+        taken = sum(each.fault.seconds for each in earlier if isinstance(each.fault, Delay) and self._adds_to(each, action))
+        if not taken:
+            return action
+        stalls = [each for each in self._allowances if issubclass(each.kind, Reorder | Loss | Hold | Partition | Pause)]
+        longest = max((each.longest for each in self._select_covering(stalls, action) or stalls), default=inf)
+        if taken + fault.seconds <= longest:
+            return action
+        room = round(longest - taken, 6)
+        return replace(action, fault=replace(fault, seconds=room)) if room > 0 else None
 
     def _make_room(self, action: Action, later: Sequence[Action]) -> Action:
         """Usually return an armed fault without its boundary, if waiting for that would rule out later faults."""
