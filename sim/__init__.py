@@ -37,7 +37,7 @@ Other packages import only the following modules, and from each only the names t
   `base.trio_versions`, `interpose.current`, `interpose.inspection`, `interpose.process.signals`.
 - To find its source files: `apps.sources`, `base.hypothesis_constants`, `base.opened_files`, `base.origins`,
   `state.packages`, `trials.inputs`.
-- To inspect the running code: `engines.driving`, `engines.spins`.
+- To inspect the running code: `engines.driving`.
 - To start other processes: `base.proxies`.
 - To keep private data out of shared files: `base.c_library`, `interpose.filesystem.project_files`, `processes.guest.killpoint_hiding`,
   `processes.guest.killpoint_secrets`.

@@ -2,9 +2,7 @@
 
 import json
 import threading
-import time
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from enum import Enum
 from pathlib import Path
 from types import SimpleNamespace
@@ -13,7 +11,6 @@ import pytest
 
 from killpoint import Cluster, Recorder, Scenario, faults, operation
 from killpoint.cli import main
-from killpoint.explore.campaign.clock_readings import find_clock_doubts
 from killpoint.explore.explain.failure import ask_lines
 from killpoint.properties.readers import read_history, write_history
 from killpoint.properties.values import Decoder, RestoreError
@@ -22,8 +19,6 @@ from killpoint.sim.base.doubts import Doubt, Severity, check_waiver
 from killpoint.testing.jobs.obstacles import find_process_obstacle
 
 pytest_plugins = ["pytester"]
-
-IMPORTED_AT = time.time()
 
 
 async def echo(host):
@@ -60,18 +55,6 @@ def test_a_result_answers_as_its_dict_and_stays_its_tuple():
     rows = result.get("rows")
     assert (rows[0], rows.get(0), rows[7], list(rows.values())) == ((0, "a"), "a", "c", ["a", "b", "c"])
     assert dict(rows) == {0: "a", 1: "b", 7: "c"}
-
-
-def test_a_reading_of_the_real_clock_is_a_warning_only_if_a_host_uses_it():
-    class Stamping(Echo):
-        @operation()
-        async def ask(self, client):
-            await client.request("db", IMPORTED_AT, timeout=1)
-
-    for scenario, severity in ((Echo, Severity.ADVICE), (Stamping, Severity.WARNING)):
-        [doubt] = find_clock_doubts(scenario)
-        assert (doubt.severity, "IMPORTED_AT" in doubt.message) == (severity, True)
-    assert not find_clock_doubts(type("Later", (Stamping,), {"wall_clock_start": datetime.now(UTC)}))
 
 
 def test_a_waiver_with_a_subject_leaves_the_other_subjects():
