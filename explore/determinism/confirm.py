@@ -34,6 +34,7 @@ from ...sim.session import PLAYERS, run
 from ..campaign.abandon import RunAbandoned, abandon_after
 from ..references import read
 from ..support.hash_seeds import read_hash_seed
+from ..support.user_modules import list_child_path
 
 __all__ = ["INTERRUPTED", "Confirmation", "confirm", "confirm_meanwhile", "foreign_environment", "fresh_environment"]
 
@@ -82,7 +83,7 @@ def fresh_environment(hash_seed: int) -> dict[str, str]:
 
     Start the child with `-P`, or the working directory would come before that path.
     """
-    paths = os.pathsep.join(path or str(Path.cwd()) for path in sys.path)
+    paths = os.pathsep.join(path or str(Path.cwd()) for path in list_child_path())
     return {**mark_real_proxies(os.environ), "PYTHONHASHSEED": str(hash_seed), "PYTHONPATH": paths}
 
 

@@ -4,15 +4,40 @@ from __future__ import annotations
 
 import importlib
 import importlib.util
+import os
 import sys
+from importlib.machinery import PathFinder
+from itertools import takewhile
 from pathlib import Path
 
-__all__ = ["module_of", "short_path"]
+__all__ = ["list_child_path", "module_of", "put_first", "short_path"]
+
+_LIBRARY = str(Path(os.__file__).parent)
+_moved: set[str] = set()
+"""The folders that `put_first` has moved ahead of the standard library."""
+
+
+def put_first(*folders: Path) -> None:
+    """Put folders at the start of the import path, where Python puts a script's folder.  They then hide any installed release."""
+    entries = list(dict.fromkeys(map(str, folders)))
+    if sys.path[: len(entries)] != entries:
+        _moved.update(entry for entry in entries if entry not in takewhile(lambda each: each != _LIBRARY, sys.path))
+        sys.path[:] = [*entries, *(entry for entry in sys.path if entry not in entries)]
+
+
+def list_child_path() -> list[str]:
+    """Return the import path with which a child Python starts.
+
+    The child imports Killpoint before it loads the user's file and puts that folder first.  Until then, a `queue.py` there must not count.
+    """
+    return sorted(map(str, sys.path), key=_moved.__contains__)
 
 
 def module_of(module: str) -> object:
     """Import a module by its dotted name or by the path of its file.  An exception of the module propagates."""
     if not module.endswith(".py"):
+        if _is_in_working_folder(module):
+            put_first(Path.cwd())
         return importlib.import_module(module)
     path = Path(module).resolve()
     known = sys.modules.get(path.stem)
@@ -23,9 +48,7 @@ def module_of(module: str) -> object:
         raise ImportError(f"there is no file {module}")
     loaded = importlib.util.module_from_spec(spec)
     sys.modules[path.stem] = loaded
-    # As under pytest, the file may import its neighbours.
-    if str(path.parent) not in sys.path:
-        sys.path.insert(0, str(path.parent))
+    put_first(path.parent)
     try:
         spec.loader.exec_module(loaded)
     except ImportError as error:
@@ -39,6 +62,14 @@ def module_of(module: str) -> object:
         del sys.modules[path.stem]
         raise
     return loaded
+
+
+def _is_in_working_folder(module: str) -> bool:
+    """Return True if `python -m` would find a module that is not imported yet in the working folder, and that folder is searched."""
+    top, here = module.partition(".")[0], str(Path.cwd())
+    if top in sys.modules or here not in sys.path:
+        return False
+    return PathFinder.find_spec(top, [here]) is not None
 
 
 def short_path(file: str | Path) -> str:

@@ -29,6 +29,7 @@ from typing import Any, Self, TypeAlias, TypeVar
 from ...properties._support.interruption import check_watcher
 from ...sim.base.proxies import mark_real_proxies
 from ...sim.base.user_errors import AuthorError, describe_user_error
+from .user_modules import list_child_path
 
 __all__ = [
     "ForkError",
@@ -106,7 +107,7 @@ class Worker:
             OSError: the interpreter cannot be started.
         """
         interpreter = [python] if python else [sys.executable, *subprocess._args_from_interpreter_flags()]  # type: ignore[attr-defined]
-        import_path = map(str, sys.path) if env is None else ()
+        import_path = list_child_path() if env is None else ()
         env = mark_real_proxies(os.environ if env is None else env)
         ours, theirs = Pipe()
         with theirs, _sigint_blocked():

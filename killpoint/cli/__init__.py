@@ -93,7 +93,7 @@ def _run(arguments: Sequence[str] | None) -> int:
     # Find scenarios in the working directory, as `python -m` and pytest do.
     here = str(Path.cwd())
     if here not in sys.path and "" not in sys.path:
-        sys.path.append(here)  # last, so that a local file cannot shadow a standard module
+        sys.path.append(here)  # last until a user's file is loaded, so that no local file hides a module of ours
     if options.command not in ("check", "convert"):
         from ..sim.base.platform import require_platform  # noqa: PLC0415
 
