@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import gc
 import importlib
+import io
 import json
 import os
 import random
@@ -73,9 +74,27 @@ def _read_entry_points() -> None:
     metadata.PathDistribution.entry_points = property(find)
 
 
+def _renew_streams() -> None:
+    """Give the standard streams new buffers, because the old ones remember that the zygote's files could seek.
+
+    The streams stay the same objects, since preloaded modules refer to them.
+    """
+    stream: Any
+    for stream in (sys.__stdin__, sys.__stdout__, sys.__stderr__):
+        try:
+            old = stream.buffer
+            new: Any = open(old.fileno(), old.mode, 0 if type(old) is io.FileIO else -1, closefd=False)  # noqa: SIM115
+        except (AttributeError, OSError, ValueError):  # it is closed or detached
+            continue
+        getattr(new, "raw", new).name = old.name
+        stream.__init__(new, stream.encoding, stream.errors, "\n", stream.line_buffering, stream.write_through)
+        stream.mode = old.mode.replace("b", "")
+
+
 def _renew_state(generators: Iterable[random.Random]) -> None:
     """Give the modules the state that they would have computed in this process."""
     modules: Mapping[str, Any] = sys.modules
+    _renew_streams()
     for generator in generators:
         random.Random.seed(generator)
     with suppress(KeyError, AttributeError):
