@@ -23,6 +23,7 @@ from collections.abc import Iterable, Mapping
 import msgspec
 
 from ..properties.history import Value, safe_repr
+from ..properties.values import SCALARS
 from .base.budgets import BUDGETS, QUORUM_SAFE, UNLIMITED
 from .base.decisions import (
     CollectionNoise,
@@ -43,6 +44,7 @@ from .fault import Fault
 from .fs.models import EXT4, MODELS, POSIX
 from .injecting.targeting import CHILD_POINT, UNSYNCED
 from .recording.certificates import RealValidity
+from .recording.result_views import drop_views
 
 __all__ = ["BUDGETS", "EXT4", "MODELS", "QUORUM_SAFE", "READ_BACK", "UNLIMITED", "UNSYNCED", "UPTIME", "Action", "Boundary", "Call"]
 __all__ += ["CollectionNoise", "DelayNoise", "DiskNoise", "Inject", "MessageNoise", "Noise", "Override", "Place", "PreemptNoise"]
@@ -150,6 +152,12 @@ class Call(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_field
     operation: str
     arguments: Mapping[str, Value] = {}
 
+    def __post_init__(self) -> None:
+        if isinstance(self.arguments, Mapping) and not SCALARS.issuperset(map(type, self.arguments.values())):
+            plain = {name: drop_views(value) for name, value in self.arguments.items()}
+            if any(plain[name] is not value for name, value in self.arguments.items()):
+                msgspec.structs.force_setattr(self, "arguments", plain)
+
     def __repr__(self) -> str:
         try:
             return super().__repr__()
@@ -178,6 +186,7 @@ class Load(Call, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
     fresh_keys: bool = False
 
     def __post_init__(self) -> None:
+        super().__post_init__()
         if not isinstance(self.count, int) or not 1 <= self.count <= MAX_COUNT:
             raise ValueError(f"the count of a load must be a whole number from 1 to {MAX_COUNT:,}, not {self.count!r:.40}")
         if not 0 < self.gap * self.count < 1e9:

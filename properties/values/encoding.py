@@ -13,7 +13,7 @@ import msgspec
 
 from .atoms import ATOMS
 from .classes import name_class
-from .kinds import DEEPEST, SUPPORTED, is_frozen_record, list_fields
+from .kinds import DEEPEST, SUPPORTED, View, is_frozen_record, list_fields
 
 __all__ = ["Encoder", "StoreError", "compares_by_identity", "describe_record", "to_canonical_text", "to_json"]
 
@@ -75,6 +75,8 @@ class Encoder:
             return self._encode_member(value, depth + 1)
         if kind in self._records or is_frozen_record(kind):
             return self.encode_record(value, depth + 1)
+        if isinstance(value, View):
+            return self.encode(value.to_plain(), depth)
         return self.encode_other(value, depth)
 
     def encode_other(self, value: Any, depth: int) -> Any:  # noqa: ARG002

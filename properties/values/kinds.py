@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import copy
 import dataclasses
+from collections.abc import Mapping
 from enum import Enum
 from typing import Any
 
@@ -10,7 +12,7 @@ import msgspec
 
 from .atoms import ATOMS
 
-__all__ = ["DEEPEST", "SCALARS", "SUPPORTED", "is_atomic", "is_frozen_record", "is_value", "list_fields"]
+__all__ = ["DEEPEST", "SCALARS", "SUPPORTED", "View", "is_atomic", "is_frozen_record", "is_value", "list_fields", "replace_fields"]
 
 SCALARS = frozenset({str, int, float, bool, bytes, type(None)})
 
@@ -21,6 +23,16 @@ DEEPEST = 64
 """The limit on the nesting of a value in a file."""
 
 
+class View:
+    """The base of a tuple or an integer with further methods.  It is a value, and is stored as the plain one."""
+
+    __slots__ = ()
+
+    def to_plain(self) -> Any:
+        """Return the plain value.  Its items may be views."""
+        raise NotImplementedError
+
+
 def is_value(value: Any) -> bool:
     """Return True if the object and all its parts have supported immutable types."""
     kind = type(value)
@@ -28,6 +40,8 @@ def is_value(value: Any) -> bool:
         return True
     if kind is tuple or kind is frozenset:
         return all(map(is_value, value))
+    if isinstance(value, View):
+        return is_value(value.to_plain())
     return is_frozen_record(kind) and all(is_value(getattr(value, name)) for name in list_fields(kind) or ())
 
 
@@ -56,3 +70,12 @@ def is_frozen_record(kind: Any) -> bool:
     if issubclass(kind, msgspec.Struct):
         return bool(kind.__struct_config__.frozen)
     return issubclass(kind, tuple) or bool(kind.__dataclass_params__.frozen)
+
+
+def replace_fields(record: Any, fields: Mapping[str, object]) -> Any:
+    """Return a copy of a dataclass or a struct with other values in some fields.  Its `__post_init__` does not run again."""
+    changed = copy.copy(record)
+    assign: Any = msgspec.structs.force_setattr if isinstance(record, msgspec.Struct) else object.__setattr__
+    for name, value in fields.items():
+        assign(changed, name, value)
+    return changed

@@ -1,76 +1,99 @@
 """Let a recorded result also answer as the dict or the list that its operation returned.
 
-A history has only tuples, and `key not in pairs` would always be true.  Programs may rely on the tuples, so a **view** is still that tuple.
-Where the two disagree, the tuple wins.  A view is not a value, so `drop_views` must come before it is recorded again.
+A history has only tuples, and `key not in pairs` would always be true.  So a **view** is the recorded tuple, and does all that the tuple does.
+Only where the tuple would refuse, or would deny an equality or a key, does it answer as the original.  A `Call` keeps the plain tuple, as
+its file does, so that a run equals its replay.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from copy import copy
+from contextlib import suppress
+from functools import cached_property
 from typing import Any
 
-from msgspec import Struct
-from msgspec.structs import force_setattr
-
-from ...properties.values import SCALARS
-from ...properties.values.kinds import list_fields
+from ...properties.values.kinds import SCALARS, View, is_frozen_record, list_fields, replace_fields
 
 __all__ = ["drop_views", "make_view"]
 
 
-class _Key(int):
+class _Key(int, View):
     """An integer key from `keys()`.  `dict(view)` looks each one up, and must not get the pair at that position."""
 
     __slots__ = ()
 
+    def to_plain(self) -> int:
+        return int(self)
 
-class _Items(tuple[Any, ...]):
+
+class _Tuple(tuple[Any, ...], View):
     __slots__ = ()
     __hash__ = tuple.__hash__
 
-    def __eq__(self, other: object) -> bool:
-        return tuple(self) == tuple(other) if isinstance(other, list) else super().__eq__(other)
+    def to_plain(self) -> tuple[Any, ...]:
+        return tuple(self)
 
     def __ne__(self, other: object) -> bool:
         return not self == other
 
 
-class _Pairs(tuple[Any, ...]):
+class _Items(_Tuple):
     __slots__ = ()
     __hash__ = tuple.__hash__
 
     def __eq__(self, other: object) -> bool:
-        return dict(self.items()) == dict(other) if isinstance(other, Mapping) else super().__eq__(other)
-
-    def __ne__(self, other: object) -> bool:
-        return not self == other
-
-    def __contains__(self, item: object) -> bool:
-        return super().__contains__(item) or any(key == item for key, _ in self)
+        return super().__eq__(tuple(other) if isinstance(other, list) else other)
 
     def __getitem__(self, key: Any) -> Any:
-        is_position = type(key) is int
-        if isinstance(key, slice) or (is_position and -len(self) <= key < len(self)):
+        found = super().__getitem__(key)
+        return _Items(found) if isinstance(key, slice) else found
+
+    def __add__(self, other: Any) -> Any:
+        return _Items((*self, *other)) if isinstance(other, list | tuple) else NotImplemented
+
+    def __mul__(self, count: Any) -> Any:
+        return _Items(super().__mul__(count))
+
+
+class _Pairs(_Tuple):
+    __hash__ = tuple.__hash__
+
+    @cached_property
+    def _entries(self) -> dict[Any, Any]:
+        return dict(iter(self))
+
+    def __eq__(self, other: object) -> bool:
+        return self._entries == dict(other) if isinstance(other, Mapping) else super().__eq__(other)
+
+    def __contains__(self, item: object) -> bool:
+        if type(item) in SCALARS:
+            return item in self._entries
+        with suppress(TypeError):  # it has no hash
+            if item in self._entries:
+                return True
+        return super().__contains__(item)
+
+    def __getitem__(self, key: Any) -> Any:
+        if isinstance(key, slice) or self._is_position(key):
             return super().__getitem__(key)
-        for known, value in self:
-            if known == key:
-                return value
-        if isinstance(key, int):
+        if isinstance(key, int) and key not in self._entries:
             return super().__getitem__(key)
-        raise KeyError(key)
+        return self._entries[key]
+
+    def _is_position(self, key: object) -> bool:
+        return type(key) is int and -len(self) <= key < len(self)
 
     def get(self, key: object, default: object = None) -> Any:
-        return next((value for known, value in self if known == key), default)
+        return self._entries.get(key, default)
 
     def keys(self) -> Any:
-        return {_Key(key) if type(key) is int and -len(self) <= key < len(self) else key: None for key, _ in self}.keys()
+        return dict.fromkeys(_Key(key) if self._is_position(key) else key for key in self._entries).keys()
 
     def values(self) -> Any:
-        return dict(self.items()).values()
+        return self._entries.values()
 
     def items(self) -> Any:
-        return dict(iter(self)).items()
+        return self._entries.items()
 
 
 def make_view(original: Any, frozen: Any) -> Any:
@@ -87,15 +110,15 @@ def drop_views(value: Any) -> Any:
     """Return a value with plain tuples in place of views."""
     if type(value) is _Key:
         return int(value)
-    if type(value) in SCALARS:
+    if type(value) in SCALARS or (type(value) is tuple and SCALARS.issuperset(map(type, value))):
         return value
     if type(value) is frozenset:
         members = list(map(drop_views, value))
         return value if all(new is old for new, old in zip(members, value, strict=True)) else frozenset(members)
     if not isinstance(value, tuple):
-        return _drop_from_record(value)
+        return _drop_from_record(value) if is_frozen_record(type(value)) else value
     parts = tuple(map(drop_views, value))
-    if isinstance(value, _Items | _Pairs):
+    if isinstance(value, View):
         return parts
     if all(new is old for new, old in zip(parts, value, strict=True)):
         return value
@@ -106,8 +129,4 @@ def _drop_from_record(record: Any) -> Any:
     fields = {name: drop_views(getattr(record, name)) for name in list_fields(type(record)) or ()}
     if all(new is getattr(record, name) for name, new in fields.items()):
         return record
-    changed = copy(record)
-    assign: Any = force_setattr if isinstance(record, Struct) else object.__setattr__
-    for name, new in fields.items():
-        assign(changed, name, new)
-    return changed
+    return replace_fields(record, fields)
