@@ -22,11 +22,13 @@ from pathlib import Path, PurePath
 from uuid import UUID
 
 from msgspec import Struct
-from msgspec.structs import astuple
 
 from .properties.history import Complete, History, HistoryError, Invoke, Outcome, Value, render
 from .properties.readers import write_history
 from .properties.values import is_value
+from .properties.values.classes import name_class
+from .properties.values.kinds import is_frozen_record, replace_fields
+from .properties.values.stand_ins import make_record_class
 
 __all__ = ["Attempt", "Recorder"]
 
@@ -58,7 +60,8 @@ class Recorder:
     """A thread-safe recorder of the operations that clients in this process perform.
 
     Arguments and results are converted to history values.  Lists, sets, mappings, arrays and dataclasses become tuples.  Enum members
-    become their values, decimals become fractions, and dates, paths and UUIDs become strings.
+    become their values, decimals become fractions, and dates, paths and UUIDs become strings.  A msgspec struct keeps its class and
+    its fields.  A mutable one is copied into a frozen class of the same name.
 
     Args:
         keep_types: Record immutable values unchanged, so that `Paid(7)` differs from `Cancelled(7)`.  A set becomes a frozen set, and the
@@ -158,12 +161,23 @@ def _to_value(thing: object, keep_types: bool) -> Value:
     if is_dataclass(thing) and not isinstance(thing, type):
         parts = tuple(convert(getattr(thing, one.name)) for one in fields(thing))
         return (type(thing).__qualname__, *parts) if keep_types else parts
-    if isinstance(thing, Struct) and not keep_types:
-        return tuple(map(convert, astuple(thing)))
+    if isinstance(thing, Struct):
+        return _freeze_struct(thing)
     if type(thing).__module__ == "numpy" and hasattr(thing, "tolist"):  # avoids importing numpy, which is optional
         return convert(thing.tolist())
     if isinstance(thing, bytearray):
         return bytes(thing)
-    if is_value(thing) or isinstance(thing, int | float | Fraction | str | bytes | Struct):
+    if is_value(thing) or isinstance(thing, int | float | Fraction | str | bytes):
         return thing
     raise HistoryError(f"{render(thing)} ({type(thing).__name__}) is not a supported history value: record a string or number instead")
+
+
+def _freeze_struct(struct: Struct) -> Value:
+    """Return an immutable copy that equals only the copies of structs of the same class."""
+    if is_value(struct):
+        return struct
+    kind, names = type(struct), struct.__struct_fields__
+    parts = {name: _to_value(getattr(struct, name), keep_types=True) for name in names}
+    if is_frozen_record(kind):
+        return replace_fields(struct, parts)
+    return make_record_class(name_class(kind), names, (), (), is_tuple=False)(**parts)

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from ..properties.history import Operation, Value
 from ..properties.readers.values import argument_of, result_of
+from ..properties.values.kinds import list_fields
 
 __all__ = [
     "SETTING",
@@ -24,6 +25,7 @@ __all__ = [
     "relabel_transactions",
     "rename_synonyms",
     "strip_versions",
+    "unpack_records",
 ]  # fmt: skip
 
 KEY, VALUE = frozenset({"k", "key"}), frozenset({"v", "val", "value"})
@@ -113,6 +115,36 @@ def _is_extended(one: Operation) -> bool:
 def _is_part(asked: Value, told: Value) -> bool:
     """Return True if micro-operation `told` equals `asked`, or is `asked` with its value filled in."""
     return isinstance(asked, tuple) and isinstance(told, tuple) and asked[:2] == told[:2] and (told == asked or asked[2:] in ((), (None,)))
+
+
+def unpack_records(operations: Sequence[Operation], positional: Collection[str]) -> Sequence[Operation]:
+    """Replace a record with the tuple of its fields where a model needs several parts: `put Entry("x", 1)` becomes `put ("x", 1)`.
+
+    `positional` names the functions with such an argument.  In a transaction, each micro-operation may be a record.
+    """
+    if not any(_has_record(one, positional) for one in operations):
+        return operations
+    return [_unpack_operation(one) if _has_record(one, positional) else one for one in operations]
+
+
+def _has_record(one: Operation, positional: Collection[str]) -> bool:
+    given = one.argument
+    if one.function == "txn" and isinstance(given, tuple) and given:
+        return type(given[0]) is not tuple and _unpack(given[0]) is not given[0]
+    return type(given) is not tuple and one.function in positional and _unpack(given) is not given
+
+
+def _unpack_operation(one: Operation) -> Operation:
+    if isinstance(one.argument, tuple):
+        result = tuple(map(_unpack, one.result)) if isinstance(one.result, tuple) else one.result
+        return replace(one, argument=tuple(map(_unpack, one.argument)), result=result)
+    argument = _unpack(one.argument)
+    return replace(one, argument=argument, result=argument if one.result == one.argument else one.result)
+
+
+def _unpack(value: Value) -> Value:
+    names = None if isinstance(value, tuple) else list_fields(type(value))
+    return value if names is None else tuple(getattr(value, name) for name in names)
 
 
 def convert_named_arguments(operations: Sequence[Operation]) -> Sequence[Operation]:
