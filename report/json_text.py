@@ -2,19 +2,24 @@
 
 from __future__ import annotations
 
+import re
 from typing import Literal
 
 import msgspec
 
 __all__ = ["encode_json", "escape_surrogates"]
 
+_CONTROL = re.compile(rb"\xc2([\x80-\x9f])")
+"""The control characters that JSON allows unescaped, although terminals obey them."""
+
 
 def encode_json(document: object, *, order: Literal["deterministic"] | None = None) -> bytes:
     """Return `document` as UTF-8.  Unknown types become their `repr`, and lone surrogates, as from `os.fsdecode`, their Python escapes."""
     try:
-        return msgspec.json.encode(document, enc_hook=repr, order=order)
+        data = msgspec.json.encode(document, enc_hook=repr, order=order)
     except UnicodeEncodeError:
-        return msgspec.json.encode(_escape_strings(msgspec.to_builtins(document, enc_hook=repr)), order=order)
+        data = msgspec.json.encode(_escape_strings(msgspec.to_builtins(document, enc_hook=repr)), order=order)
+    return _CONTROL.sub(lambda found: b"\\u%04x" % found[1][0], data)
 
 
 def escape_surrogates(text: str) -> str:

@@ -47,6 +47,8 @@ _WHOLE_WRITE = 128
 
 _ERASE_ROW, _ROW_UP = "\r\x1b[2K", "\x1b[1A"
 
+_CONTROL = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
+
 _CODES = {Status.VALID: VALID, Status.INVALID: FAILED, Status.UNKNOWN: UNKNOWN}
 
 
@@ -109,9 +111,16 @@ class _ErrorConsole:
 _stderr = _ErrorConsole()
 
 
+def _escape_controls(text: str) -> str:
+    """Return a text that a terminal only shows, whatever names and values are in it.  Line breaks and tabs stay."""
+    return _CONTROL.sub(lambda found: ascii(found[0])[1:-1], text)
+
+
 def tell(line: str) -> None:
     """Write a line to standard error, above the progress display if there is one."""
-    (_stderr.console or Console(file=sys.stderr, highlight=False)).print(mask_document(line), markup=False, soft_wrap=True)
+    (_stderr.console or Console(file=sys.stderr, highlight=False)).print(
+        _escape_controls(mask_document(line)), markup=False, soft_wrap=True
+    )
 
 
 def tell_progress(line: str) -> None:
@@ -125,7 +134,7 @@ def tell_progress(line: str) -> None:
     # Write over the progress display, and leave the rows that its next refresh erases.
     rows = _stderr.rows
     erase = _ROW_UP.join([_ERASE_ROW] * rows)
-    write_unbuffered(stream, erase + mask_document(line) + "\n" * max(rows, 1))
+    write_unbuffered(stream, erase + _escape_controls(mask_document(line)) + "\n" * max(rows, 1))
 
 
 def bind_stderr() -> None:
@@ -203,7 +212,7 @@ def show(lines: Iterable[str], console: Console | None = None, *, fitted: bool =
     With `fitted`, wrap lines that are wider than the terminal and indent their continuations.
     """
     console = console or result_console()
-    for line in mask_document(list(lines)):
+    for line in map(_escape_controls, mask_document(list(lines))):
         style = "bold red" if " fails: " in line and not line.startswith(" ") else ""
         rows = [line]
         if fitted and console.is_terminal and len(line) > console.width:

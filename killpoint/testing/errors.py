@@ -6,16 +6,14 @@ import re
 import unittest
 import warnings
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from ..explore.support.options import current
 from ..properties._secrets.masking import mask, mask_document
+from ..properties._support.phrases import escape_unprintable
 from ..report.cell_commands import translate_commands
 from ..report.cells import is_interactive
-
-if TYPE_CHECKING:
-    from ..sim.record import Record
-    from ..sim.scenario import Scenario
+from ..sim.record import Record
+from ..sim.scenario import Scenario
 
 __all__ = [
     "ClusterError",
@@ -96,7 +94,7 @@ class ClusterError(AssertionError):
     """An action of a script did not happen: a fault had no effect, no client was free, or a wait timed out."""
 
     def __str__(self) -> str:
-        return mask(super().__str__())
+        return "\n".join(map(escape_unprintable, mask(super().__str__()).split("\n")))
 
 
 class KillpointWarning(UserWarning):
