@@ -63,7 +63,7 @@ def _to_graph_node(item: Operation | TraceEventLike | Node) -> Node:
     raise TypeError(f"a Violation names operations, events or nodes of the graph, one per argument, but it got {render(item)}")
 
 
-GraphFunction: TypeAlias = "Callable[[HistoryGraph], Iterable[Violation] | Violation | bool | None]"
+GraphFunction: TypeAlias = Callable[[HistoryGraph], Iterable[Violation] | Violation | bool | None]
 
 
 @dataclass(frozen=True)

@@ -14,7 +14,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from fractions import Fraction
 from math import dist
 from textwrap import wrap
-from typing import Any, Literal, cast
+from typing import Any, Literal, Union, cast
 
 import networkx as nx
 from matplotlib.artist import Artist
@@ -64,7 +64,7 @@ EDGES: dict[str, tuple[str, Literal["-", "--", ":"]]] = {
 
 
 def graph(
-    source: Run | HistoryGraph | Counterexample | GraphCheck | Explanation,
+    source: Union[Run, HistoryGraph, Counterexample, GraphCheck, Explanation],  # noqa: UP007  # `HistoryGraph` is a string, which has no `|`
     *,
     highlight: Verdict | Iterable[Node] = (),
     kinds: Iterable[str] | None = None,

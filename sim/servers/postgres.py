@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
 __all__ = ["Postgres", "Schema"]
 
-Schema: TypeAlias = "str | os.PathLike[str] | Callable[[str], object] | App | ProcessApp"
+Schema: TypeAlias = str | os.PathLike[str] | Callable[[str], object] | App | ProcessApp
 
 _OLDEST = 12
 
