@@ -30,7 +30,7 @@ Other packages import only the following modules, and from each only the names t
 - To execute it: `base.run_options`, `session`, `rerun`, `recovery`, `world`, `machine`, `processes`, `activation.patching`,
   `engines.watchdog`, `workload.awaited`, `workload.call_targets`, `workload.duration`, `workload.stuck`.
 - To report errors: `base.doubts`, `base.frame_lines`, `base.frames`, `base.platform`, `base.user_errors`, `engines.error_log`,
-  `base.marks`, `base.error_replies`, `interpose.escapes`.
+  `base.marks`, `base.exit_status`, `base.error_replies`, `interpose.escapes`.
 - To reach a host's data: `disk`, `disk.digest`, `disk.states`, `interpose.filesystem.host_files`, `servers.contents`, `state`,
   `state.reach`, `state.watch`.
 - To follow its threads and tasks: `engines`, `engines.debugging`, `engines.stacks`, `trio_engine`, `threaded`, `base.thread_observer`,
@@ -50,7 +50,7 @@ A real run must treat a scenario as a simulated run does, so `real/` also shares
   `workload.written_keys`, `recovery.finals`, `recovery.read_back`.
 - For faults: `devices.memory`, `disk.errors`, `session.injection`, `injecting.fault_ends`, `injecting.membership`, `injecting.targeting`.
 - For the end of a run: `session.ending`, `recording.monitoring`.
-- For hosts: `base.exit_status`, `interpose.process.times`, `recording.payload`, `recording.results`, `threaded.waiter`,
+- For hosts: `interpose.process.times`, `recording.payload`, `recording.results`, `threaded.waiter`,
   `threaded.wrappers`.
 - For the files of apps: `apps.imports`, `cpython.objects`, `fs.filesystem`, `fs.paths`, `interpose.filesystem.files`,
   `sqlite.library`.

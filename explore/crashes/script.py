@@ -10,15 +10,13 @@ import ast
 import asyncio
 import inspect
 import re
-import sys
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from contextlib import suppress
 from functools import cache
 from hashlib import sha256
-from importlib.machinery import ModuleSpec, SourceFileLoader
+from importlib.util import decode_source
 from pathlib import Path
-from types import ModuleType
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar, cast
 
 import msgspec
 
@@ -27,15 +25,18 @@ from ...properties.judged import Judged
 from ...properties.verdict import Monitor, Property, Status, Verdict
 from ...report.json_text import escape_surrogates
 from ...sim import faults
+from ...sim.base.exit_status import is_success
 from ...sim.base.frames import innermost_user_frame
 from ...sim.scenario import Scenario, ScenarioHooks
 from ...sim.schedule import Schedule
 from ...sim.threaded import calling_thread
 from ..support.errors import NemesisRefusedError
 from ..support.reasons import CheckEvidence, pattern_of
+from ..support.user_modules import put_first
 from .imports import script_imports
 from .process_script import ScriptProcess
 from .script_engine import advance_while, async_functions, join_threads, uses_asyncio
+from .script_module import ScriptModule
 from .script_schedules import ENDED, draw_schedule, find_points
 
 if TYPE_CHECKING:
@@ -165,56 +166,48 @@ def _find_functions(path: Path) -> set[str]:
 
 def load_script(path: str | Path, functions: tuple[str, str] = FUNCTIONS) -> type[Script]:
     """Return the scenario class for a script.  The class is cached until the file's content changes."""
-    return _make_script_class(str(path), Path(path).read_text(encoding="utf-8"), functions)
-
-
-def _package_of(file: Path) -> tuple[str, Path]:
-    """Return the dotted name of the package that holds a file, which may be empty, and the folder from which it is imported."""
-    root = next((folder for folder in file.parents if not (folder / "__init__.py").is_file()), file.parent)
-    return ".".join(file.parent.relative_to(root).parts), root
+    return _make_script_class(str(path), decode_source(Path(path).read_bytes()), functions)
 
 
 @cache
 def _make_script_class(path: str, source: str, functions: tuple[str, str]) -> type[Script]:
-    code = compile(source, str(Path(path).resolve()), "exec", dont_inherit=True)
-    name = Path(path).stem
-    package, root = _package_of(Path(code.co_filename))
-    for folder in (str(Path(code.co_filename).parent), str(root)):
-        if folder not in sys.path:
-            sys.path.append(folder)  # so that the script can import its neighbours
-
-    # Since Python 3.15, formatting a traceback warns about a module without a loader.
-    full_name = f"{package}.{name}" if package else name
-    spec = ModuleSpec(full_name, SourceFileLoader(full_name, code.co_filename), origin=code.co_filename)
-
-    def begin() -> Mapping[str, Any]:
-        """Execute the script, as a new process would."""
-        script_imports.reset(Script)
-        module = ModuleType(name)
-        module.__file__, module.__package__ = code.co_filename, package or None
-        module.__spec__, module.__loader__ = spec, spec.loader
-        exec(code, module.__dict__)  # noqa: S102  # the user asked to run this script
-        return module.__dict__
-
     tree = ast.parse(source)
+    script = ScriptModule(Path(path).resolve(), source, tree)
+    name = Path(path).stem
+    put_first(*script.folders)
+
+    def begin(host: SimHost, function: str) -> Callable[..., object]:
+        """Execute the script, as a new process would, and return one of its functions."""
+        script_imports.reset(Script)
+        host.world.drive.renew_streams()
+        found: Callable[..., object] = getattr(script.execute(), function)
+        return found
+
     on_asyncio = uses_asyncio(tree)
     on_trio = set() if on_asyncio else async_functions(tree)
 
     def call(host: SimHost) -> object:
         """Call `main` in the first incarnation, and `check` in the others."""
-        if host.incarnation == 1:
-            return begin()[functions[0]]()
+        arguments = []
         scenario = _scenario_of(host)
-        if scenario.printed is None:
+        if host.incarnation > 1 and scenario.printed is None:
             scenario.printed = tuple(line.text for line in host.world.event_log.logs if line.level == "print")
-        check = begin()[functions[1]]
-        return check(*([list(scenario.printed)] if inspect.signature(check).parameters else []))
+        function = begin(host, functions[0] if host.incarnation == 1 else functions[1])
+        if host.incarnation > 1 and inspect.signature(function).parameters:
+            arguments.append(list(scenario.printed or ()))
+        try:
+            result = function(*arguments)
+        except SystemExit as error:
+            if not is_success(error):
+                raise
+            return None
+        return _await(result) if inspect.isawaitable(result) else result
 
     async def trio_host(host: SimHost, started: object = None) -> None:
         try:
             result = call(host) if started is None else started
             result = await result if inspect.isawaitable(result) else result
-        except Exception as error:  # `check` may report a failure with any exception
+        except (Exception, SystemExit) as error:  # `check` may report a failure with any exception
             if host.incarnation == 1:
                 raise
             _report_exception(host, error)
@@ -235,8 +228,8 @@ def _make_script_class(path: str, source: str, functions: tuple[str, str]) -> ty
             if inspect.isawaitable(result):
                 if not on_asyncio:
                     return trio_host(host, result)
-                result = asyncio.run(_await(result))
-        except Exception as error:  # `check` may report a failure with any exception
+                result = asyncio.run(cast("Coroutine[Any, Any, object]", result))
+        except (Exception, SystemExit) as error:  # `check` may report a failure with any exception
             if host.incarnation == 1:
                 raise
             _report_exception(host, error)
@@ -251,7 +244,8 @@ def _make_script_class(path: str, source: str, functions: tuple[str, str]) -> ty
 
     host: Callable[..., object] = trio_host if functions[0] in on_trio else threaded_host
     if _read_setting(tree, "process") is True:
-        host = ScriptProcess(Path(code.co_filename), (package, str(root), *functions, "asyncio" if on_asyncio else "trio"), _report_outcome)
+        arguments = script.full_name, script.package, *functions, "asyncio" if on_asyncio else "trio", *map(str, script.folders)
+        host = ScriptProcess(script.file, arguments, _report_outcome)
     members: dict[str, object] = {"hosts": {re.sub(r"\W+", "-", name) or "script": host}, "source": source, "file": path}
     members |= {"name": name, "__module__": __name__, "waive": _read_setting(tree, "waive")}
     if functions != FUNCTIONS:
@@ -276,10 +270,15 @@ def _scenario_of(host: SimHost) -> Script:
 
 
 async def _await(awaitable: Awaitable[object]) -> object:
-    return await awaitable
+    try:
+        return await awaitable
+    except SystemExit as error:
+        if not is_success(error):
+            raise
+        return None
 
 
-def _report_exception(host: SimHost, error: Exception) -> None:
+def _report_exception(host: SimHost, error: BaseException) -> None:
     frame = innermost_user_frame(error)
     where = f"{frame.filename}:{frame.lineno} in {frame.name}" if frame is not None else ""
     message = f"{type(error).__name__}: {error}" if str(error) else f"{type(error).__name__}{f' at {frame.line}' if frame else ''}"

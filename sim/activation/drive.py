@@ -59,6 +59,8 @@ class Drive:
         """The level of the root logger outside the simulation.  Hosts begin with INFO, so that reports show those lines."""
         self._level: int | None = None
         self.streams = {name: HostOutput(world, level) for name, level in _STREAMS.items()}
+        self._replaced: dict[str, Any] | None = None
+        """The streams that a script has put into `sys`, or None if replacements end with the `with` block."""
         self._warnings = HostWarnings(world)
         self._interposition = Interposition(world)
         self._threaded = False
@@ -77,7 +79,7 @@ class Drive:
         watchdog.watch(self._world)  # before replacing the streams, because a new thread keeps `sys.stderr`
         attributes = vars(sys)  # not `setattr`, which `debugging.guard_streams` intercepts at a debugger's prompt
         for name, stream in self.streams.items():
-            stream.real, attributes[name] = attributes[name], stream
+            stream.real, attributes[name] = attributes[name], (self._replaced or {}).get(name, stream)
         if debugging.is_traced():
             debugging.guard_streams()
         self._warnings.__enter__()
@@ -102,6 +104,8 @@ class Drive:
         self._warnings.__exit__()
         attributes = vars(sys)
         for name, stream in self.streams.items():
+            if self._replaced is not None:
+                self._replaced[name] = attributes[name]
             attributes[name] = stream.real
         if not running.driven():
             debugging.release_streams()
@@ -127,6 +131,11 @@ class Drive:
     def is_entered(self) -> bool:
         """True inside a `with` block."""
         return self._depth > 0
+
+    def renew_streams(self) -> None:
+        """Give a script that starts the captured streams.  From now on, a stream that it replaces stays replaced until its next start."""
+        self._replaced = {}
+        vars(sys).update(self.streams)
 
     def use_threads(self) -> None:
         """Install the patches for simulated threads, now and whenever this world is driven again."""

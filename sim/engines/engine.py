@@ -224,6 +224,9 @@ class Driver(Protocol):
     def check(self) -> bool:
         """Return True if the watchdog interrupted the last slice."""
 
+    def renew_streams(self) -> None:
+        """Give a script that starts the captured streams."""
+
     def use_threads(self) -> None:
         """Install the patches for simulated threads."""
 
