@@ -63,6 +63,7 @@ from .normalize import (
     relabel_transactions,
     rename_synonyms,
     strip_versions,
+    unpack_records,
 )
 from .request import Question
 from .user_models import is_user_model
@@ -323,6 +324,7 @@ def _normalize(name: str, operations: Sequence[Operation]) -> Sequence[Operation
         operations = rename_synonyms(operations, SETTING)
     if not is_user_model(name):
         operations = convert_named_arguments(operations)
+        operations = unpack_records(operations, ("put", "append", "cas") if name == "kv" else ("cas", "send"))
     if keyless_functions(name) >= LOCKING:
         operations = rename_synonyms(operations)
     if "txn" in keyless_functions(name):

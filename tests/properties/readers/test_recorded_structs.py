@@ -1,0 +1,44 @@
+"""A recorded struct keeps its class and its fields, also in a saved history."""
+
+import msgspec
+import pytest
+
+from killpoint import Recorder, check
+
+
+def record(*calls, **options):
+    log = Recorder(**options)
+    for function, argument, result in calls:
+        with log.call("c1", function, argument) as attempt:
+            attempt.result = result
+    return log
+
+
+@pytest.mark.parametrize("keep_types", [False, True])
+@pytest.mark.parametrize("frozen", [False, True])
+@pytest.mark.parametrize("content", [3, [3, {"a": 1}]], ids=["value", "mutable"])
+def test_structs_of_two_classes_differ(tmp_path, content, frozen, keep_types):
+    opened, closed = (msgspec.defstruct(name, ["door"], frozen=frozen) for name in ("Opened", "Closed"))
+    for kind, expected in ((opened, "valid"), (closed, "invalid")):
+        log = record(("write", [opened(content)], None), ("read", None, [kind(content)]), keep_types=keep_types)
+        log.save(tmp_path / "history.jsonl")
+        assert check(log.history(), "register").status == check(tmp_path / "history.jsonl", "register").status == expected
+
+
+def test_a_later_change_does_not_reach_the_history():
+    basket = msgspec.defstruct("Basket", ["items"])([1])
+    log = record(("write", basket, None))
+    basket.items.append(2)
+    assert log.history().operations[0].argument.items == (1,)
+
+
+@pytest.mark.parametrize(("read", "expected"), [(2, "valid"), (1, "invalid")])
+def test_a_struct_serves_where_a_model_needs_several_parts(read, expected):
+    pair, step = msgspec.defstruct("Pair", ["first", "second"]), msgspec.defstruct("Step", ["function", "key", "value"])
+    store = record(("put", pair("k", 1), None), ("put", pair("k", 2), None), ("get", "k", read))
+    assert check(store.history(), "kv").status == expected
+    register = record(("write", 1, None), ("cas", pair(1, 2), True), ("read", None, read))
+    assert check(register.history(), "cas-register").status == expected
+    append = [step("append", "k", 2)]
+    lists = record(("txn", append, append), ("txn", [step("r", "k", None)], [step("r", "k", [read])]))
+    assert check(lists.history(), "list-append").status == expected
