@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
+from ..properties._support.phrases import escape_unprintable
 from ..properties._support.time_format import format_intervals
 from ..properties.history import History, Operation, Outcome, render
 from ..properties.verdict import STATUS_PHRASES, Verdict
@@ -75,7 +76,8 @@ def indent_lines(lines: Iterable[str]) -> list[str]:
 
 
 def columns(rows: Sequence[tuple[str, ...]], gap: int = 2) -> list[str]:
-    """Pad rows into columns.  The last cell of a row, and any cell over 60 characters, does not widen its column."""
+    """Pad rows into printable columns.  The last cell of a row, and any cell over 60 characters, does not widen its column."""
+    rows = [tuple(map(escape_unprintable, row)) for row in rows]
     widths = [0] * (len(rows[0]) if rows else 0)
     for row in rows:
         for column, cell in enumerate(row):

@@ -25,6 +25,7 @@ from ..explore.findings.finding import explain_in_time
 from ..explore.inspection.reloading import find_reloaded
 from ..explore.storage.schedule_files import SaveAttempt
 from ..explore.support.options import current
+from ..properties._support.phrases import escape_unprintable
 from ..properties.graph import GrowingGraph, HistoryGraph
 from ..properties.history import Complete, History, Invoke, Outcome, Value
 from ..properties.verdict import Status
@@ -618,7 +619,7 @@ class Cluster:
             role = self._kp_kind.roles[0]
             parts.append(f"{' '.join(self.find(role=role)) or 'no host'} is {role}")
         state = "finished" if self._kp_closed else "; ".join(parts)
-        return f"<Cluster of {self.scenario.label()} at {self.now:g} s: {state}>"
+        return escape_unprintable(f"<Cluster of {self.scenario.label()} at {self.now:g} s: {state}>")
 
     # -- ending -----------------------------------------------------------------------------------
 
