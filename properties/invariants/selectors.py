@@ -11,7 +11,7 @@ from ..judged import Need
 __all__ = ["NEVER_CALM", "SHOWN", "Pairing", "Selector", "arguments_of", "exemption_reason", "format_items", "need_selection", "results_of"]
 __all__ += ["selector_name"]
 
-Selector: TypeAlias = "Callable[[Operation], Iterable[Value] | None]"
+Selector: TypeAlias = Callable[[Operation], Iterable[Value] | None]
 """A function that returns an operation's items, or None if it does not apply to the operation.  An empty result means "found no items"."""
 
 SHOWN = 8
