@@ -34,7 +34,7 @@ from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.scenario.hash_seed import OWN_SEED
 from ...sim.state.packages import is_library, is_user_module
-from ...sim.trials.inputs import is_program_file, list_inputs, list_roots
+from ...sim.trials.inputs import is_program_file, list_inputs, list_module_files, list_roots
 from ..support.hash_seeds import HASH_SEED, parse_hash_seed
 from ..support.local_records import load_record, store_record
 from ..support.sources import digest_file, is_project_module, locate_file, name_file
@@ -55,6 +55,7 @@ _BOOKKEEPING = re.compile(r"_|(OLD)?PWD|SHLVL|PYTEST_.*|COLUMNS|LINES")
 _SEED_VARIABLE = "PYTHONHASHSEED"
 """Commands set it themselves, so the seeds are compared instead."""
 _LISTED = 12
+_MAIN = ("__main__", "__mp_main__")
 
 
 class _Inputs(msgspec.Struct):
@@ -94,7 +95,8 @@ def note_inputs(record: Record, scenario: type[Scenario]) -> dict[str, str]:
     try:
         paths = list_inputs(scenario.mutant(record.schedule.mutant))
         has_machine = record.schedule.machine is not None
-        loaded = [str(vars(module)["__file__"]) for name, module in list(sys.modules.items()) if has_machine and is_user_module(name)]
+        # `paths` has the main module, unless that only launches the tests.
+        loaded = [path for name, path in list_module_files() if has_machine and is_user_module(name) and name not in _MAIN]
         files = sorted({*filter(is_program_file, paths), *loaded})
         modules = [path for path in map(Path, files) if path.suffix == ".py" and path.is_file()]
         if any(path.stat().st_ctime > OPENED.loaded_at for path in modules):
