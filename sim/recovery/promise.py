@@ -20,6 +20,7 @@ __all__ = [
     "classify_recovery",
     "doubt_outage",
     "find_crash_limit",
+    "find_damaged",
     "find_deadline",
     "list_crashes",
     "measure_longest_outage",
@@ -56,10 +57,10 @@ class Crash(NamedTuple):
 
 def classify_recovery(world: World, scenario: type[Scenario]) -> Recovery:
     """Decide whether the system must recover, once all faults have ended."""
-    damaged = impaired(world)
-    tolerated = scenario._kp_count_tolerated(world.membership.jobs)
+    damaged, finished = find_damaged(world), _find_finished(world)
+    tolerated = scenario._kp_count_tolerated(world.membership.jobs | finished)
     # Even a generous `tolerates` needs one intact copy of the data.
-    if len(damaged) > tolerated or (damaged and len(damaged) == len(world.membership.services)):
+    if len(damaged) > tolerated or (damaged and len(damaged) == len(world.membership.services) - len(finished)):
         return Recovery.IMPOSSIBLE
     if scenario.survives_outages:
         return Recovery.OWED
@@ -76,9 +77,24 @@ def classify_recovery(world: World, scenario: type[Scenario]) -> Recovery:
     return Recovery.LIKELY
 
 
+def find_damaged(world: World) -> frozenset[str]:
+    """Return the hosts that are still impaired after all faults have ended.  A program that has returned is not one of them."""
+    return impaired(world) - _find_finished(world)
+
+
+def _find_finished(world: World) -> frozenset[str]:
+    """Return the members whose programs have returned, and whose disks are intact.  Like jobs, they are not replicas."""
+    roster = world.membership
+    machines = [world.machines[name] for name in roster.services if name in roster.members]
+    ended = frozenset(machine.name for machine in machines if not machine.alive and not machine.lost_durable_data)
+    if not ended:
+        return ended  # saves a pass over the history
+    return ended.intersection(roster.list_returned())
+
+
 def find_crash_limit(world: World, scenario: type[Scenario]) -> int:
     """Return the number of hosts that may lose their memory.  It is at least 1, or a single server would never have to restart."""
-    return max(scenario._kp_count_tolerated(world.membership.jobs), 1)
+    return max(scenario._kp_count_tolerated(world.membership.jobs | _find_finished(world)), 1)
 
 
 def list_crashes(history: Iterable[Event], hosts: Container[str]) -> list[Crash]:

@@ -19,14 +19,13 @@ from math import ceil
 from typing import Any
 
 from ...properties.verdict import Verdict
-from ..budget import impaired
 from ..kernel.tcp import SILENCE
 from ..recording.monitoring import excuse_progress
 from ..recovery.allowance import charge_work
 from ..recovery.caller import Caller
 from ..recovery.finals import call_final, list_final_calls
 from ..recovery.hangs import Terms
-from ..recovery.promise import Recovery, classify_recovery, find_crash_limit, find_deadline, measure_longest_outage
+from ..recovery.promise import Recovery, classify_recovery, find_crash_limit, find_damaged, find_deadline, measure_longest_outage
 from ..recovery.read_back import Unread, read_keys_back
 from ..scenario import Scenario, ScenarioHooks
 from ..schedule import Schedule
@@ -148,7 +147,7 @@ class RecoveryPhase:
             self._await_release()
         self.promise = classify_recovery(world, type(self._scenario))
         if self.promise is Recovery.IMPOSSIBLE:
-            damaged = [world.machines[name] for name in impaired(world)]
+            damaged = [world.machines[name] for name in find_damaged(world)]
             is_few = len(damaged) <= find_crash_limit(world, type(self._scenario))
             self.is_worth_probing = is_few and all(machine.alive and machine.lost_durable_data for machine in damaged)
 
@@ -170,7 +169,7 @@ class RecoveryPhase:
             return
         world.unretrieved.begin_recovery()
         self._end_faults()
-        self.survived = has_survived(world, self._scenario)
+        self.survived = self.promise is not Recovery.IMPOSSIBLE or has_survived(world, self._scenario)
         if not self.survived:
             excuse_progress(world.event_log.monitors)
         world.advance(self._scenario.calm)
