@@ -9,9 +9,8 @@ Several processes may write to one file.  Version 1 has these tables:
 - `done`: the ranges of schedules that were run for each seed
 - `failures`: the property, kind of evidence, reason, number of actions and schedule file of each failure
 - `sources`: the file and digest of each module that produced the results (see `explore/support/sources.py`), absent in older files
-
-Version 2 adds `suspected`, with the doubt of each schedule that is suspected and not decided.  A file has that version only while it has
-such a schedule, so that an earlier release refuses it and does not call it valid.
+- `suspected`: the doubt of each schedule that is suspected and not decided, or no table if there never was one.  The seed's `counts`
+  repeat these doubts, so an earlier release does not call the file valid either
 """
 
 from __future__ import annotations
@@ -38,7 +37,6 @@ from .suspicions import group_suspected
 __all__ = ["Results", "ResultsError"]
 
 APPLICATION, VERSION = 0x4B504331, 1  # "KPC1"
-VERSION_WITH_SUSPECTS = 2
 
 TABLES = """
 CREATE TABLE campaign (scenario TEXT, mutant TEXT, budget TEXT, faults TEXT, code TEXT);
@@ -96,9 +94,8 @@ class Results:
         application, version = (self._db.execute(f"PRAGMA {name}").fetchone()[0] for name in ("application_id", "user_version"))
         if application != APPLICATION:
             raise ResultsError(f"{self.path} holds no results of a campaign: give a results file or a new file name")
-        if version not in (VERSION, VERSION_WITH_SUSPECTS):
-            known = f"versions {VERSION} and {VERSION_WITH_SUSPECTS}"
-            raise ResultsError(f"{self.path} has format version {version}, but this Killpoint reads {known}: upgrade Killpoint")
+        if version != VERSION:
+            raise ResultsError(f"{self.path} has format version {version}, but this Killpoint reads version {VERSION}: upgrade Killpoint")
 
     @classmethod
     def of(cls, path: Path, campaign: Campaign, code: str) -> Results:
@@ -153,11 +150,9 @@ class Results:
             tally = self.tally(seed)
             for one in mask_results(batch.tallies):
                 tally.merge(one)
-            self._db.execute("INSERT OR REPLACE INTO counts VALUES (?, ?)", (seed, encode_json(tally).decode()))
+            self._store_tally(seed, tally)
             rows = [(seed, *msgspec.structs.astuple(failed)) for failed in mask_results(batch.failures)]
             self._db.executemany("INSERT OR REPLACE INTO failures VALUES (?, ?, ?, ?, ?, ?, ?)", rows)
-            if self._has_table("suspected"):
-                self._drop_decided()
 
     def store_suspects(self, seed: int, doubts: Mapping[int, Doubt], cleared: Collection[int]) -> None:
         """Store the doubts of suspected schedules by their numbers, and remove the `cleared` ones.  Storing a schedule removes its doubt.
@@ -172,12 +167,15 @@ class Results:
             self._db.execute(_SUSPECTED)
             self._db.executemany("DELETE FROM suspected WHERE seed = ? AND number = ?", [(seed, number) for number in cleared])
             self._db.executemany("INSERT OR REPLACE INTO suspected VALUES (?, ?, ?)", rows)
-            self._drop_decided()
+            self._store_tally(seed, self.tally(seed))
 
-    def _drop_decided(self) -> None:
-        self._db.execute(_DROP_DECIDED)
-        version = VERSION_WITH_SUSPECTS if self._db.execute("SELECT 1 FROM suspected").fetchall() else VERSION
-        self._db.execute(f"PRAGMA user_version = {version}")
+    def _store_tally(self, seed: int, tally: Tally) -> None:
+        if self._has_table("suspected"):
+            self._db.execute(_DROP_DECIDED)
+            rows = self._db.execute("SELECT doubt FROM suspected WHERE seed = ? ORDER BY number", (seed,))
+            tally.given_doubts = [doubt for doubt in tally.given_doubts if doubt.code != "suspected"]
+            tally.given_doubts += group_suspected(msgspec.json.decode(text, type=Doubt) for (text,) in rows)
+        self._db.execute("INSERT OR REPLACE INTO counts VALUES (?, ?)", (seed, encode_json(tally).decode()))
 
     @contextmanager
     def _write(self) -> Iterator[None]:
@@ -244,9 +242,6 @@ class Results:
         """Return the report of the whole campaign.  It does not depend on the order in which batches arrived."""
         tally = self.tally()
         tally.virtual_seconds = round(tally.virtual_seconds, 3)
-        if self._has_table("suspected"):
-            rows = self._db.execute("SELECT doubt FROM suspected ORDER BY seed, number")
-            tally.given_doubts += group_suspected(msgspec.json.decode(text, type=Doubt) for (text,) in rows)
         first = {failed.property: failed.reason for _, failed in reversed([*self.failures()])}
         tally.reasons = dict(sorted({**tally.reasons, **first}.items()))
         return CampaignReport(
