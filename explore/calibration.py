@@ -8,12 +8,13 @@ ALICE (Pillai et al. 2014) and CrashTuner (Lu et al. 2019) also place faults at 
 this, because hosts report their role and phase.
 
 A `Calibration` holds these points and all other measurements of a scenario.  It depends only on the scenario's code.  Cost of the points: up
-to `RUNS` traced runs, once per process, and less than twice `event_budget` events.  The measurements of an expensive scenario are also kept
-on disk (`sim/trials/measurements.py`).
+to `RUNS` traced runs, once per process, and less than twice `event_budget` events.  One more run restarts the hosts that those have not
+restarted.  The measurements of an expensive scenario are also kept on disk (`sim/trials/measurements.py`).
 """
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, closing, nullcontext
 from dataclasses import dataclass, field
@@ -28,14 +29,16 @@ from msgspec import UNSET
 
 from ..properties.history import Observe
 from ..sim.base.thread_observer import ThreadObserver, observe_threads
+from ..sim.fault import draw_from_mix
 from ..sim.faults import Kill, RollingRestart
+from ..sim.faults.contract import Contract
 from ..sim.noise import LATENCY
 from ..sim.processes import find_process_hosts
 from ..sim.record import FailoverTime, Record
 from ..sim.recording.trace import TraceEvent
 from ..sim.scenario import Scenario
 from ..sim.scenario.intent import read_jobs
-from ..sim.schedule import UNLIMITED, Call, Inject, Place, Schedule
+from ..sim.schedule import UNLIMITED, Call, Inject, Noise, Place, Schedule
 from ..sim.session import Session, await_release, run
 from ..sim.trials.measurements import MeasurementCache
 from ..sim.workload.duration import await_programs, find_returned, is_server
@@ -79,6 +82,9 @@ EVENTS, EXPENSIVE_EVENTS = 200_000, 3_000
 
 _WORK_FACTOR, _LEAST_WORK = 5, 15_000
 """The limit on work as a multiple of a calibration run's, and its least value.  Below that value, a cut would save under two CPU seconds."""
+
+_DOWN = 0.01
+"""The virtual seconds for which a host is down, if calibration restarts it only to see its recovery."""
 
 _SMALL_RUN = 1_000
 """Runs with less work count as equal, because they differ only by milliseconds."""
@@ -156,7 +162,7 @@ class RunObservation(NamedTuple):
         aborted: A host hung or flooded the network.
         work: The events and wake-ups up to the last action.  Later ones may depend on whether the run is checked.
         seconds: The virtual time in which that work was done.
-        has_restart: A host started again.
+        recovered: The hosts that started again, if the trace has all that followed.
     """
 
     points: frozenset[InjectionPoint]
@@ -165,7 +171,7 @@ class RunObservation(NamedTuple):
     aborted: bool
     work: int = 0
     seconds: float = 0.0
-    has_restart: bool = False
+    recovered: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, eq=False)
@@ -193,8 +199,23 @@ class Calibration:
 
     @cached_property
     def points(self) -> tuple[InjectionPoint, ...]:
-        """The injection points that the hosts reach in the calibration runs."""
-        return merge_points(self.scenario, self.observe())
+        """The injection points that the hosts reach in the calibration runs, and in their recovery from a crash."""
+        observations = list(self.observe())
+        recovered = {host for observation in observations for host in observation.recovered}
+        hosts = [host for host in self._list_restarted() if host not in recovered]
+        if hosts and not observations[-1].aborted:
+            observe = partial(observe_restarts, self._schedules[RUNS // 2], self.scenario, hosts)
+            observations.append(self._recall("restarts", RunObservation, observe))
+        return merge_points(self.scenario, observations)
+
+    def _list_restarted(self) -> list[str]:
+        """Return the hosts that the scenario's faults may restart."""
+        scenario = self.scenario
+        kinds = [draw_from_mix(entry, Random(0), scenario.cast()) for entry in scenario.faults]
+        if all(kind.tagged().isdisjoint(("crash", "restart")) for kind in kinds):
+            return []
+        contract = Contract(scenario.faults, scenario.cast())
+        return [host for host in scenario.hosts if contract.allows_target(Inject(0.0, Kill(target=host)))]
 
     @cached_property
     def failover(self) -> FailoverMeasurement | None:
@@ -293,10 +314,6 @@ class Calibration:
     def observe(self, stop: Callable[[], bool] = lambda: False) -> Iterator[RunObservation]:
         """Yield the observations of the calibration runs, until the budget of events is spent or `stop` returns True."""
         remaining = event_budget(self.scenario)
-        # An application reaches most points in every run.  Roles and phases may show only after a particular fault.
-        stops_early = is_expensive(self.scenario) and not self.scenario.roles and not self.scenario.phases
-        seen: frozenset[InjectionPoint] = frozenset()
-        has_restart = False
         for number, schedule in enumerate(self._schedules):
             if remaining <= 0 or stop():
                 return
@@ -306,12 +323,6 @@ class Calibration:
             yield observation
             if observation.aborted:  # every further run might also wait for the watchdog
                 return
-            has_restart |= observation.has_restart
-            # Recovery has points of its own.
-            awaits_restart = not has_restart and any(map(_may_restart, self._schedules[number + 1 :]))
-            if stops_early and seen and observation.points <= seen and not awaits_restart:
-                return
-            seen |= observation.points
             remaining -= observation.events
 
     def run(self, schedule: Schedule, number: int, *, may_cut: bool = True) -> Record:
@@ -353,11 +364,6 @@ class Calibration:
         return self._caches.get(mutant)
 
 
-def _may_restart(schedule: Schedule) -> bool:
-    faults = [action.fault for action in schedule.actions if isinstance(action, Inject)]
-    return any(not fault.tagged().isdisjoint(("crash", "restart")) for fault in faults)
-
-
 def _measuring(cache: MeasurementCache | None) -> AbstractContextManager[dict[str, object]]:
     return nullcontext({}) if cache is None else cache.measuring()
 
@@ -381,6 +387,9 @@ class _BoundedTrace(list[TraceEvent]):
         super().__init__()
         self._limit = limit
         self._on_full = on_full
+
+    def is_full(self) -> bool:
+        return len(self) >= self._limit
 
     def extend(self, events: Iterable[TraceEvent]) -> None:
         for event in events:
@@ -476,6 +485,40 @@ def observe_run(schedule: Schedule, scenario: type[Scenario]) -> RunObservation:
     return _trace_run(schedule, scenario, judge=False)[1]
 
 
+def observe_restarts(schedule: Schedule, scenario: type[Scenario], hosts: Sequence[str]) -> RunObservation:
+    """Kill each host in turn between calls of a schedule's operations, and return the points that it reaches afterwards.
+
+    Cost: one run, and a further one whenever the next host's program has ended before its turn.
+    """
+    calls = list({action.operation: action for action in schedule.actions if isinstance(action, Call)}.values())
+    # The first action waits for the hosts to start, and comes before programs without calls return.
+    begin = min((action.at for action in schedule.actions), default=0.0)
+    header = schedule.replace(actions=(), budget=UNLIMITED, noise=Noise(), overrides=())
+    waiting, points = deque(hosts), set[InjectionPoint]()
+    while waiting:
+        with closing(Session.under(header, scenario, trace=True, judge=False)) as session, session.world.drive:
+            world, trace = session.world, _BoundedTrace(event_budget(scenario))
+            world.event_log.trace_to(trace)
+            world.advance(begin)
+            _call_in_turn(session, calls)
+            while True:
+                host = waiting.popleft()
+                trace.clear()
+                session.apply(Inject(world.now, Kill(target=host, duration=_DOWN)))
+                world.run_until(trace.is_full, within=_DOWN + STARTED)
+                _call_in_turn(session, calls)  # a program may recover only at its first request
+                points.update(point for event, point in _list_useful_hits(trace, scenario) if event.host == host)
+                if not waiting or world.stopped or not world.machines[waiting[0]].alive:
+                    break
+    return RunObservation(frozenset(points), 0, has_threads=False, aborted=False)
+
+
+def _call_in_turn(session: Session, calls: Sequence[Call]) -> None:
+    for call in calls:
+        session.apply(msgspec.structs.replace(call, at=session.now))
+        session.world.run_until(partial(session.is_idle, call.client), within=STARTED)
+
+
 def _choose_opening_work(scenario: type[Scenario]) -> float:
     """Return the work limit that needs no measurement.  There is none if the run would last as long without its actions."""
     if scenario._kp_draws_calls() and scenario._kp_duration() is None:
@@ -509,10 +552,15 @@ def _observe_checked_run(schedule: Schedule, scenario: type[Scenario]) -> tuple[
 
 def _summarize(record: Record, scenario: type[Scenario], probe: _ThreadProbe) -> RunObservation:
     trace = record.trace or ()
+    points = frozenset(point for _, point in _list_useful_hits(trace, scenario))
+    restarted = {event.host for event in trace if event.kind == "restart" and event.host is not None}
+    recovered = tuple(sorted(restarted)) if len(trace) < event_budget(scenario) else ()
+    return RunObservation(points, len(trace), probe.found, aborted=record.failure is not None, recovered=recovered)
+
+
+def _list_useful_hits(trace: Sequence[TraceEvent], scenario: type[Scenario]) -> Iterator[tuple[TraceEvent, InjectionPoint]]:
     useful = drop_scratch_work(trace, has_calls=scenario._kp_draws_calls()) if find_process_hosts(scenario) else trace
-    points = frozenset(point for _, point in injection_point_hits(useful, scenario))
-    has_restart = any(event.kind == "restart" for event in trace)
-    return RunObservation(points, len(trace), probe.found, aborted=record.failure is not None, has_restart=has_restart)
+    return injection_point_hits(useful, scenario)
 
 
 def merge_points(scenario: type[Scenario], observations: Iterable[RunObservation]) -> tuple[InjectionPoint, ...]:
