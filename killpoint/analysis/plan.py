@@ -28,11 +28,17 @@ __all__ = ["COLUMNS", "Plan", "Rows"]
 
 
 class Rows(NamedTuple):
-    """The results of one run: the rows that it adds to each table, by the table's name, and its counts."""
+    """The results of one run.
+
+    Attributes:
+        tables: The rows that it adds to each table, by the table's name.
+        is_rerun: Whether a rerun has replaced the run of the drawn schedule.
+    """
 
     number: int
     tables: Mapping[str, list[dict[str, Value]]]
     counts: Tally
+    is_rerun: bool
 
 
 COLUMNS = {
@@ -75,9 +81,9 @@ class Plan:
         schedule = generated.schedule.replace(scenario=self.reference)
         return generated._replace(schedule=schedule if self.load is None else self.load.apply(schedule, self.scenario))
 
-    def finish(self, number: int) -> Record:
+    def finish(self, number: int, generated: Generated) -> Record:
         """Execute a schedule, and return the run that decides it."""
-        generated, rerun = self.generate(number), partial(run, scenario=self.scenario)
+        rerun = partial(run, scenario=self.scenario)
         record = generated.find_run(generated.schedule) or rerun(generated.schedule)
         # An app that fails its first run would end the sample with an error, and without tables.
         record = finish_run(record, self.scenario, number, rerun=rerun, first_run_seed=None, refuse_fault_free=None)
@@ -86,7 +92,8 @@ class Plan:
     def rows(self, number: int) -> Rows:
         """Execute a run and return its rows.  An exception gets a note that names the run."""
         try:
-            record = self.finish(number)
+            generated = self.generate(number)
+            record = self.finish(number, generated)
         except Exception as error:
             error.add_note(f"Raised in run {number} of the sample with seed={self.seed}.")
             raise
@@ -101,7 +108,7 @@ class Plan:
             "skipped": skipped,
         }
         rows = {name: [{"run": number, **row} for row in table] for name, table in tables.items()}
-        return Rows(number, rows, self.state.count_alone(number, record))
+        return Rows(number, rows, self.state.count_alone(number, record), record.schedule != generated.schedule)
 
     def _summary(self, record: Record, skipped: int) -> dict[str, Value]:
         operations = record.history.operations

@@ -59,6 +59,7 @@ class Sample:
         self.doubts = plan.state.tally.doubts
         self.status = plan.state.tally.status
         self._plan = plan
+        self._reruns = {rows.number for rows in ordered if rows.is_rerun}
         self._digests = dict(zip(self.runs["run"], self.runs["digest"], strict=True))
 
     @property
@@ -87,9 +88,9 @@ class Sample:
         number = _run_number(row)
         if number not in self._digests:
             raise LookupError(f"the sample has no run {number}; its {format_count(len(self._digests), 'run')} are listed in `runs`")
-        record = run(self._plan.generate(number).schedule, self.scenario, trace=True)
-        if record.digest != self._digests[number]:  # a rerun may have decided the schedule
-            record = run(self._plan.finish(number).schedule, self.scenario, trace=True)
+        generated = self._plan.generate(number)
+        schedule = self._plan.finish(number, generated).schedule if number in self._reruns else generated.schedule
+        record = run(schedule, self.scenario, trace=True)
         if record.digest != self._digests[number]:
             cause = "The scenario's code has changed, or it is not deterministic (see `killpoint determinism`)"
             warnings.warn(f"run {number} differs from the sampled run. {cause}.", RuntimeWarning, stacklevel=2)

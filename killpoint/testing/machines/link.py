@@ -35,7 +35,7 @@ class Link(Protocol):
 
     Attributes:
         plan: The plan of the batch's only run, or None if Hypothesis draws the plans.
-        number: The position of the current run in the search.
+        number: The position of the current run in the search.  Hypothesis's first example has -1, because it is nearly empty.
     """
 
     seed: int

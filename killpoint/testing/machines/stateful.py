@@ -67,7 +67,7 @@ class MachineRun:
     plan: RunPlan | None = None
     counted: int = 0
     """The number of next runs that were counted before their batch was deferred."""
-    number: int = 0
+    number: int = -1
     latest: Schedule | None = None
     running: StepLog | None = None
 
@@ -169,7 +169,7 @@ def _run_batch(kind: type[MachineCore], batch: Batch, progress: Progress) -> Fai
     chosen = _settings(config, skipped, max_examples=batch.size, database=database)
     if plan is not None and config.max_actions is None:
         chosen = settings(chosen, stateful_step_count=plan.steps or chosen.stateful_step_count)
-    state = MachineRun(config.source, progress, config.seed, batch.number, plan, batch.counted, batch.done)
+    state = MachineRun(config.source, progress, config.seed, batch.number, plan, batch.counted, batch.done - 1)
     test = state.build_test(chosen, keyed_integer(config.seed, "batch", batch.number))
     try:
         with progress.statistics.collect(), watch():
