@@ -6,7 +6,6 @@ import subprocess
 import sys
 from contextlib import suppress
 from pathlib import Path
-from random import Random
 
 import pytest
 from broken_systems import ROWS, draw_variation, generate_system
@@ -20,9 +19,33 @@ from killpoint.explore.support.options import ExploreOptions, use
 pytestmark = pytest.mark.medium
 
 SETTINGS = settings(database=None, deadline=None, phases=[Phase.generate], stateful_step_count=50)
-CELLS = [(name, entry) for name, row in ROWS.items() for entry in row.entries]
-if not os.environ.get("NIGHTLY"):
-    CELLS = [*Random(1).sample(CELLS, 5), ("stale-lock", "sweep"), ("stuck-job", "standard-rules")]
+COVER = [
+    ("forgets", "own-rules"),
+    ("cannot-restart", "own-scenario"),
+    ("exits", "explore"),
+    ("duplicates", "machine"),
+    ("silent", "sample"),
+    ("refuses", "cluster"),
+    ("early-reply", "cluster"),
+    ("stale-lock", "sweep"),
+    ("no-sync", "cluster"),
+    ("sync-error", "cluster"),
+    ("write-error", "cluster"),
+    ("leaks-slots", "invariant"),
+    ("dead-worker", "cluster"),
+    ("dead-client", "cluster"),
+    ("thread-local", "cluster"),
+    ("stuck-job", "standard-rules"),
+    ("no-properties", "machine"),
+    ("no-faults", "explore"),
+    ("lost-update", "marker"),
+    ("deadlock", "marker"),
+    ("dead-helper", "marker"),
+]
+"""The cells that run outside the nightly run.  Most use a script, which makes only one run."""
+
+TABLE = [(name, entry) for name, row in ROWS.items() for entry in row.entries]
+CELLS = TABLE if os.environ.get("NIGHTLY") else COVER
 
 
 def run_command(*arguments):
@@ -34,7 +57,9 @@ def run_command(*arguments):
 
 def run_sample(module, examples):
     pytest.importorskip("pandas")
-    assert set(sample(module.System, examples, seed=1, progress=False).runs["status"]) == {"valid"}
+    result = sample(module.System, examples, seed=1, progress=False)
+    assert result.status == "valid"
+    assert not [doubt for doubt in result.doubts if doubt.prevents_pass(strict=True)]
 
 
 def run_invariant(module, _examples):
@@ -127,6 +152,12 @@ def check(tmp_path, monkeypatch):
 
     yield run_cell
     sys.modules.pop("table_system", None)
+
+
+def test_the_usual_cells_have_each_system_and_each_entry_point():
+    assert set(COVER) <= set(TABLE)
+    assert {name for name, _ in COVER} == ROWS.keys()
+    assert {entry for _, entry in COVER} == ENTRIES.keys()
 
 
 @pytest.mark.parametrize(("name", "entry"), CELLS)
