@@ -488,7 +488,8 @@ def observe_run(schedule: Schedule, scenario: type[Scenario]) -> RunObservation:
 def observe_restarts(schedule: Schedule, scenario: type[Scenario], hosts: Sequence[str]) -> RunObservation:
     """Kill each host in turn between calls of a schedule's operations, and return the points that it reaches afterwards.
 
-    Cost: one run, and a further one whenever the next host's program has ended before its turn.
+    Cost: one run, with up to `event_budget` events before the kills and after each.  A further run begins whenever the next host's program
+    has ended before its turn.
     """
     calls = list({action.operation: action for action in schedule.actions if isinstance(action, Call)}.values())
     # The first action waits for the hosts to start, and comes before programs without calls return.
@@ -499,24 +500,29 @@ def observe_restarts(schedule: Schedule, scenario: type[Scenario], hosts: Sequen
         with closing(Session.under(header, scenario, trace=True, judge=False)) as session, session.world.drive:
             world, trace = session.world, _BoundedTrace(event_budget(scenario))
             world.event_log.trace_to(trace)
-            world.advance(begin)
-            _call_in_turn(session, calls)
+            world.run_until(trace.is_full, within=begin)
+            _call_in_turn(session, calls, trace)
             while True:
                 host = waiting.popleft()
                 trace.clear()
                 session.apply(Inject(world.now, Kill(target=host, duration=_DOWN)))
                 world.run_until(trace.is_full, within=_DOWN + STARTED)
-                _call_in_turn(session, calls)  # a program may recover only at its first request
+                _call_in_turn(session, calls, trace)  # a program may recover only at its first request
                 points.update(point for event, point in _list_useful_hits(trace, scenario) if event.host == host)
                 if not waiting or world.stopped or not world.machines[waiting[0]].alive:
                     break
     return RunObservation(frozenset(points), 0, has_threads=False, aborted=False)
 
 
-def _call_in_turn(session: Session, calls: Sequence[Call]) -> None:
+def _call_in_turn(session: Session, calls: Sequence[Call], trace: _BoundedTrace) -> None:
+    def is_over(call: Call) -> bool:
+        return trace.is_full() or session.is_idle(call.client)
+
     for call in calls:
+        if trace.is_full():
+            return
         session.apply(msgspec.structs.replace(call, at=session.now))
-        session.world.run_until(partial(session.is_idle, call.client), within=STARTED)
+        session.world.run_until(partial(is_over, call), within=STARTED)
 
 
 def _choose_opening_work(scenario: type[Scenario]) -> float:

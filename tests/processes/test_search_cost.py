@@ -195,10 +195,10 @@ def test_a_limit_on_work_ends_the_faults_and_not_the_checks(monkeypatch, nemesis
     assert run(cut.schedule, scenario).digest == cut.digest
 
 
-@pytest.mark.parametrize(("tolerates", "is_early"), [(1, True), (0, False)])
-def test_a_calibration_stops_at_a_run_that_adds_nothing_but_not_before_a_restart(project, measure, tolerates, is_early):
+@pytest.mark.parametrize("tolerates", [1, 0])
+def test_a_calibration_makes_all_its_runs_and_sees_a_restart(project, measure, tolerates):
     (project / "on_restart.txt").write_text("sync")
     (project / "costly.py").write_text(SCENARIO.replace("faults = ", f"tolerates = {tolerates}\n        faults = "))
     events, count = measure(process=False)
     assert "disk:fsync" in events
-    assert (count < RUNS) == is_early
+    assert count == RUNS
