@@ -4,6 +4,7 @@ import json
 from contextlib import suppress
 from pathlib import Path
 from typing import ClassVar
+from unittest import SkipTest
 
 import pytest
 import trio
@@ -33,10 +34,10 @@ def _in_empty_folder(tmp_path, monkeypatch):
     monkeypatch.setenv("KILLPOINT_SHRINKING", "0")
 
 
-def run_test(kind, examples=2):
+def run_test(kind, phase=Phase.generate):
     """Run a machine's test, and return its doubts."""
-    kind.TestCase.settings = settings(database=None, deadline=None, phases=[Phase.generate])
-    options = ExploreOptions(seed=0, examples=examples)
+    kind.TestCase.settings = settings(database=None, deadline=None, phases=[phase])
+    options = ExploreOptions(seed=0, examples=2)
     with use(options):
         kind.TestCase().runTest()
     return json.loads(options.notes.get("doubts", "[]"))
@@ -176,6 +177,15 @@ def test_a_machine_whose_runs_were_all_given_up_does_not_pass(monkeypatch, waive
     give_runs_up(monkeypatch, lambda: True)
     with pytest.raises(AssertionError, match=r"unknown \[never-decided\].*no run has reached its end"):
         run_test(machine(type("Waiving", (Healthy,), {"waive": waive})))
+
+
+def test_a_machine_that_only_replays_is_skipped_if_every_run_is_given_up(monkeypatch):
+    kind = machine(Tires)
+    with pytest.raises(AssertionError, match="NoHang fails"):
+        run_test(kind)
+    give_runs_up(monkeypatch, lambda: True)
+    with pytest.raises(SkipTest, match="no saved schedule has run to its end"):
+        run_test(kind, phase=Phase.reuse)
 
 
 def test_one_run_that_is_given_up_only_warns(monkeypatch):

@@ -114,6 +114,8 @@ def _run_test(kind: type[MachineCore], config: Config) -> BaseException | None:
     if not regressions.replayed:
         raise unittest.SkipTest("the settings leave out Phase.generate, and there is no saved schedule to replay")
     failing = list_failing(regressions.doubts, config.options)
+    if not failing and not regressions.has_ended_run:
+        raise unittest.SkipTest("the settings leave out Phase.generate, and no saved schedule has run to its end")
     return make_doubt_error(failing) if failing else None
 
 

@@ -60,6 +60,7 @@ class Regressions:
         self.doubts: list[Doubt] = []
         self.checks = Ledger()
         self.replayed = 0
+        self.has_ended_run = False
 
     def replay_file(self, path: Path) -> BaseException | None:
         """Replay the file given to `--killpoint-replay`.
@@ -173,10 +174,14 @@ class Regressions:
         """Return True if a file names this very scenario.  Two test files may have scenarios of the same name."""
         return reference == self._kind.reference or refers_to(reference, self._kind.scenario, path)
 
+    def _count(self, record: Record) -> None:
+        self.replayed += 1
+        self.has_ended_run |= any(verdict.status is not Status.UNKNOWN for verdict in record.verdicts)
+
     def _replay(self, saved: SavedFailure) -> BaseException | None:
         """Replay a file.  If it still fails and has not been shrunk, shrink it now."""
         filed = saved.filed
-        self.replayed += 1
+        self._count(saved.record)
         self._options.notes["summary"] = f"replayed {saved.path}"
         if saved.notice and saved.record.failure is None:
             self._note_move(saved.notice)
@@ -273,7 +278,7 @@ class Regressions:
             with suppress(codec.ScheduleError):
                 filed = codec.decode(entry, "the example database", kind.scenario)
                 record = self._execute(filed.schedule.replace(scenario=kind.reference))
-                self.replayed += 1
+                self._count(record)
                 if record.failure is not None:
                     return self._reporter.report_unshrunk(record, "Found in Hypothesis's example database")
                 if filed.schedule.machine is not None and record.schedule.machine is None:  # the same test runs its machine too
