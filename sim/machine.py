@@ -67,7 +67,8 @@ class UnknownHost(LookupError):  # noqa: N818  # what resolvers call it
 
 
 class _Network(Links, Protocol):
-    def send(self, machine: Machine, to: str, body: Value, form: int, request: int, copy: Machine | None) -> None: ...
+    def send(self, machine: Machine, to: str, body: Value, form: int, request: int) -> None: ...
+    def send_to_copies(self, machine: Machine, to: str, body: Value, form: int, request: int) -> None: ...
 
 
 class MachineWorld(KernelWorld, Protocol):
@@ -390,8 +391,8 @@ class Delivery(msgspec.Struct):
     index: int
     sent: float
     receiver: SimHost | None = None
-    sent_by: Machine | None = None
-    """The copy that sent it and gets the reply, if the sender has a twin."""
+    sent_by: str = ""
+    """If the sender has a twin, the name of the copy that sent it and gets the reply."""
 
     @property
     def cause(self) -> int | None:
@@ -461,8 +462,8 @@ class SimHost:
 
     # -- messages ---------------------------------------------------------------------------------
 
-    def transmit(self, to: str, body: Value, form: int = PLAIN, request: int = 0, copy: Machine | None = None) -> None:
-        """Hand a message of any form to the network, unless this incarnation is dead.  If `to` has a twin, `copy` may choose between them."""
+    def transmit(self, to: str, body: Value, form: int = PLAIN, request: int = 0, copy: str = "") -> None:
+        """Hand a message of any form to the network, unless this incarnation is dead.  `copy` is as `Delivery.sent_by`."""
         machine = self._machine
         if machine.handle is not self:
             return
@@ -472,7 +473,11 @@ class SimHost:
             machine.world.targeting.hit(machine, "send", peer=to, body=body)
             if machine.handle is not self:  # the fault was a kill
                 return
-        machine.world.network.send(machine, to, body, form, request, copy)
+        network = machine.world.network
+        if copy or network.twins is None:
+            network.send(machine, copy or to, body, form, request)
+        else:
+            network.send_to_copies(machine, to, body, form, request)
 
     send = transmit
     """Send a plain message.  This is an alias, because a wrapper call would add 5% to the cost of a message."""

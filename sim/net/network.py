@@ -119,6 +119,15 @@ class Network:
             self.twins = TwinRoutes(self._world.machines)
         return self.twins.find_pair(twin)
 
+    def send_to_copies(self, machine: Machine, to: str, body: Value, form: int, request: int) -> None:
+        """Send a message to each copy of the host called `to` that it should reach."""
+        assert self.twins is not None
+        first, *others = self.twins.list_receivers(machine, to, form)
+        self.send(machine, first, body, form, request)
+        for other in others:
+            machine.sends += 1  # each arrival needs a key of its own
+            self.send(machine, other, body, form, request)
+
     def _name_link(self, sender: str, to: str) -> Link:
         """Return the link whose faults apply between two hosts.  A twin has the links of its original."""
         if self.twins is None:
@@ -206,19 +215,12 @@ class Network:
 
     # -- messages ---------------------------------------------------------------------------------
 
-    def send(self, machine: Machine, to: str, body: Value, form: int, request: int, copy: Machine | None = None) -> None:
-        """Send a message from `machine` to the host called `to`.  If that host has a twin, `copy` may choose between them."""
+    def send(self, machine: Machine, to: str, body: Value, form: int, request: int) -> None:
+        """Send a message from `machine` to the host called `to`."""
         world = self._world
         target = world.machines.get(to)
         if target is None:
             raise UnknownHost(f"{machine.name} sends to {to!r}, but this world has only {', '.join(world.machines)}")
-        if self.twins is not None:
-            if copy is None:
-                copy, *others = self.twins.list_receivers(machine, target, form)
-                for other in others:
-                    self.send(machine, to, body, form, request, other)
-                    machine.sends += 1  # each arrival needs a key of its own
-            target, to = copy, copy.name
         payload = encode(body, machine.name, to)
         self.sent += 1
         now = world.now

@@ -97,14 +97,14 @@ class TwinRoutes:
         pair = self._pairs.get(copy)
         return pair is not None and pair.hides(self._machines[copy], self._machines[other])
 
-    def list_receivers(self, sender: Machine, target: Machine, form: int) -> list[Machine]:
-        """Return the machines that get a message for the name of `target`, unless it answers a known copy."""
-        pair = self._pairs.get(target.name)
+    def list_receivers(self, sender: Machine, to: str, form: int) -> list[str]:
+        """Return the names of the machines that get a message for the name `to`, unless it answers a known copy."""
+        pair = self._pairs.get(to)
         if pair is None or not pair.sides or form == REPLY:  # such a request came before the twin
-            return [target]
+            return [to]
         if form == REQUEST or sender.role == "client" or sender.identity is pair.original:
-            return [pair.choose(sender)]
-        return [copy for copy in (pair.original, pair.twin) if not pair.hides(copy, sender)]
+            return [pair.choose(sender).name]
+        return [copy.name for copy in (pair.original, pair.twin) if not pair.hides(copy, sender)]
 
     def route_packet(self, sender: Machine, target: Machine, port: int, *, is_datagram: bool) -> Machine:
         """Return the machine that gets a connection attempt or a datagram for a port at the address of `target`."""
@@ -135,5 +135,5 @@ class TwinRoutes:
 
     def disguise(self, message: Delivery) -> Delivery:
         """Return a message with the names that programs know."""
-        copy = self._machines[message.sender] if message.sender in self._pairs else None
+        copy = message.sender if message.sender in self._pairs else ""
         return replace(message, sender=self.name_identity(message.sender), to=self.name_identity(message.to), sent_by=copy)
