@@ -60,7 +60,7 @@ class RecordBuilder:
             hits_before=dict(self._injector.hits_before),
             statistics=self._collect_statistics(history),
             logs=tuple(log.logs),
-            hosts=tuple(world.machines),
+            hosts=tuple(sorted(world.machines, key=lambda name: world.machines[name].identity.index)),  # a twin follows its original
             noise=tuple(world.noise.kept),
             trace=tuple(log.trace) if log.trace is not None else None,
             calmed=self._recovery.calmed,

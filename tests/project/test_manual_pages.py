@@ -106,6 +106,19 @@ def test_the_stale_key_cache_fails_as_the_page_shows_and_passes_with_the_fix(pas
 
 
 @pytest.mark.slow
+def test_the_small_quorum_fails_with_a_fork_and_passes_with_the_fix(paste, shell):
+    page = "docs/how-to/test-a-cloned-node.md"
+    paste(page)
+    command = blocks(page, "console")[0].removeprefix("$ ").strip() + " --jobs 1"
+    found = shell(command).stdout
+    assert "Agreement(certified) fails" in found
+    assert "which crash tolerance does not cover" in found
+    paste(page, *blocks(page, "py")[:2])
+    fixed = shell(command)
+    assert fixed.returncode == 0, fixed.stdout
+
+
+@pytest.mark.slow
 def test_the_crash_report_is_as_the_page_shows_and_its_fix_works(paste, shell):
     page = "docs/how-to/crash-sweep.md"
     paste(page)

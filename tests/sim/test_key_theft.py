@@ -10,7 +10,7 @@ import trio
 
 from killpoint import Inject, KeyTheft, ScenarioError, Schedule, faults
 from killpoint.explore.campaign import search
-from killpoint.properties import RevocationEnforced
+from killpoint.properties import Agreement, Converges, Observe, RevocationEnforced, Status, Verdict
 from killpoint.sim.session import run
 
 pytestmark = pytest.mark.medium
@@ -114,3 +114,81 @@ def test_async_and_blocking_methods_cannot_be_mixed():
 def test_a_verifier_that_never_answers_in_time_is_an_unmet_need():
     record = steal_twice(vary(hosts={"a": verifier, "b": lambda host: time.sleep(1000)}, revokers=["a"]))
     assert [need.what for need in record.judged["RevocationEnforced"].needs if not need.met] == ["an answer of b after a revocation"]
+
+
+def list_unmet(record):
+    return [need.what for need in record.judged["RevocationEnforced"].needs if not need.met]
+
+
+def test_a_verifier_that_rejects_a_key_from_the_start_is_untested_although_others_are():
+    async def steal(self, host, name):
+        return f"id of {name}", SECRET
+
+    async def present(self, host, verifier, key, secret, claim):
+        is_accepted = await Tokens.present(self, host, verifier, key, secret, claim)
+        return is_accepted and (verifier, key) != ("b", "id of second")
+
+    scenario = vary(keys=("first", "second"), steal=steal, present=present)
+    thefts = tuple(Inject(0.1, faults.CompromiseKey(name, duration=0.5)) for name in scenario.keys)
+    assert list_unmet(run(Schedule("test", 1, thefts), scenario)) == [
+        "a forgery with the key 'second' that b accepts before the revocation"
+    ]
+    assert not list_unmet(steal_twice(Tokens))
+
+
+class Counting:
+    """A property that receives every observation, and reads one."""
+
+    name = "Counting"
+
+    def __init__(self, observed):
+        self.observed = observed
+
+    def start(self):
+        return self
+
+    def feed(self, event):
+        if isinstance(event, Observe):
+            event.values.get(self.observed)
+
+    def finish(self):
+        return Verdict(self.name, Status.VALID, "counted")
+
+
+@pytest.mark.parametrize(
+    ("prop", "is_judged"),
+    [
+        (RevocationEnforced(), True),
+        (Counting("accepted"), True),
+        (RevocationEnforced(accepted="admitted"), False),
+        (Counting("balance"), False),
+        (Agreement("decided"), False),
+        (Converges("state"), False),
+    ],
+)
+def test_a_theft_that_no_property_reads_is_a_doubt(prop, is_judged):
+    doubts = [doubt.code for doubt in steal_twice(vary(properties=(prop,))).doubts if doubt.prevents_pass(strict=True)]
+    assert doubts == ([] if is_judged else ["theft-not-judged"])
+
+
+class ReadTimeout(OSError):  # as in requests
+    pass
+
+
+class RetriesExhaustedError(Exception):
+    pass
+
+
+@pytest.mark.parametrize(("kind", "is_lost"), [(ReadTimeout, True), (RetriesExhaustedError, True), (KeyError, False)])
+def test_a_librarys_own_timeout_is_a_lost_answer_that_the_record_names(kind, is_lost):
+    async def present(self, host, verifier, key, secret, claim):
+        if claim == "forged-3":
+            try:
+                raise TimeoutError  # noqa: TRY301
+            except TimeoutError:
+                raise kind  # noqa: B904  # many libraries give no cause
+        return await Tokens.present(self, host, verifier, key, secret, claim)
+
+    record = steal_twice(vary(present=present))
+    assert (record.failure is None) == is_lost
+    assert [error.error for error in record.errors] == ([kind.__name__] if is_lost else [])
