@@ -9,6 +9,8 @@ while another takes an hour.  When a search is stuck, the segment around that po
 linearization of all completed operations (`online.py`).  If that becomes too expensive, it checks the whole history each time it has grown
 by half, and at the end.  Those checks together cost about two extra final searches.
 
+A user's model first tries the likely orders of its lost calls (`likely_orders.py`).  A plain class needs several analyses (`plain_check.py`).
+
 Inside a run the budget counts steps, so verdicts are reproducible.  Only offline checks such as `killpoint check` pass a deadline, which
 depends on the machine.  A verdict that was cut short by a deadline states that.
 """
@@ -17,19 +19,25 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
+from typing import TYPE_CHECKING
 
 from .._support.interruption import CheckScope, Interrupted, keep_violation
 from .._support.time_format import Places
 from ..batch_monitor import MODEL_MISMATCH_ERRORS, BatchMonitor, add_scenario_advice
 from ..history import Complete, Event, Invoke, Operation, Outcome, operation_of, render
+from ..models.plain.model import RUN_STEPS, Mode, PlainModel, is_plain_class
+from ..models.plain.runs import TooManyCasesError
 from ..models.revealing import find_revealing
-from ..models.user_model import check_outcome_types, find_unusable_value, guard_specification
-from ..specification import Specification, SpecificationError, unknown_of
+from ..models.user_model import check_outcome_types, find_unusable_value, guard_specification, is_user_written, validate_call
+from ..specification import Specification, SpecificationError, call_of, unknown_of
 from ..verdict import Evidence, Monitor, Status, Verdict
 from .explanation import explain
 from .false_failures import false_failure_hint
+from .likely_orders import GUESSES, find_likely_order
 from .longest_prefix import find_longest_prefix
 from .online import ALIVE, OnlineLinearization, WitnessStatus
+from .plain_check import analyse_plain, check_independence
 from .search import CacheLimit, LinearizationSearch, PartialLinearization
 from .search_progress import SearchProgress, suggest_search_hints
 from .segments import SegmentChecker
@@ -112,7 +120,7 @@ def _drop_failed(specification: Specification, everything: Sequence[Operation]) 
         if operation.function not in failed:
             # The operation is dropped, but still report a function that the specification lacks.
             failed.add(operation.function)
-            specification.step(specification.initial, unknown_of(operation))
+            validate_call(specification, unknown_of(operation))
     return [operation for operation in everything if operation.id not in dropped]
 
 
@@ -163,6 +171,8 @@ def analyse(
     except Interrupted as stop:
         stop.heard = True
         why = str(stop)
+    except TooManyCasesError as error:
+        why = f"not decided, because {error}"
     except MemoryError:
         why = "not decided, because the check ran out of memory"
     except (TypeError, RecursionError) as error:
@@ -199,23 +209,40 @@ def _analyse(
     for part, members in parts.items():
         found = None if len(parts) == 1 else conflict(given, members, fast=fast)
         if found is None:
-            progress.searches.append((part, LinearizationSearch(specification, members, memory, fast=fast)))
+            if not _try_likely_orders(specification, members, budget, progress):
+                progress.searches.append((part, LinearizationSearch(specification, members, memory, fast=fast)))
         elif found.operations:
             return _explain_conflict(given, specification, members, found, progress)
         else:
             progress.monitored += 1
     analysis = _take_turns(specification, parts, progress, budget, expired)
+    if progress.refuted is not None and isinstance(specification, PlainModel):  # its search has no lookahead, so it got as far as possible
+        return replace(analysis, deepest=progress.refuted[1].longest_partial_linearization(), method=_describe_search(analysis.steps))
     if progress.refuted is not None:
         stretches = progress.stretches
         impossible = None if stretches is None else stretches.find_first_impassable_return(2 * EXPLAINING + stretches.steps, expired)
         deepest = find_longest_prefix(specification, parts[analysis.part], progress.refuted[1], EXPLAINING, impossible)
         return replace(analysis, deepest=deepest, method=_describe_search(analysis.steps))
-    ways = (progress.method if progress.monitored else "", _describe_search(analysis.steps) if progress.searches else "")
+    ways = (progress.method if progress.monitored else "", _describe_search(analysis.steps) if progress.searches or progress.likely else "")
     analysis = replace(analysis, method=" and ".join(filter(None, ways)))
     if analysis.status is Status.VALID and orders:
-        found_orders = (search.linearization() for _part, search in progress.searches)
+        found_orders = (*progress.likely, *(search.linearization() for _part, search in progress.searches))
         return replace(analysis, linearizations=tuple(tuple(order) for order in found_orders if order is not None))
     return analysis
+
+
+def _try_likely_orders(specification: Specification, members: Sequence[Operation], budget: int | None, progress: SearchProgress) -> bool:
+    """Return True if a likely order explains a part of a user's model.  All such attempts take at most half of the budget."""
+    if not is_user_written(specification):
+        return False
+    steps = (10 * len(members) + 1000) * (RUN_STEPS if isinstance(specification, PlainModel) else 1)
+    if budget is not None:
+        steps = min(steps, (budget // 2 - progress.likely_steps) // GUESSES)
+    order, taken = find_likely_order(specification, members, steps) if steps > 0 else (None, 0)
+    progress.likely_steps += taken
+    if order is not None:
+        progress.likely.append(order)
+    return order is not None
 
 
 def _describe_search(steps: int) -> str:
@@ -258,7 +285,7 @@ def _take_turns(
     expired: Callable[[], bool] | None,
 ) -> LinearizabilityAnalysis:
     """Search the parts in round-robin order until one is refuted, all are valid, or a limit is reached."""
-    spent = 0
+    spent = progress.likely_steps
     undecided = [_UndecidedPart(part, search, SegmentChecker(specification, parts[part]), FIRST_LOOK) for part, search in progress.searches]
     turn = FIRST_TURN
     while undecided:
@@ -267,12 +294,14 @@ def _take_turns(
             search, stretches = one.search, one.stretches
             if budget is not None and spent >= budget:
                 reason = f"not decided within {budget} steps: {progress.describe_progress()}"
+                if is_user_written(specification):
+                    reason += suggest_search_hints(specification)
                 return LinearizabilityAnalysis(Status.UNKNOWN, spent, one.part, search.longest_partial_linearization(), reason=reason)
             if expired is not None and expired():
                 raise Interrupted("not decided before the deadline, which depends on the machine")
             before, segment_steps = search.steps, stretches.steps
             outcome = search.run(turn if budget is None else min(turn, budget - spent))
-            if outcome is None and search.steps >= one.check_segments_at:
+            if outcome is None and search.steps >= one.check_segments_at and not isinstance(specification, PlainModel):
                 one.check_segments_at *= 2
                 segment_budget = min(search.steps // 2, LONGEST_LOOK)
                 if budget is not None:
@@ -315,10 +344,12 @@ class Linearizable:
     of two conflicting operations is blamed.
 
     Attributes:
-        specification: The sequential model, as an instance.
-        budget: The most search steps over all parts, or None for no limit.  The verdict is `unknown` at this limit.
+        specification: The sequential model: a `Specification` instance, or a plain class with a method for each operation.
+        budget: The most search steps over all parts, or None for no limit.  The verdict is `unknown` at this limit.  Each run of a
+            plain class's method counts as 20 steps.
         functions: Monitor only the operations with these names.  None checks all.
         places: A function that gives the operations' locations in their file, for the evidence.
+        per: For a plain class, the argument that names an independent key.  Each key is then checked alone, on its own instance.
 
     Example:
         >>> from killpoint.properties import Complete, History, Invoke, Register
@@ -332,18 +363,43 @@ class Linearizable:
     budget: int | None = DEFAULT_BUDGET
     functions: frozenset[str] | None = None
     places: Places | None = None
+    per: str | None = None
+
+    if TYPE_CHECKING:  # a class is accepted, and replaced by its model
+
+        def __init__(
+            self,
+            specification: Specification | type,
+            budget: int | None = DEFAULT_BUDGET,
+            functions: frozenset[str] | None = None,
+            places: Places | None = None,
+            per: str | None = None,
+        ) -> None: ...
 
     def __post_init__(self) -> None:
-        """Validate `specification`.
+        """Validate `specification`, and replace a plain class with its model.
 
         Raises:
-            SpecificationError: it is a class rather than an instance, or has no `step` method.
+            SpecificationError: it is neither a plain class nor an instance with a `step` method, or `per` does not fit.
         """
-        given = self.specification
+        given: object = self.specification
+        if not isinstance(self.per, str | None):
+            raise SpecificationError(f'`per` is the name of an argument, such as "key", and not {render(self.per)}')
+        if isinstance(given, PlainModel):
+            if self.per not in (None, given.per):
+                object.__setattr__(self, "specification", PlainModel(given.kind, self.per, given.declared))
+            return
+        if is_plain_class(given):
+            object.__setattr__(self, "specification", PlainModel(given, self.per))
+            return
         if isinstance(given, type):
             raise SpecificationError(f"Linearizable({given.__name__}): it needs a specification, not its class: {given.__name__}()")
         if not callable(getattr(given, "step", None)):
-            raise SpecificationError(f"Linearizable({render(given)}): it needs a specification with a `step` method, such as Register()")
+            raise SpecificationError(
+                f"Linearizable({render(given)}): it needs a specification with a `step` method, such as Register(), or a plain class"
+            )
+        if self.per is not None:
+            raise SpecificationError("`per` is for a plain class: give a Specification a method `partition` instead")
 
     @property
     def name(self) -> str:
@@ -377,12 +433,12 @@ class Linearizable:
             SpecificationError: an operation does not fit the specification.
         """
         operations = [*operations]
-        analysis = analyse(self.specification, operations, self.budget, expired, fast=fast)
+        analysis = self._kp_analyse(operations, self.budget, expired, fast=fast)
         if analysis.status is Status.VALID:
             if not operations:
                 return Verdict(self.name, Status.VALID, "there are no operations to explain")
             how = f" (decided {analysis.method})" if analysis.method else ""
-            return Verdict(self.name, Status.VALID, f"{EXPLAINED}{how}")
+            return Verdict(self.name, Status.VALID, f"{EXPLAINED}{how}{self._kp_describe_unchecked(operations)}")
         if analysis.status is Status.UNKNOWN:
             return Verdict(self.name, Status.UNKNOWN, f"{analysis.reason} ({analysis.steps} steps taken)")
         if analysis.deepest is None:
@@ -399,14 +455,33 @@ class Linearizable:
             return self._kp_brief_verdict(replace(analysis, stuck=analysis.deepest.stuck, reason=str(stop)))
 
         def is_linearizable(others: Sequence[Operation]) -> bool:
-            return analyse(self.specification, others, EXPLAINING, expired, fast=fast).status is Status.VALID
+            return self._kp_analyse(others, EXPLAINING, expired, fast=fast).status is Status.VALID
 
         hint = ""
         with keep_violation():
             hint = false_failure_hint(given, operations, is_linearizable)
-        lines = (*explanation.lines, hint) if hint else explanation.lines
+        lines = explanation.lines
+        if isinstance(given, PlainModel):
+            lines += tuple(given.explain(analysis.deepest.state, call_of(analysis.deepest.stuck)))
+        if hint:
+            lines += (hint,)
         evidence = Evidence("cannot-be-placed", lines, explanation.operations, explanation.events)
         return Verdict(self.name, Status.INVALID, explanation.reason, evidence)
+
+    def _kp_analyse(
+        self, operations: Sequence[Operation], budget: int | None, expired: Callable[[], bool] | None, *, fast: bool
+    ) -> LinearizabilityAnalysis:
+        if isinstance(self.specification, PlainModel):
+            return analyse_plain(self.specification, operations, budget, partial(analyse, expired=expired, orders=True))
+        return analyse(self.specification, operations, budget, expired, fast=fast)
+
+    def _kp_describe_unchecked(self, operations: Sequence[Operation]) -> str:
+        """Name the errors of a recorded history that a plain class does not know, because one may be a misspelt refusal."""
+        model = self.specification
+        if not isinstance(model, PlainModel) or model.declared is not None:
+            return ""
+        errors = [one.error for one in operations if one.outcome is Outcome.FAIL and not model.evidence_of_failure(one)]
+        return f"; failures such as {render(errors[0])} were not checked, because {model.name} names no such exception" if errors else ""
 
     def _kp_brief_verdict(self, analysis: LinearizabilityAnalysis) -> Verdict:
         """Build a brief verdict for a history that was refuted, but whose explanation was interrupted."""
@@ -425,8 +500,9 @@ class _OnlineMonitor(BatchMonitor):
     def __init__(self, prop: Linearizable) -> None:
         super().__init__(prop, growth=1.5, first=12, revealing=find_revealing(prop.specification))
         self._linearizable = prop
+        self._plain = prop.specification.start(Mode.QUICK) if isinstance(prop.specification, PlainModel) else None
         self._witness = OnlineLinearization(
-            guard_specification(prop.specification), LONGEST if prop.budget is None else min(prop.budget, LONGEST)
+            self._plain or guard_specification(prop.specification), LONGEST if prop.budget is None else min(prop.budget, LONGEST)
         )
         self._defer_invocations = self._witness.has_single_part
         self._deferred: dict[int, Invoke] = {}
@@ -446,6 +522,8 @@ class _OnlineMonitor(BatchMonitor):
                         self._flush_invocations()
             elif isinstance(event, Complete) and event.operation in self._invoked:
                 number = event.operation
+                if self._plain is not None:
+                    event = self._plain.runner.methods.mark_refusal(event)
                 self._completed[number] = event
                 invoked = self._deferred.get(number)
                 if invoked is not None and self._witness.append(invoked, event):
@@ -455,6 +533,8 @@ class _OnlineMonitor(BatchMonitor):
                     fate = self._witness.complete(operation_of(self._invoked[number], event))
         except MODEL_MISMATCH_ERRORS as error:
             raise add_scenario_advice(self._linearizable, error) from None
+        except TooManyCasesError:
+            self._witness.fate = WitnessStatus.LOST
         if fate is not ALIVE and fate is WitnessStatus.REFUTED:
             assert isinstance(event, Complete)
             return self._explain_refutation(operation_of(self._invoked[event.operation], event))
@@ -463,8 +543,9 @@ class _OnlineMonitor(BatchMonitor):
     def _explain_refutation(self, stuck: Operation) -> Verdict | None:
         """Return the violation that the witness has proved.  The check that explains it shares its budget among all parts."""
         proof = LinearizabilityAnalysis(Status.INVALID, 0, reason="a limit cut the explanation short", stuck=stuck)
-        self._violation = self._linearizable._kp_brief_verdict(proof)
-        with keep_violation():
+        if self._plain is None:  # the witness of a plain class makes guesses, so it has proved nothing
+            self._violation = self._linearizable._kp_brief_verdict(proof)
+        with keep_violation(lambda: self._plain is None):
             verdict = super().finish()
             self._violation = verdict if verdict.status is Status.INVALID else None
         return self._violation
@@ -484,4 +565,6 @@ class _OnlineMonitor(BatchMonitor):
             self._witness.finish()
         except MODEL_MISMATCH_ERRORS as error:
             raise add_scenario_advice(self._linearizable, error) from None
+        if self._plain is not None and self._plain.per is not None:
+            check_independence(self._plain, [operation_of(each, self._completed.get(number)) for number, each in self._invoked.items()])
         return Verdict(self._linearizable.name, Status.VALID, EXPLAINED)

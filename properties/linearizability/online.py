@@ -26,7 +26,11 @@ from enum import Enum
 
 from .._support.interruption import CheckScope, Interrupted
 from ..history import INFO, OK, Complete, Invoke, Operation, operation_of
+from ..models.plain.model import RUN_STEPS, PlainModel
+from ..models.user_model import is_user_written, validate_call
 from ..specification import Refusal, Specification, State, call_from_tuple, call_of, unknown_of
+from .direct_orders import state_after
+from .likely_orders import find_likely_order
 from .search import LinearizationSearch
 from .suffix_model import SuffixModel
 
@@ -79,6 +83,8 @@ class OnlineLinearization:
     @property
     def has_single_part(self) -> bool:
         """Whether the specification uses the default `partition`, so that there is only one part."""
+        if isinstance(self._specification, PlainModel):
+            return self._specification.per is None
         return getattr(type(self._specification), "partition", None) is Specification.partition
 
     def append(self, invoked: Invoke, completed: Complete) -> bool:
@@ -113,7 +119,7 @@ class OnlineLinearization:
         """Validate the operations that are still open, which the specification may not have seen yet, and return the status."""
         for order in self._parts.values():
             for operation in order.open.values():
-                self._specification.step(self._specification.initial, unknown_of(operation))
+                validate_call(self._specification, unknown_of(operation))
         return self.fate
 
 
@@ -124,7 +130,9 @@ class _PartLinearization:
     """
 
     def __init__(self, specification: Specification, longest: int) -> None:
+        self._is_plain = isinstance(specification, PlainModel)
         self._longest = longest
+        self._short = min(SHORT * (RUN_STEPS if self._is_plain else 1), longest)
         self.open: dict[int, Operation] = {}
         self._specification = specification
         self._order: list[Operation] = []
@@ -147,7 +155,7 @@ class _PartLinearization:
         del self.open[operation.id]
         if not counts:
             # The operation is dropped, but still report a function that the specification lacks.
-            self._specification.step(self._specification.initial, unknown_of(operation))
+            validate_call(self._specification, unknown_of(operation))
             return WitnessStatus.ALIVE
         if self.try_place(operation):
             return WitnessStatus.ALIVE
@@ -199,26 +207,35 @@ class _PartLinearization:
             if cut == 0:
                 break
             members = [*self._order[cut:], *added, *self.open.values()]
-            search = LinearizationSearch(SuffixModel(self._specification, self.states[cut]), members)
-            if search.run(min(SHORT, self._longest)):
-                self._replace_suffix(cut, search, added)
+            suffix = SuffixModel(self._specification, self.states[cut], reduces=self._is_plain)
+            if self._search(suffix, cut, members, added, self._short) is ALIVE:
                 return WitnessStatus.ALIVE
         members = [*self._order, *added, *self.open.values()]
-        search = LinearizationSearch(self._specification, members)
         try:
             with CheckScope(lambda: f"the first {len(members)} operations by {self._specification.name}"):
-                found = search.run(self._longest)
+                return self._search(self._specification, 0, members, added, self._longest)
         except Interrupted as stop:
             stop.heard = True
             return WitnessStatus.LOST
-        if found:
-            self._replace_suffix(0, search, added)
-        return {True: WitnessStatus.ALIVE, False: WitnessStatus.REFUTED, None: WitnessStatus.LOST}[found]
 
-    def _replace_suffix(self, cut: int, search: LinearizationSearch, added: Sequence[Operation]) -> None:
-        """Replace the order from position `cut` on with the linearization that `search` found."""
-        found = search.linearization()
-        assert found is not None
+    def _search(
+        self, start: Specification, cut: int, members: Sequence[Operation], added: Sequence[Operation], budget: int
+    ) -> WitnessStatus:
+        """Search for an order of the members, and put it in place of the order from position `cut` on."""
+        found = find_likely_order(start, members, budget // 4)[0] if is_user_written(self._specification) else None
+        if found is None:
+            search = LinearizationSearch(start, members)
+            outcome = search.run(budget)
+            found = search.linearization()
+            if found is None:
+                return WitnessStatus.LOST if outcome is None else WitnessStatus.REFUTED
+            if self._is_plain and isinstance(state_after(start, found), Refusal):  # the search has ignored the order of dicts
+                return WitnessStatus.LOST
+        self._replace_suffix(cut, found, added)
+        return WitnessStatus.ALIVE
+
+    def _replace_suffix(self, cut: int, found: Sequence[Operation], added: Sequence[Operation]) -> None:
+        """Replace the order from position `cut` on."""
         for operation in (*self._order[cut:], *added):
             if operation.pending:
                 self.open[operation.id] = operation

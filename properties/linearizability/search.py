@@ -25,8 +25,8 @@ and a bit is reused once its operation returns.  Porcupine's bit set needs n bit
 - The search ends once every completed operation is placed.  Pending ones may be left out.
 
 The search is **depth-first and resumable**, so the parts of a history can take turns.  Budgets count steps, which makes verdicts
-reproducible.  A step is placing one operation, passing one return, or an equal amount of cache work.  `transitions.py` memoizes the model,
-and `window.py` lists the open operations at each return.
+reproducible.  A step is placing one operation, passing one return, or an equal amount of cache work.  Each run of a plain class's method
+costs `RUN_STEPS`.  `transitions.py` memoizes the model, and `window.py` lists the open operations at each return.
 
 Cost: linear for sequential histories, and exponential in the concurrency at worst.  The problem is NP-complete (Gibbons & Korach 1997).
 
@@ -45,7 +45,7 @@ from .compiled.loader import LONG, Compiled, start_compiled_search
 from .transitions import TransitionTable
 from .window import Candidate, Window
 
-__all__ = ["CacheLimit", "LinearizationSearch", "PartialLinearization"]
+__all__ = ["CacheLimit", "LinearizationSearch", "PartialLinearization", "ReplayError"]
 
 Path: TypeAlias = "tuple[Path, int] | None"
 """The chosen operations as a linked list, newest first, so that branches share their prefix.  Reads placed automatically are omitted."""
@@ -61,6 +61,10 @@ COMPARED = 64
 
 FARTHEST, WITNESSES = 32, 4
 """The lookahead limits: how many returns ahead to scan, and how many demanding operations to examine."""
+
+
+class ReplayError(AssertionError):
+    """The specification refuses an order that the search has found, so its reducer has merged states that differ."""
 
 
 class CacheLimit:
@@ -104,6 +108,7 @@ class LinearizationSearch:
         goal: Succeed after passing this many returns, instead of all.
         fast: Continue a long search in compiled code (see `compiled/loader.py`).
         optional: The ids of completed operations that may be left out (see `segments.py`).
+        burst: The most pending operations to place between two returns.  With a limit, a failure proves nothing.
 
     Attributes:
         steps: The number of steps taken so far.
@@ -123,12 +128,14 @@ class LinearizationSearch:
         *,
         fast: bool = False,
         optional: Collection[int] = (),
+        burst: int | None = None,
     ) -> None:
         self.steps = 0
         self._compared = 0
         """The number of cache comparisons not yet counted as steps."""
         self.outcome: bool | None = None
-        self.fast = self._may_compile = fast
+        self.fast = fast
+        self._burst = burst
         self.continued: Compiled | None = None
         self._specification = specification
         self._memory = memory or CacheLimit()
@@ -138,6 +145,7 @@ class LinearizationSearch:
         guide = specification.in_hindsight(self._operations) if goal is None else specification
         self._guide = guide
         self._table = TransitionTable(guide, self._operations)
+        self._may_compile = fast and self._table.plain is None
         skip = self._table.add_skip() if optional else -1
         self._window = Window(self._operations, self._table.classes, self._table.pure, optional, skip)
         returns = len(self._window.returning)
@@ -166,11 +174,16 @@ class LinearizationSearch:
         bits, mutators, total, has_pending = window.return_bits, window.mutators, self._goal, bool(window.pending)
         rank, mask, state, pending, path, at = self._frame
         best_rank = self._best[0]
+        plain = self._table.plain
+        charged = 0 if plain is None else plain.count_steps()
         steps = 0
         try:
             while rank < total:
                 alive = True
                 if at == 0:
+                    if plain is not None:
+                        steps += plain.count_steps() - charged
+                        charged = plain.count_steps()
                     if steps >= budget:
                         self._frame = (rank, mask, state, pending, path, 0)
                         return None
@@ -253,6 +266,8 @@ class LinearizationSearch:
 
     def _next_pending(self, rank: int, mask: int, state: int, pending: int, start: int) -> tuple[int, int]:
         """Return the index of the next useful pending operation from `start`, and the state after it.  Return (-1, -1) if there is none."""
+        if self._burst is not None and self._count_pending_at(rank, pending) >= self._burst:
+            return -1, -1
         requests, step = self._table.requests, self._table.step
         twins: set[tuple[int, int]] | None = None
         for index in range(start, self._window.pending_called[rank]):
@@ -268,6 +283,15 @@ class LinearizationSearch:
             if (requests[call], following) not in twins and self._affects_enabled_call(rank, mask, state, following, pending | 1 << index):
                 return index, following
         return -1, -1
+
+    def _count_pending_at(self, rank: int, pending: int) -> int:
+        """Count the pending operations that the current path has placed since it reached this return."""
+        before = pending
+        for frame in reversed(self._stack):
+            if frame[0] != rank:
+                break
+            before = frame[3]
+        return (pending ^ before).bit_count()
 
     def _affects_enabled_call(self, rank: int, mask: int, before: int, after: int, pending: int) -> bool:
         """Return True if some enabled call behaves differently in state `after` than in state `before`."""
@@ -298,6 +322,8 @@ class LinearizationSearch:
                 for used in tried:
                     if used & pending == used:
                         return True
+        if self._table.plain is not None:  # any call may enable any other
+            return False
         lookaheads = self._lookaheads[rank]
         conditions = (
             lookaheads[state] if lookaheads is not None and state in lookaheads else self._compute_lookahead_conditions(rank, state)
@@ -403,7 +429,8 @@ class LinearizationSearch:
         state = self._specification.initial
         for operation in placed:
             following = self._specification.step(state, call_of(operation))
-            assert not isinstance(following, Refusal)
+            if isinstance(following, Refusal):
+                raise ReplayError(str(following))
             state = following
         return PartialLinearization(placed, state, operations[stuck], [operations[number] for number in [stuck, *sorted(rest)]])
 

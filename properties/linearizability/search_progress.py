@@ -10,6 +10,8 @@ from dataclasses import dataclass, field
 
 from .._support.interruption import Interrupted
 from ..history import Operation, render
+from ..models.plain.model import PlainModel
+from ..models.user_model import Guarded
 from ..specification import Specification
 from .search import LinearizationSearch
 from .segments import SegmentChecker
@@ -25,6 +27,8 @@ class SearchProgress:
         parts: The number of parts.
         monitored: The number of parts that a specialized checker decided.
         method: That checker's description, such as "by zones".
+        likely: The orders of the parts that `find_likely_order` has decided.
+        likely_steps: The steps that it has taken.
         searches: Each remaining part with its search.
         refuted: The part that was refuted, with its search.
         stretches: The segment checker, if it refuted that part before the search did.
@@ -34,6 +38,8 @@ class SearchProgress:
     parts: int = 0
     monitored: int = 0
     method: str = ""
+    likely: list[list[Operation]] = field(default_factory=list)
+    likely_steps: int = 0
     searches: list[tuple[Hashable, LinearizationSearch]] = field(default_factory=list)
     refuted: tuple[Hashable, LinearizationSearch] | None = None
     stretches: SegmentChecker | None = None
@@ -42,7 +48,7 @@ class SearchProgress:
     @property
     def steps(self) -> int:
         """The total number of steps of all searches."""
-        return sum(search.steps for _part, search in self.searches)
+        return self.likely_steps + sum(search.steps for _part, search in self.searches)
 
     def first_undecided_part(self) -> tuple[Hashable, LinearizationSearch] | None:
         """Return the first part whose search has not ended, with that search, or None."""
@@ -50,7 +56,7 @@ class SearchProgress:
 
     def describe_progress(self) -> str:
         """Describe how many parts are decided, and how far the first undecided search has got."""
-        searched = sum(search.outcome is not None for _part, search in self.searches)
+        searched = len(self.likely) + sum(search.outcome is not None for _part, search in self.searches)
         clauses = []
         if self.parts > 1:
             ways = [(self.monitored, self.method), (searched, "by search")]
@@ -74,7 +80,10 @@ def stuck_words(operation: Operation) -> str:
 
 def suggest_search_hints(specification: Specification) -> str:
     """Suggest the optional methods that could speed up the search for this specification.  Return an empty string if it has them all."""
-    kind = type(specification)
+    if isinstance(specification, PlainModel):
+        split = "" if specification.per else "check each key alone with per=, "
+        return f"; it may help to {split}read the whole state more often, use fewer clients, or lose fewer replies"
+    kind = type(specification.inner if isinstance(specification, Guarded) else specification)
     hints = []
     if getattr(kind, "partition", None) is Specification.partition:
         hints.append("`partition` (if it has parts, such as keys)")
@@ -82,4 +91,6 @@ def suggest_search_hints(specification: Specification) -> str:
         hints.append("`pure` (for reads)")
     if getattr(kind, "may_enable", None) is Specification.may_enable:
         hints.append("`may_enable` (if reads reveal the order of writes)")
+    if getattr(kind, "reducer", None) is Specification.reducer:
+        hints.append("`reducer` (if states keep what no call reads, such as request ids or the order of calls)")
     return f"; it may help to give {kind.__name__} a method {', '.join(hints)}" if hints else ""

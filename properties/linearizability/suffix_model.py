@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
+from ..models.plain.model import PlainModel
 from ..specification import Call, Refusal, Specification, State
 
-__all__ = ["SuffixModel"]
+__all__ = ["SuffixModel", "find_plain_model"]
 
 
 @dataclass(frozen=True)
@@ -47,3 +48,9 @@ class SuffixModel(Specification):
     def pure(self, call: Call) -> bool:
         """Delegate to the wrapped specification."""
         return self.whole.pure(call)
+
+
+def find_plain_model(specification: Specification) -> PlainModel | None:
+    """Return the plain class's model that a specification is or starts from another state, or None."""
+    whole = specification.whole if isinstance(specification, SuffixModel) else specification
+    return whole if isinstance(whole, PlainModel) else None

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 
 from ..history import Operation, Value, render, safe_repr
 from ..specification import Call, Refusal, Specification, SpecificationError, State, call_of
+from .suffix_model import find_plain_model
 
 __all__ = ["TransitionTable", "enumerate_states"]
 
@@ -24,6 +25,7 @@ class TransitionTable:
 
     Attributes:
         classes: The call number of each operation.
+        plain: The model, if it is a plain class.  It is run only in states that the history can reach.
         next: For each call, a map from a state to the next state, or to -1 for a refusal.  `step` fills in missing entries.
 
     Raises:
@@ -38,6 +40,7 @@ class TransitionTable:
         self.requests: list[int] = []  # per call: an id for its function and argument, ignoring the result
         self.skip = -1
         self.specification = specification
+        self.plain = find_plain_model(specification)
         self.classes = self._intern_calls(operations)
         self.specification = specification = specification.condensed(self.calls)
         self._reduce = specification.reducer(self.calls)
@@ -56,7 +59,10 @@ class TransitionTable:
             number = numbers.setdefault((call, argument_type, _type_signature(call.result)), len(numbers))
             if number == len(self.calls):
                 # Validate the call now, because the search may end without ever reaching it.
-                self._call_step(self.specification.initial, call)
+                if self.plain is None:
+                    self._call_step(self.specification.initial, call)
+                else:
+                    self.plain.make_request(call)
                 pure = self.specification.pure(call)
                 self.calls.append(call)
                 self.next.append({})

@@ -9,6 +9,7 @@ from ..history import Invoke, Operation, Value
 from ..judged import Need
 from ..specification import Call, Specification, UnknownFunctionError
 from .independent import Independent
+from .plain.model import PlainModel
 from .registers import UNKNOWN, MultiRegister
 from .seen_writes import READS, list_seen_write_need
 from .sets import Set, answer_of
@@ -124,7 +125,7 @@ def functions_of(specification: Specification) -> tuple[str, ...]:
 
 def find_revealing(specification: Specification) -> RevealingOperations:
     """Return the operations of a built-in model whose results depend on its state.  In a user's model, any operation may."""
-    if not type(specification).__module__.startswith(f"{__package__}."):
+    if isinstance(specification, PlainModel) or not type(specification).__module__.startswith(f"{__package__}."):
         return RevealingOperations(is_preset=True)
     if isinstance(specification, Independent):
         return find_revealing(specification.each)

@@ -22,8 +22,9 @@ from typing import Any, NoReturn, TypeVar
 from ..history import Operation, Outcome, Value, render
 from ..specification import Call, Refusal, Specification, SpecificationError, State, call_of
 from .independent import Independent
+from .plain.model import PlainModel
 
-__all__ = ["Guarded", "check_outcome_types", "find_unusable_value", "guard_specification"]
+__all__ = ["Guarded", "check_outcome_types", "find_unusable_value", "guard_specification", "is_user_written", "validate_call"]
 
 ALWAYS, SOMETIMES = 1000, 16
 """Evaluate each of the first `ALWAYS` steps twice, and after that one step in `SOMETIMES`."""
@@ -43,6 +44,19 @@ def guard_specification(specification: Specification, operations: Sequence[Opera
         innermost = innermost.each
     own = type(innermost).__module__.startswith("killpoint.properties.")
     return specification if own or isinstance(specification, Guarded) else Guarded(specification, operations)
+
+
+def is_user_written(specification: Specification) -> bool:
+    """Return True if the result of `guard_specification` is not a built-in model."""
+    return isinstance(specification, Guarded | PlainModel)
+
+
+def validate_call(specification: Specification, call: Call) -> None:
+    """Raise `SpecificationError` if a call does not fit.  A plain class is not run, because it may assume the calls before this one."""
+    if isinstance(specification, PlainModel):
+        specification.make_request(call)
+    else:
+        specification.step(specification.initial, call)
 
 
 def check_outcome_types(operations: Iterable[Operation]) -> list[Operation]:
@@ -92,7 +106,7 @@ class Guarded(Specification):
     """A wrapper that turns the failures of a user-written specification into `SpecificationError`."""
 
     def __init__(self, specification: Specification, operations: Sequence[Operation] = ()) -> None:
-        self._inner = specification
+        self.inner = specification
         self._operations = operations
         self._step_count = 0
         # Optional methods fall back to the defaults of `Specification`.
@@ -105,24 +119,24 @@ class Guarded(Specification):
         self._pure = self._get_wrapped_method("pure")
 
     def _get_wrapped_method(self, name: str) -> Callable[..., Any]:
-        own = getattr(self._inner, name, None)
-        return partial(getattr(Specification, name), self._inner) if own is None else own
+        own = getattr(self.inner, name, None)
+        return partial(getattr(Specification, name), self.inner) if own is None else own
 
     @property
     def name(self) -> str:
         """The wrapped specification's name."""
-        return str(self._call_guarded(lambda: getattr(self._inner, "name", type(self._inner).__name__), "name"))
+        return str(self._call_guarded(lambda: getattr(self.inner, "name", type(self.inner).__name__), "name"))
 
     @property
     def initial(self) -> State:
         """The wrapped specification's initial state, checked to be hashable."""
-        state: State = self._call_guarded(lambda: self._inner.initial, "initial")
+        state: State = self._call_guarded(lambda: self.inner.initial, "initial")
         return self._require_hashable(state, "initial is")
 
     def step(self, state: State, call: Call) -> State | Refusal:
         """Call the wrapped `step` and validate its result.  Repeat a sample of the calls to detect impurity."""
         asked = self._step_count = self._step_count + 1
-        following = self._call_guarded(lambda: self._inner.step(state, call), "step", state, call)
+        following = self._call_guarded(lambda: self.inner.step(state, call), "step", state, call)
         if following is None:
             self._check_none(state, call)
         elif type(following) is bool or type(following) is tuple:
@@ -141,7 +155,7 @@ class Guarded(Specification):
         if asked <= ALWAYS or asked % SOMETIMES == 0:
             if isinstance(following, Refusal):
                 self._call_guarded(lambda: str(following), "step", state, call)
-            again = self._call_guarded(lambda: self._inner.step(state, call), "step", state, call)
+            again = self._call_guarded(lambda: self.inner.step(state, call), "step", state, call)
             same = isinstance(again, Refusal) if isinstance(following, Refusal) else again == following
             if not same:
                 raise SpecificationError(
@@ -155,7 +169,7 @@ class Guarded(Specification):
         """Raise if a None result suggests a missing `return`.  None is valid if the state, the initial state or an argument is None."""
         given = call.argument if isinstance(call.argument, tuple) else (call.argument,)
         nothing = None in given and (call.argument is not None or call.result is None)
-        if state is None or nothing or self._inner.initial is None:
+        if state is None or nothing or self.inner.initial is None:
             return
         raise SpecificationError(
             f"{self.name}.step returned None, {self._describe_step(state, call)}{self._step_location()}; "
@@ -164,7 +178,7 @@ class Guarded(Specification):
 
     def _check_not_legality_flag(self, following: State, state: State, call: Call) -> None:
         """Raise if `step` seems to return `legal` or `(legal, state)`, as in Porcupine.  That value would be mistaken for a state."""
-        initial = self._inner.initial
+        initial = self.inner.initial
         if type(following) is tuple:
             has_flag = len(following) == 2 and type(following[0]) is bool
             alike = type(initial) is tuple and len(initial) == 2 and type(initial[0]) is bool
@@ -191,12 +205,12 @@ class Guarded(Specification):
     def condensed(self, calls: Sequence[Call]) -> Specification:
         """Call the wrapped `condensed`, and guard the specification that it returns."""
         other = self._call_guarded(lambda: self._condensed(calls), "condensed")
-        return self if other is self._inner else Guarded(other, self._operations)
+        return self if other is self.inner else Guarded(other, self._operations)
 
     def in_hindsight(self, operations: Sequence[Operation]) -> Specification:
         """Call the wrapped `in_hindsight`, and guard the specification that it returns."""
         other = self._call_guarded(lambda: self._in_hindsight(operations), "in_hindsight")
-        return self if other is self._inner else Guarded(other, self._operations)
+        return self if other is self.inner else Guarded(other, self._operations)
 
     def partition(self, operation: Operation) -> Hashable:
         """Call the wrapped `partition`, and check that the result is hashable."""
@@ -235,13 +249,13 @@ class Guarded(Specification):
         if isinstance(error, RecursionError) and (deep := find_unusable_value(self._operations)) is not None:
             raise deep from error  # the recursion came from comparing deeply nested values
         detail = f"{type(error).__name__}{f': {error!s:.500}' if str(error) else ''}"
-        name = type(self._inner).__name__
+        name = type(self.inner).__name__
         sentence = f"{name}.{what} failed{when}: {detail}{_user_location(error) or self._step_location()}"
         raise SpecificationError(sentence).about(about).with_traceback(error.__traceback__) from error
 
     def _step_location(self) -> str:
         """Return the source location of the wrapped `step` for a message, or an empty string."""
-        code = getattr(getattr(self._inner, "step", None), "__code__", None)
+        code = getattr(getattr(self.inner, "step", None), "__code__", None)
         return f" ({code.co_filename}:{code.co_firstlineno} in {code.co_name})" if isinstance(code, CodeType) else ""
 
     def _require_hashable(self, value: State, what: str, call: Call | None = None) -> State:
@@ -251,7 +265,7 @@ class Guarded(Specification):
             kind = f"a {type(value).__name__}" if isinstance(error, TypeError) else "a value that is nested too deep"
             advice = "it has to be hashable: make it a tuple, a frozenset or a frozen dataclass"
             where = "" if call is None else self._step_location()
-            sentence = f"{type(self._inner).__name__}: {what} {kind} ({render(value)}){where}; {advice}"
+            sentence = f"{type(self.inner).__name__}: {what} {kind} ({render(value)}){where}; {advice}"
             raise SpecificationError(sentence).about(self._find_operation(call)) from None
         return value
 

@@ -1,0 +1,147 @@
+"""Bind the calls of a history to the methods of a model, and tell refusals from other failures.
+
+A history has no names for its arguments.  A scenario declares them, and the errors that are refusals.  In a recorded history, an argument
+is a single value, a tuple in the method's order, or a mapping.  A failure there is a refusal if its error is an exception that the model
+names.
+"""
+
+from __future__ import annotations
+
+import inspect
+import re
+from collections.abc import Collection, Mapping
+from pathlib import PurePath
+from typing import NamedTuple, TypeVar
+
+from msgspec.structs import replace
+
+from ...history import FAIL, Complete, Operation, Value, render
+from ...specification import SpecificationError, UnknownFunctionError
+
+__all__ = ["Declaration", "Methods", "locate"]
+
+_Ending = TypeVar("_Ending", Operation, Complete)
+
+_ERROR_NAME = re.compile(r"(?:\w+\.)*(\w+)(?:$|[:(])")
+
+
+class Declaration(NamedTuple):
+    """The names of an operation's arguments in the history's order, and the exception classes of its refusals."""
+
+    arguments: tuple[str, ...]
+    raises: tuple[type[Exception], ...]
+
+
+class _Parameters(NamedTuple):
+    names: tuple[str, ...]
+    required: tuple[str, ...]
+    takes_any: bool
+
+
+def locate(function: object, line: int | None = None) -> str:
+    """Return ` (file:line)` for a line of a function, by default its first.  Return an empty string if it has no source."""
+    code = getattr(inspect.unwrap(function), "__code__", None) if callable(function) else None
+    return "" if code is None else f" ({PurePath(code.co_filename).name}:{line or code.co_firstlineno})"
+
+
+class Methods:
+    """The methods of a model's instance.
+
+    Args:
+        instance: A new instance.
+        declared: The scenario's operations, or None for a recorded history.
+        errors: The names of the exception classes in the model's code.
+    """
+
+    def __init__(self, instance: object, declared: Mapping[str, Declaration] | None, errors: Collection[str]) -> None:
+        self._instance = instance
+        self._name = type(instance).__name__
+        self._declared = declared
+        self._errors = errors
+        self._parameters: dict[str, _Parameters] = {}
+
+    def inspect(self, function: str) -> _Parameters:
+        """Return the parameters of an operation's method.
+
+        Raises:
+            SpecificationError: There is no such method, or it does not fit the declared operation.
+        """
+        if function in self._parameters:
+            return self._parameters[function]
+        method = getattr(self._instance, function, None)
+        if not callable(method) or function.startswith("__"):
+            names = [name for name in dir(type(self._instance)) if not name.startswith("_")]
+            raise UnknownFunctionError(self._name, function, *(names or ["no method"]))
+        where = f"{self._name}.{function}{locate(method)}"
+        if inspect.iscoroutinefunction(method) or inspect.isasyncgenfunction(method):
+            raise SpecificationError(f"{where} is an `async def`, but a model never waits: write `def`")
+        listed = inspect.signature(method).parameters.values()
+        named = [each for each in listed if each.kind in (each.POSITIONAL_OR_KEYWORD, each.KEYWORD_ONLY)]
+        if any(each.kind in (each.POSITIONAL_ONLY, each.VAR_POSITIONAL) for each in listed):
+            raise SpecificationError(f"{where} gets its arguments by name, so it can have neither / nor *args")
+        required = tuple(each.name for each in named if each.default is each.empty)
+        parameters = _Parameters(tuple(each.name for each in named), required, len(named) < len(listed))
+        if self._declared is not None and function in self._declared:
+            given = self._declared[function].arguments
+            # A model may ignore an argument, such as a replica.  Beside an unused parameter, that is probably a typo.
+            ignores_one = not set(given) <= set(parameters.names)
+            for name in parameters.names if ignores_one else required:
+                if name not in given:
+                    raise SpecificationError(f"{where} takes {name!r}, but the operation has {', '.join(given) or 'no arguments'}")
+        self._parameters[function] = parameters
+        return parameters
+
+    def name_arguments(self, function: str, argument: Value) -> dict[str, Value]:
+        """Return all arguments of a call by name.  Raise `SpecificationError` if they do not fit the method."""
+        names, required, _ = self.inspect(function)
+        if self._declared is not None and function in self._declared:
+            names = self._declared[function].arguments
+            if len(names) < 2:
+                return dict.fromkeys(names, argument)
+        elif (named := _read_mapping(argument)) and named.keys() >= set(required) and not named.keys().isdisjoint(names):
+            return named
+        elif argument is None and not required:
+            return {}
+        elif len(names) == 1 or (names and len(required) < 2 and type(argument) is not tuple):
+            return {names[0]: argument}
+        if not isinstance(argument, tuple) or not len(required) <= len(argument) <= len(names):
+            method = getattr(self._instance, function)
+            takes = ", ".join(names) or "no arguments"
+            raise SpecificationError(f"{self._name}.{function}{locate(method)} takes {takes}, but a call has {render(argument)}")
+        return dict(zip(names, argument, strict=False))
+
+    def bind(self, function: str, argument: Value) -> dict[str, Value]:
+        """Return the keyword arguments of the method for a call."""
+        named = self.name_arguments(function, argument)
+        names, _, takes_any = self._parameters[function]
+        return named if takes_any else {name: named[name] for name in names if name in named}
+
+    def mark_refusal(self, ending: _Ending) -> _Ending:
+        """Return a recorded failure with the name of its exception as its result, as in a simulated run, if it is a refusal."""
+        if ending.outcome is not FAIL or self._declared is not None:
+            return ending
+        found = _ERROR_NAME.match(ending.error or (ending.result if isinstance(ending.result, str) else ""))
+        return replace(ending, result=found[1] if found and found[1] in self._errors else None)
+
+    def is_refusal(self, function: str, error: BaseException) -> bool:
+        """Return True if the operation may refuse with this exception of the model."""
+        allowed = self._errors
+        if self._declared is not None and function in self._declared:
+            allowed = [kind.__name__ for kind in self._declared[function].raises]
+        return any(kind.__name__ in allowed for kind in type(error).__mro__)
+
+    def is_same_refusal(self, name: Value, error: BaseException) -> bool:
+        """Return True if the system's exception has the class of the model's, or a subclass of it."""
+        kinds: list[type] = [type(error)]
+        for kind in kinds:  # the list grows
+            if kind.__name__ == name:
+                return True
+            kinds += kind.__subclasses__()
+        return False
+
+
+def _read_mapping(argument: Value) -> dict[str, Value] | None:
+    """Return the mapping that a history has stored as pairs, or None."""
+    if isinstance(argument, tuple) and all(isinstance(pair, tuple) and len(pair) == 2 and isinstance(pair[0], str) for pair in argument):
+        return dict(argument)
+    return None

@@ -1,0 +1,219 @@
+"""Copy and compare the instances of a user's model.
+
+Both keep aliases, so two attributes that share a list still do in a copy.  A class's own `__eq__` is ignored, because it may leave out a
+field.  Containers of scalars take a fast path, which is about ten times faster than `copy.deepcopy`.
+"""
+
+from __future__ import annotations
+
+import copy
+import re
+from collections import Counter, defaultdict, deque
+from collections.abc import Callable, Hashable, Iterator, Mapping
+from functools import lru_cache
+from itertools import count
+from types import BuiltinFunctionType, FunctionType, ModuleType
+from typing import Any
+
+from ...history import Value
+from ...values.kinds import SCALARS, is_atomic
+from .choices import BOUND, CURRENT, Bindings, Placeholder, resolve
+
+__all__ = ["REVERSED", "WATCHED", "CollisionError", "Copier", "Fingerprinter"]
+
+_is_flat = SCALARS.issuperset
+
+_COPY_HOOKS = frozenset({"__slots__", "__getstate__", "__setstate__", "__reduce__", "__reduce_ex__", "__deepcopy__", "__new__"})
+_ORDERED_METHODS = ("__iter__", "__reversed__", "__repr__", "__or__", "__ror__", "keys", "values", "items", "popitem", "copy")
+
+
+class CollisionError(Exception):
+    """Binding a placeholder has made two keys of one container equal."""
+
+
+def _watch(kind: type) -> type:
+    """Return a subclass of a dict type that tells the current attempt when its order is observed."""
+
+    def wrap(method: Callable[..., object]) -> Callable[..., object]:
+        def call(self: dict[object, object], *arguments: object) -> object:
+            if len(self) > 1 and (attempt := CURRENT.get()) is not None:
+                attempt.has_seen_order = True
+            return method(self, *arguments)
+
+        return call
+
+    return type(kind.__name__, (kind,), {name: wrap(getattr(kind, name)) for name in _ORDERED_METHODS})
+
+
+class _ReversedSet(set[Any]):
+    def __iter__(self) -> Iterator[Any]:
+        items: list[Any] = [*set.__iter__(self)]
+        return reversed(items)
+
+    def pop(self) -> Any:
+        for item in self:
+            self.remove(item)
+            return item
+        return super().pop()
+
+
+WATCHED: Mapping[type, type] = {kind: _watch(kind) for kind in (dict, defaultdict, Counter)}
+"""The replacements that show whether a method depends on the order of a dict."""
+
+REVERSED: Mapping[type, type] = {set: _ReversedSet}
+"""The replacement that shows whether a method depends on the order of a set."""
+
+_ORIGINALS = {replacement: kind for kind, replacement in {**WATCHED, **REVERSED}.items()}
+
+
+@lru_cache(maxsize=1024)
+def _is_shared(kind: type) -> bool:
+    """Return True if copies can share the objects of a type.  A bare `object()` is a sentinel."""
+    return kind in (object, range) or is_atomic(kind) or issubclass(kind, type | FunctionType | BuiltinFunctionType | ModuleType)
+
+
+@lru_cache(maxsize=1024)
+def _is_simple(kind: type) -> bool:
+    """Return True if `__dict__` is the whole state of an instance."""
+    return kind.__dictoffset__ != 0 and all(_COPY_HOOKS.isdisjoint(vars(base)) for base in kind.__mro__[:-1])
+
+
+class Copier:
+    """Makes one deep copy, with the values of `bound` in place of placeholders, and with `replacements` for some container types."""
+
+    def __init__(self, bound: Bindings, replacements: Mapping[type, type]) -> None:
+        self._bound = bound
+        self._replacements = replacements
+        self._memo: dict[Any, Any] = {BOUND: bound}
+
+    def copy(self, value: Any) -> Any:
+        """Return the copy of an object.
+
+        Raises:
+            CollisionError: A bound value is already a key of the same container.
+        """
+        kind: Any = type(value)
+        if kind in SCALARS:
+            return value
+        if id(value) in self._memo:
+            return self._memo[id(value)]
+        kind = _ORIGINALS.get(kind, kind)
+        if kind in WATCHED:
+            return self._copy_dict(value, self._replacements.get(kind, kind))
+        if kind in (list, set, deque, tuple, frozenset):
+            return self._copy_items(value, self._replacements.get(kind, kind))
+        if kind is Placeholder:
+            return resolve(value, self._bound)
+        if _is_shared(kind):
+            return value
+        if _is_simple(kind):
+            new = self._memo[id(value)] = object.__new__(kind)
+            vars(new).update({name: self.copy(item) for name, item in vars(value).items()})
+            return new
+        if kind is count:  # it cannot be copied from Python 3.14 on
+            return self._memo.setdefault(id(value), count(*map(int, re.findall(r"[^(, ]+(?=[,)])", repr(value)))))
+        return copy.deepcopy(value, self._memo)
+
+    def _copy_dict(self, value: dict[Any, Any], kind: type) -> Any:
+        new = self._memo[id(value)] = kind(value.default_factory) if isinstance(value, defaultdict) else kind()
+        if _is_flat(map(type, value)) and _is_flat(map(type, value.values())):
+            dict.update(new, value)
+            return new
+        for key, item in value.items():
+            new[self.copy(key)] = self.copy(item)
+        if len(new) < len(value):
+            raise CollisionError
+        return new
+
+    def _copy_items(self, value: Any, kind: type) -> Any:
+        new: Any
+        items = value if _is_flat(map(type, value)) else map(self.copy, value)
+        if kind is tuple or kind is frozenset:
+            new = kind(items)
+        else:
+            new = self._memo[id(value)] = deque(maxlen=value.maxlen) if kind is deque else kind()
+            (new.update if isinstance(new, set) else new.extend)(items)
+        if len(new) < len(value):
+            raise CollisionError
+        return new
+
+
+class Fingerprinter:
+    """Makes the hashable form of one object.  Objects with equal forms behave alike, except for what the options ignore.
+
+    Args:
+        is_ordered: Whether the order of dicts counts.
+        skips_defaults: Whether to leave out the entries that reading a `defaultdict` may have created.
+
+    Attributes:
+        placeholders: The placeholders in the object.
+        containers: Its dicts and sets.
+    """
+
+    def __init__(self, *, is_ordered: bool, skips_defaults: bool = False) -> None:
+        self._is_ordered = is_ordered
+        self._skips_defaults = skips_defaults
+        self._seen: dict[int, tuple[Hashable, object]] = {}
+        self.placeholders: dict[Placeholder, None] = {}
+        self.containers: list[Any] = []
+
+    def describe(self, value: Any, path: Hashable = None) -> Hashable:
+        """Return the form of an object.  A repeated object is described by the `path` of its first occurrence."""
+        kind: Any = type(value)
+        if kind in SCALARS:
+            return value  # type: ignore[no-any-return]
+        if kind is Placeholder:
+            self.placeholders[value] = None
+            return value  # type: ignore[no-any-return]
+        if kind is not tuple and kind is not frozenset:
+            if _is_shared(kind):
+                return value.__code__ if kind is FunctionType else value  # type: ignore[no-any-return]
+            if id(value) in self._seen:
+                return id, self._seen[id(value)][0]
+            self._seen[id(value)] = path, value  # the reference keeps the id from being reused
+        kind = _ORIGINALS.get(kind, kind)
+        return kind, self._describe_parts(value, kind, path)
+
+    def _describe_parts(self, value: Any, kind: type, path: Hashable) -> Hashable:
+        if kind in WATCHED:
+            self.containers.append(value)
+            return self._describe_dict(value, path)
+        if kind is set or kind is frozenset:
+            self.containers.append(value)
+            if _is_flat(map(type, value)):
+                return frozenset(value)
+            return frozenset(Counter(self.describe(item, (path, place)) for place, item in enumerate(value)).items())
+        if kind is list or kind is tuple:
+            if _is_flat(map(type, value)):
+                return tuple(value)
+            return tuple([self.describe(item, (path, place)) for place, item in enumerate(value)])
+        if _is_simple(kind):
+            return frozenset([(name, self.describe(item, (path, name))) for name, item in vars(value).items()])
+        return repr(value) if kind is count else self._describe_pickled(value, path)
+
+    def _describe_dict(self, value: dict[Any, Any], path: Hashable) -> Hashable:
+        if self._skips_defaults and isinstance(value, defaultdict) and value.default_factory is not None:
+            default = self._describe_apart(value.default_factory())
+            value = {key: item for key, item in value.items() if self._describe_apart(item) != default}
+        build: Callable[[Any], Hashable] = tuple if self._is_ordered else frozenset
+        if _is_flat(map(type, value)) and _is_flat(map(type, value.values())):
+            return build(value.items())
+        keys = [self.describe(key, (path, place)) for place, key in enumerate(value)]
+        return len(keys), build([(key, self.describe(item, (path, "at", key))) for key, item in zip(keys, value.values(), strict=True)])
+
+    def _describe_apart(self, value: Value) -> Hashable:
+        return Fingerprinter(is_ordered=False, skips_defaults=True).describe(value)
+
+    def _describe_pickled(self, value: Any, path: Hashable) -> Hashable:
+        """Describe an object by what `copy` would take from it.  The dicts inside are not watched, so their order always counts."""
+        if isinstance(value, Mapping):
+            self.containers.append(value)
+        reduced = value.__reduce_ex__(4)
+        if isinstance(reduced, str):
+            return reduced
+        parts = [list(part) if isinstance(part, Iterator) else part for part in reduced[1:]]
+        was_ordered, self._is_ordered = self._is_ordered, True
+        try:
+            return self.describe(parts, path)
+        finally:
+            self._is_ordered = was_ordered

@@ -1,0 +1,356 @@
+"""The `Specification` of a plain class.  Its state is the set of the instances that fit the calls so far.
+
+A step runs the call's method on a copy of each instance, once for each combination of its choices, and keeps the runs that give the
+recorded answer.  A placeholder in a result is bound to the recorded value, and the method then runs again with that value.
+
+A lookup such as `order in self.orders` cannot tell that a placeholder may equal the argument.  So the step also runs the method with the
+two equal.  If that changes the outcome, both cases are kept, and the other one remembers that the values differ.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from enum import Enum, auto
+from functools import cached_property
+from itertools import chain
+from typing import TypeGuard
+
+from ...history import FAIL, OK, Operation, Value
+from ...specification import Call, Refusal, Specification, SpecificationError, State
+from .calls import Declaration
+from .choices import Bindings, ExcludedValue, Placeholder, ValueNeeded, resolve
+from .instances import CollisionError, Copier, Fingerprinter
+from .results import list_leaves, match_result
+from .runs import MOST_RUNS, Request, Run, Runner, Snapshot
+
+__all__ = ["RUN_STEPS", "Mode", "OrderSeenError", "PlainModel", "is_plain_class"]
+
+RUN_STEPS = 20
+"""The search steps that one run of a method costs.  They take about the same time."""
+
+_MOST_QUICK = 16
+"""The number of snapshots at which a quick step stops trying other values for placeholders."""
+
+_SHOWN = 3
+
+
+class Mode(Enum):
+    """How a check uses a model.
+
+    - `VIEW` is for reports, which also try calls in impossible states.  An undeclared exception only refuses the step.
+    - `QUICK` may miss possible instances, and its search ignores the order of dicts.  Only an order that it can replay counts.
+    - `CAREFUL` misses none, and raises `OrderSeenError` if a method looks at the order of a dict.
+    - `EXACT` misses none, and keeps the order of dicts.
+    """
+
+    VIEW = auto()
+    QUICK = auto()
+    CAREFUL = auto()
+    EXACT = auto()
+
+
+class OrderSeenError(Exception):
+    """A method has iterated over a dict, so a search that ignores the order of dicts proves nothing."""
+
+
+def is_plain_class(model: object) -> TypeGuard[type]:
+    """Return True for a class that is not meant as a `Specification`."""
+    if not isinstance(model, type) or Specification in model.__mro__ or model.__module__.startswith("killpoint.properties."):
+        return False
+    return not (hasattr(model, "step") and hasattr(model, "initial"))
+
+
+class Possibilities:
+    """The state of a `PlainModel`.  It is fingerprinted only when it is compared, which most steps of an online check never do."""
+
+    def __init__(self, snapshots: Sequence[Snapshot], *, is_ordered: bool = True) -> None:
+        self.snapshots = snapshots
+        self._is_ordered = is_ordered
+
+    @cached_property
+    def _key(self) -> frozenset[Hashable]:
+        return frozenset([each.exact_key if self._is_ordered else each.unordered_key for each in self.snapshots])
+
+    def __hash__(self) -> int:
+        return hash(self._key)
+
+    def __eq__(self, other: object) -> bool:
+        return self is other or (isinstance(other, Possibilities) and self._key == other._key)
+
+    def __repr__(self) -> str:
+        return _join_alternatives(map(repr, self.snapshots))
+
+
+def _join_alternatives(texts: Iterable[str]) -> str:
+    distinct = sorted(set(texts))
+    more = f" or {len(distinct) - _SHOWN} more" if len(distinct) > _SHOWN else ""
+    return " or ".join(distinct[:_SHOWN]) + more
+
+
+class _Mismatch(Refusal):
+    """The refusal of a call, with the answers of the model."""
+
+    def __init__(self, method: str, runs: Sequence[Run]) -> None:
+        self._method, self._runs = method, runs
+
+    def __str__(self) -> str:
+        excluded = [run for run in self._runs if isinstance(run.error, ExcludedValue)]
+        return f"{self._method} {_join_alternatives(run.describe_answer() for run in excluded or self._runs)}"
+
+
+class PlainModel(Specification):
+    """A plain class as a specification.  An object of this class serves one check, because it counts the runs of methods.
+
+    Args:
+        kind: The class.
+        per: The argument that names an independent key.
+        declared: The scenario's operations, or None for a recorded history.
+        mode: See `Mode`.
+
+    Attributes:
+        omitted: Why an order that the model has refused may be possible, or an empty string.
+    """
+
+    def __init__(
+        self, kind: type, per: str | None = None, declared: Mapping[str, Declaration] | None = None, mode: Mode = Mode.VIEW
+    ) -> None:
+        self.kind, self.per, self.declared, self.mode = kind, per, declared, mode
+        self._is_careful = mode in (Mode.CAREFUL, Mode.EXACT)
+        self.omitted = ""
+
+    def __repr__(self) -> str:
+        return self.name
+
+    def start(self, mode: Mode) -> PlainModel:
+        """Return a new object for one check."""
+        return PlainModel(self.kind, self.per, self.declared, mode)
+
+    def count_steps(self) -> int:
+        """Return the cost of the runs so far, in search steps."""
+        return self.runner.count * RUN_STEPS
+
+    @cached_property
+    def runner(self) -> Runner:
+        """The runner of the class's methods."""
+        return Runner(self.kind, self.declared, is_careful=self._is_careful)
+
+    @property
+    def name(self) -> str:
+        """The name of the class."""
+        return self.kind.__name__
+
+    @property
+    def initial(self) -> State:
+        """A new instance."""
+        return Possibilities([self.runner.initial])
+
+    def partition(self, operation: Operation) -> Hashable:
+        """Return the value of the argument `per`."""
+        if self.per is None:
+            return None
+        arguments = self.runner.methods.name_arguments(operation.function, operation.argument)
+        self.require_key(operation.function, arguments)
+        return arguments[self.per]
+
+    def require_key(self, function: str, arguments: Iterable[str]) -> None:
+        """Raise `SpecificationError` if an operation lacks the argument `per`."""
+        if self.per is not None and self.per not in arguments:
+            advice = "remove per=, or leave the operation out with functions="
+            raise SpecificationError(f"per={self.per!r} checks each key alone, but {function} has no argument of that name: {advice}")
+
+    def evidence_of_failure(self, operation: Operation) -> bool:
+        """Return True for a refusal, whose result is the name of its exception."""
+        return self.runner.methods.mark_refusal(operation).result is not None
+
+    def pure(self, call: Call) -> bool:
+        """Return True for a refusal.  Nothing proves that another call only reads."""
+        return call.outcome is FAIL
+
+    def reducer(self, calls: Sequence[Call]) -> Callable[[State], State] | None:  # noqa: ARG002
+        """Ignore the order of dicts if the mode allows it.  Otherwise two concurrent inserts would double the states for good."""
+        if self.mode not in (Mode.QUICK, Mode.CAREFUL):
+            return None
+        return lambda state: Possibilities(_list_snapshots(state), is_ordered=False)
+
+    def make_request(self, call: Call | Operation) -> Request:
+        """Bind a call to its method.  Raise `SpecificationError` if it does not fit."""
+        return Request(call.function, call.argument, self.runner.methods.bind(call.function, call.argument))
+
+    def step(self, state: State, call: Call) -> State | Refusal:
+        """Return the instances that can follow those of `state`, or a refusal if the method never gives the call's answer."""
+        request, runner = self.make_request(call), self.runner
+        runner.limit = runner.count + MOST_RUNS
+        following: list[Snapshot] = []
+        refused: list[Run] = []
+        for snapshot in _list_snapshots(state):
+            self._follow(snapshot, request, call, following, refused)
+        if not following:
+            return _Mismatch(f"{self.name}.{call.function}", refused)
+        if len(following) > 1:
+            keeps_order = self.reducer(()) is None
+            following = [*{each.exact_key if keeps_order else each.unordered_key: each for each in following}.values()]
+        return Possibilities(following)
+
+    def _follow(self, snapshot: Snapshot, request: Request, call: Call, following: list[Snapshot], refused: list[Run]) -> None:
+        """Add the successors of one snapshot to `following`, and the runs that give another answer to `refused`."""
+        waiting: list[Iterator[Bindings]] = [iter([{}])]
+        tried = set()
+        enough = len(following) + _MOST_QUICK
+        while waiting and (self._is_careful or len(following) < enough):
+            bound = next(waiting[-1], None)
+            if bound is None:
+                waiting.pop()
+            elif (key := frozenset(bound.items())) not in tried:
+                tried.add(key)
+                for run in self._run_bound(snapshot, request, bound):
+                    if (kept := self._judge_run(snapshot, request, call, run, waiting)) is not None:
+                        following.append(kept)
+                    elif not bound or isinstance(run.error, ExcludedValue):
+                        refused.append(run)
+
+    def _run_bound(self, snapshot: Snapshot, request: Request, bound: Bindings) -> list[Run]:
+        """Return the runs under these bindings, or none if the snapshot rules them out."""
+        if bound and _contradicts(snapshot, bound):
+            self.runner.charge(request)
+            return []
+        try:
+            runs = self.runner.run_all(snapshot, request, bound)
+        except CollisionError:
+            self.omitted = "a value that no reply has shown may equal another key of the model: give any_value() `unlike`"
+            return []
+        for run in runs:
+            if run.attempt.has_seen_order and self.mode is Mode.CAREFUL:
+                raise OrderSeenError
+            if isinstance(run.error, Exception | SystemExit) and not run.is_refusal:
+                problem = f"{run.describe_answer()}{run.place}{f': {run.error!s:.200}' if str(run.error) else ''}"
+                if not bound and self.mode is not Mode.VIEW:
+                    advice = "If the system may refuse in this way, add the exception to the operation's raises="
+                    if self.declared is None:
+                        advice = "If the system may refuse in this way, raise the exception by its name in the model"
+                    self.runner.reject(snapshot, request, f"{problem}.  {advice}", "")
+                self.omitted = f"{self.name}.{request.function} {problem}"
+        return runs
+
+    def _judge_run(self, snapshot: Snapshot, request: Request, call: Call, run: Run, waiting: list[Iterator[Bindings]]) -> Snapshot | None:
+        """Return the snapshot after a run that gives the call's answer.  Add the other bindings to try to `waiting`."""
+        attempt, bound = run.attempt, run.attempt.bound
+        if isinstance(run.error, ValueNeeded):
+            self.omitted = (
+                f"{self.name}.{call.function} computes with a value that no reply has shown{run.place}: store and return it as it is"
+            )
+            values = [leaf for leaf in list_leaves((call.argument, call.result)) if leaf is not None]
+            waiting.append(iter([{**bound, run.error.args[0]: value} for value in values]))
+            return None
+        fits = run.error is None or run.is_refusal
+        if run.error is None and call.outcome is OK:
+            matches = match_result(run.result, call.result, bound, is_loose=attempt.has_sorted)
+            first = next(matches, None)
+            if first is not None and len(first) > len(bound):
+                waiting.append(chain([first], matches))
+                return None
+            if attempt.has_sorted:
+                first = next(match_result(run.result, call.result, bound), None)
+            fits = first is not None
+        elif call.known:
+            fits = run.is_refusal and call.outcome is FAIL and self._is_same_refusal(call, run)
+        if not snapshot.placeholders and not attempt.created:
+            return (snapshot if run.is_refusal else Snapshot(run.instance)) if fits else None
+        unequal = [pair for pair in self._list_suspects(snapshot, request, run) if self._does_matter(snapshot, request, run, *pair)]
+        waiting.append(iter([{**bound, placeholder: value} for placeholder, value in unequal]))
+        return _take_snapshot(snapshot, run, unequal) if fits else None
+
+    def _is_same_refusal(self, call: Call, run: Run) -> bool:
+        """Compare the exceptions.  A view of a recorded history does not have the name of the system's exception."""
+        return run.error is not None and (call.result is None or self.runner.methods.is_same_refusal(call.result, run.error))
+
+    def _list_suspects(self, snapshot: Snapshot, request: Request, run: Run) -> list[tuple[Placeholder, Value]]:
+        """Return the pairs of a placeholder and a value that the run may have wrongly treated as different."""
+        attempt, bound = run.attempt, run.attempt.bound
+        old = [each for each in snapshot.placeholders if each not in bound]
+        arguments = tuple(request.keywords.values())
+        pairs = [(each, value) for each in old for value in (*arguments, *list_leaves(arguments), *bound.values())]
+        pairs += attempt.compared
+        if self._is_careful and attempt.hashed:
+            fingerprinter = Fingerprinter(is_ordered=False)
+            fingerprinter.describe([Copier(bound, {}).copy(snapshot.instance), run.instance])
+            keys = [leaf for container in fingerprinter.containers for leaf in list_leaves(frozenset(container))]
+            pairs += [(each, key) for each in dict.fromkeys(attempt.hashed) for key in keys]
+        excluded = {each: set(values) for each, values in attempt.created if each not in bound}
+        suspects = []
+        for each, value in dict.fromkeys(pairs):
+            if value is None or each == value or each in bound or value in excluded.get(each, ()) or each in excluded.get(value, ()):  # type: ignore[call-overload]
+                continue
+            if not _contradicts(snapshot, {**bound, each: value}):
+                suspects.append((each, value))
+        return suspects
+
+    def _does_matter(self, snapshot: Snapshot, request: Request, run: Run, placeholder: Placeholder, value: Value) -> bool:
+        """Return True if a run with the placeholder equal to the value is possible, and has another outcome."""
+        bound = {**run.attempt.bound, placeholder: value}
+        try:
+            other = self.runner.run(snapshot, request, bound, run.attempt.path, {})
+            if other.error is not None and not other.is_refusal:
+                return False
+            return other.attempt.widths != run.attempt.widths or other.summarize({}) != run.summarize(bound)
+        except (CollisionError, IndexError):
+            return True
+
+    def explain(self, state: State, call: Call) -> list[str]:
+        """Return the lines of a report that show the state, and the answers of the method with their lines."""
+        request, runner = self.make_request(call), self.runner
+        runner.limit = runner.count + MOST_RUNS
+        runs = [run for snapshot in _list_snapshots(state)[:_SHOWN] for run in runner.run_all(snapshot, request, {}, audits=True)]
+        answers = _join_alternatives(run.describe_answer() + run.place for run in runs)
+        lines = [f"the model's state at that point: {state!r}", f"the model's answer: {self.name}.{call.function} {answers}"]
+        results = [run.result for run in runs if run.error is None and call.outcome is OK]
+        if any(next(match_result(each, call.result, {}), None) is None and _fits_unordered(each, call.result) for each in results):
+            lines.append("(the same items in another order: if any order is right, let the model return a set)")
+        return lines
+
+
+def _fits_unordered(expected: object, recorded: Value) -> bool:
+    return next(match_result(expected, recorded, {}, is_loose=True), None) is not None
+
+
+def _list_snapshots(state: State) -> Sequence[Snapshot]:
+    assert isinstance(state, Possibilities)
+    return state.snapshots
+
+
+def _contradicts(snapshot: Snapshot, bound: Bindings) -> bool:
+    """Return True if the bindings make two values equal that are known to differ, or put two in the wrong order."""
+    for pair in snapshot.smaller:
+        low, high = (resolve(each, bound) for each in pair)
+        try:
+            if Placeholder not in (type(low), type(high)) and not low < high:  # type: ignore[operator]
+                return True
+        except TypeError:
+            return True
+    values = {each: resolve(each, bound) for each in bound}
+    for placeholder, value in values.items():
+        equal = [value, *(other for other in values if values[other] == value and other != placeholder)]
+        if any(frozenset((placeholder, other)) in snapshot.unequal for other in equal):
+            return True
+    return False
+
+
+def _take_snapshot(before: Snapshot, run: Run, unequal: Iterable[tuple[Placeholder, Value]]) -> Snapshot:
+    """Return the snapshot after a run, with what is known about the placeholders that remain."""
+    bound = run.attempt.bound
+    if not before.placeholders and all(each in bound for each, _ in run.attempt.created):
+        return before if run.is_refusal else Snapshot(run.instance)
+    instance = Copier(bound, {}).copy(before.instance) if run.is_refusal else run.instance
+    fingerprinter = Fingerprinter(is_ordered=False)
+    fingerprinter.describe(instance)
+    remaining = fingerprinter.placeholders
+    created = [(each, value) for each, values in run.attempt.created for value in values]
+
+    def list_open(pairs: Iterable[Iterable[Value]]) -> Iterator[tuple[Value, Value]]:
+        for pair in pairs:
+            one, other = (resolve(each, bound) for each in pair)
+            inside = [each for each in (one, other) if type(each) is Placeholder]
+            if inside and one != other and all(each in remaining for each in inside):
+                yield one, other
+
+    differing = frozenset(map(frozenset, list_open(chain(before.unequal, unequal, created))))
+    return Snapshot(instance, tuple(sorted(remaining, key=repr)), differing, frozenset(list_open(run.attempt.smaller)))

@@ -1,0 +1,127 @@
+"""Match the result of a model's method with a recorded result, and bind the placeholders in it.
+
+A history holds immutable values: a list is a tuple, and a dict is a tuple of pairs.  A file or a `Recorder` may also have turned a set
+or a record into a tuple, an enum member into its value, and a UUID or a date into text.  If either side is a set or a dict, order does
+not count.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable, Iterator, Mapping, Sequence, ValuesView
+from collections.abc import Set as AbstractSet
+from enum import Enum
+from typing import Any
+
+from ...history import Value
+from ...values.kinds import SCALARS, is_atomic, list_fields
+from ...values.parts import list_parts
+from .choices import Bindings, Placeholder
+
+__all__ = ["list_leaves", "match_result"]
+
+
+def list_leaves(value: Value) -> list[Value]:
+    """Return the parts of a value that have no parts, from left to right."""
+    parts = list_parts(value)
+    if parts is None:
+        return [value]
+    return [leaf for part in parts for leaf in ((part,) if type(part) in SCALARS else list_leaves(part))]
+
+
+def match_result(expected: Any, recorded: Value, bound: Bindings, *, is_loose: bool = False) -> Iterator[Bindings]:
+    """Yield each extension of `bound` under which the results are equal.  With `is_loose`, the order of lists does not count."""
+    kind = type(expected)
+    if kind is Placeholder:
+        if expected in bound:
+            yield from match_result(bound[expected], recorded, bound)
+        elif recorded is not None:
+            yield {**bound, expected: recorded}
+    elif kind in SCALARS:
+        if expected == recorded:
+            yield bound
+    elif isinstance(expected, Mapping):
+        yield from _match_mapping(expected, recorded, bound, is_loose)
+    elif isinstance(expected, list | tuple | deque | AbstractSet | ValuesView):
+        if isinstance(recorded, tuple | frozenset) and len(recorded) == len(expected):
+            if is_loose or isinstance(recorded, frozenset) or isinstance(expected, AbstractSet):
+                yield from _match_unordered(expected, recorded, bound, is_loose)
+            elif tuple(expected) == recorded:
+                yield bound
+            else:
+                yield from _match_pairs(zip(expected, recorded, strict=True), bound, is_loose)
+    elif not is_atomic(kind) and (names := list_fields(kind)) is not None:
+        yield from _match_record({name: getattr(expected, name) for name in names}, kind, recorded, bound, is_loose)
+    elif expected == recorded or (expected.value if isinstance(expected, Enum) else str(expected)) == recorded:
+        yield bound
+
+
+def _match_record(fields: dict[str, Any], kind: type, recorded: Value, bound: Bindings, is_loose: bool) -> Iterator[Bindings]:
+    if type(recorded).__name__ == kind.__name__ and list_fields(type(recorded)) == tuple(fields):
+        yield from _match_pairs([(value, getattr(recorded, name)) for name, value in fields.items()], bound, is_loose)
+    elif type(recorded) is tuple:
+        for form in (fields, tuple(fields.values()), (kind.__qualname__, *fields.values())):
+            yield from match_result(form, recorded, bound, is_loose=is_loose)
+
+
+def _match_mapping(expected: Mapping[Any, Any], recorded: Value, bound: Bindings, is_loose: bool) -> Iterator[Bindings]:
+    if not isinstance(recorded, tuple | frozenset) or len(recorded) != len(expected):
+        return
+    if not all(isinstance(pair, tuple) and len(pair) == 2 for pair in recorded):
+        return
+    found = dict(recorded)
+    if len(found) < len(recorded):
+        return
+    if found == expected:
+        yield bound
+        return
+    common = [(item, found[key]) for key, item in expected.items() if key in found]
+    others = [pair for pair in expected.items() if pair[0] not in found]
+    unexplained = [pair for pair in recorded if pair[0] not in expected]
+    for extended in _match_pairs(common, bound, is_loose):
+        yield from _match_unordered(others, unexplained, extended, is_loose)
+
+
+def _match_pairs(pairs: Iterable[tuple[Any, Value]], bound: Bindings, is_loose: bool) -> Iterator[Bindings]:
+    """Match each item with its partner.  Only the items that bind a placeholder cost a level of recursion."""
+    open_pairs = []
+    for expected, recorded in pairs:
+        first = next(match_result(expected, recorded, bound, is_loose=is_loose), None)
+        if first is None:
+            return
+        if len(first) > len(bound):
+            open_pairs.append((expected, recorded))
+    if not open_pairs:
+        yield bound
+        return
+    for extended in match_result(*open_pairs[0], bound, is_loose=is_loose):
+        yield from _match_pairs(open_pairs[1:], extended, is_loose)
+
+
+def _match_unordered(expected: Iterable[Any], recorded: Iterable[Value], bound: Bindings, is_loose: bool) -> Iterator[Bindings]:
+    """Pair the items without placeholders first, and then try each assignment of the others."""
+    left = list(recorded)
+    others = []
+    for item in expected:
+        if item in left:
+            left.remove(item)
+            continue
+        fitting = [(place, next(match_result(item, each, bound, is_loose=is_loose), None)) for place, each in enumerate(left)]
+        exact = next((place for place, extended in fitting if extended is not None and len(extended) == len(bound)), None)
+        if exact is not None:
+            del left[exact]
+        elif any(extended is not None for _, extended in fitting):
+            others.append(item)
+        else:
+            return
+    # The order of a set must not decide which assignment comes first.
+    yield from _assign(sorted(others, key=repr), sorted(left, key=repr), bound, is_loose)
+
+
+def _assign(expected: Sequence[Any], recorded: Sequence[Value], bound: Bindings, is_loose: bool) -> Iterator[Bindings]:
+    if not expected:
+        yield bound
+        return
+    for place, candidate in enumerate(recorded):
+        for extended in match_result(expected[0], candidate, bound, is_loose=is_loose):
+            yield from _assign(expected[1:], [*recorded[:place], *recorded[place + 1 :]], extended, is_loose)
