@@ -27,6 +27,7 @@ from ..properties.linearizability.linearizations import Part
 from ..properties.models.independent import Independent, is_keyed_history
 from ..properties.models.kv import KeyValue
 from ..properties.models.locks import FencedMutex, OwnedMutex, ReentrantMutex, fill_in_lock_clients
+from ..properties.models.plain.model import PlainModel
 from ..properties.models.registers import CasRegister, Register
 from ..properties.models.sets import GrowSet, Set
 from ..properties.models.user_model import guard_specification
@@ -66,7 +67,7 @@ from .normalize import (
     unpack_records,
 )
 from .request import Question
-from .user_models import is_user_model
+from .user_models import is_user_model, unwrap_model
 from .vacuity import reject_empty, reject_short_history, reject_vacuous
 
 __all__ = ["Examined", "as_meant", "check", "examine"]
@@ -109,7 +110,7 @@ class Examined(NamedTuple):
 
 def check(
     history: History | Recorder | str | Path,
-    model: str | Specification | GraphProperty,
+    model: str | Specification | type | Linearizable | GraphProperty,
     timeout: float | None = 60.0,
     *,
     isolation: str | None = None,
@@ -161,9 +162,10 @@ def check(
         read = history if isinstance(history, History) else read_history(history, told, gaps=gaps, ignored=ignored)
         return _check_graph(read, model, timeout)
     if not isinstance(model, str):
+        specification = unwrap_model(model)
         if options or isolation:
-            raise UnknownModelError(f"{guard_specification(model).name} takes no options here: pass them to its constructor")
-        question = Question.about(Linearizable(model).specification, consistency)
+            raise UnknownModelError(f"{guard_specification(specification).name} takes no options here: pass them to its constructor")
+        question = Question.about(specification, consistency)
         return examine(history, question, timeout, gaps=gaps, ignored=ignored, told=told).verdict
     words = {name: value if isinstance(value, str) else msgspec.json.encode(value).decode() for name, value in (options or {}).items()}
     question = Question.of(model, isolation, consistency, words)
@@ -383,6 +385,10 @@ def _check_specification(
     path: str | None,
 ) -> Examined:
     """Check the `given` operations against a sequential specification.  `spoken` are the same operations before `as_meant`."""
+    if weaker and isinstance(specification, PlainModel):
+        raise UnknownModelError(
+            f"a plain class such as {specification.name} checks only linearizability: for {weaker}, write a Specification"
+        )
     if weaker:
         verdict = _add_line_numbers(_check_weaker(weaker, specification, given, timeout), history, path)
         return Examined(verdict, history, given, specification, weaker=weaker)

@@ -1,7 +1,7 @@
 """Load a user's sequential specification from a reference: `package.module:Name` or `path/to/file.py:Name`.
 
-`Name` is a specification, or a class that takes no arguments.  `properties/models/user_model.py` wraps it during the check, so an exception
-in it becomes an error message with the line number instead of a verdict.
+`Name` is a specification, its class, a plain class, or a `Linearizable`.  `properties/models/user_model.py` wraps it during the check,
+so an exception in it becomes an error message with the line number instead of a verdict.
 """
 
 from __future__ import annotations
@@ -10,11 +10,13 @@ import traceback
 from pathlib import Path
 
 from ..explore.support.user_modules import module_of
+from ..properties.linearizability.checker import Linearizable
+from ..properties.models.plain.model import PlainModel, is_plain_class
 from ..properties.registry import is_installed
 from ..properties.specification import Specification
 from .catalog import UnknownModelError
 
-__all__ = ["is_reference", "is_user_model", "load_user_model"]
+__all__ = ["is_reference", "is_user_model", "load_user_model", "unwrap_model"]
 
 _BASE = "killpoint.properties.Specification"
 
@@ -49,6 +51,10 @@ def load_user_model(reference: str) -> Specification:
             have = f"its specifications: {', '.join(own)}" if own else f"nothing in it derives from {_BASE}"
             raise UnknownModelError(f"{place} has nothing called {name!r}; {have}")
         found = getattr(found, part)
+    if is_plain_class(found) and not hasattr(found, "step"):
+        return PlainModel(found)
+    if isinstance(found, Linearizable):
+        return unwrap_model(found)
     if isinstance(found, type) and not getattr(found, "__abstractmethods__", None):
         try:
             found = found()
@@ -65,6 +71,14 @@ def load_user_model(reference: str) -> Specification:
             advice = f"define {'them' if len(missing) > 1 else 'it'} in the class"
         raise UnknownModelError(f"the model {reference!r}: {what}: {advice}")
     return found  # type: ignore[return-value]  # it has `initial` and `step`, and `guarded` checks the rest
+
+
+def unwrap_model(model: Linearizable | Specification | type) -> Specification:
+    """Return the specification of a model, of a plain class, or of a `Linearizable`, which can give the class `per`."""
+    prop = model if isinstance(model, Linearizable) else Linearizable(model)
+    if prop.functions is not None:
+        raise UnknownModelError(f"{prop.name} has functions=, but a recorded history is checked as a whole: leave it out")
+    return prop.specification
 
 
 def _is_specification(found: object) -> bool:
