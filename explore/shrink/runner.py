@@ -31,6 +31,7 @@ from ...sim.faults.message_noise import allows_fault, restrict_noise
 from ...sim.record import Record
 from ...sim.recording.trace import TraceEvent
 from ...sim.scenario import Scenario
+from ...sim.scenario.models import bind_models
 from ...sim.schedule import Action, Inject, Schedule, pin_choices
 from ...sim.session import execute, open_session
 from ..calibration import InjectionPoint, injection_point_hits
@@ -84,7 +85,8 @@ class CandidateRunner:
         self.scenario = scenario
         self._failure = record.failure
         self._signature = record.failure.signature
-        self._properties = scenario.mutant(record.schedule.mutant).properties
+        kind = scenario.mutant(record.schedule.mutant)
+        self._properties = bind_models(kind.properties, kind)
         self._message_noise = scenario.mutant(record.schedule.mutant).message_noise
         self._original = record.schedule
         self._contract = find_contract(scenario, record.schedule.mutant)

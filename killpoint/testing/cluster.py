@@ -28,6 +28,7 @@ from ..explore.support.options import current
 from ..properties._support.phrases import escape_unprintable
 from ..properties.graph import GrowingGraph, HistoryGraph
 from ..properties.history import Complete, History, Invoke, Outcome, Value
+from ..properties.specification import is_refusal
 from ..properties.verdict import Status
 from ..report.text import strike_text
 from ..run import Run
@@ -48,6 +49,7 @@ from ..sim.schedule import MODELS, QUORUM_SAFE, UNLIMITED, Action, Boundary, Cal
 from ..sim.session import LINGER, Session, run
 from .errors import ClusterError, PropertyFailedError, UndecidedError, is_failure
 from .guard_warnings import warn_about_guards
+from .refusals import make_refusal
 from .script_gaps import note_undecided, report_script_doubts
 from .scripts import is_final_attempt, save_script, script_path
 
@@ -103,6 +105,8 @@ class PendingCall:
             self._cluster._kp_run_until(lambda: self.done, self._timeout + 1.0)
         if self._complete is None:
             raise Unknown(f"{self.operation} of {self.client} has not ended: its client is paused, or the run is over")
+        if is_refusal(self._complete):
+            raise make_refusal(self._cluster._kp_session.operations[self.operation].raises, self._complete)
         if self._complete.outcome is not Outcome.OK:
             raise (Failed if self._complete.outcome is Outcome.FAIL else Unknown)(self._complete.error)
         views = self._cluster._kp_session.world.event_log.result_views or {}
@@ -289,7 +293,7 @@ class Cluster:
             arguments: Its arguments by name.  One that is declared `unique` may be left out.
 
         Raises:
-            Failed: the operation certainly did not take effect.
+            Failed: the operation certainly did not take effect.  After a refusal, the exception also has the class from its `raises`.
             Unknown: the operation timed out or lost its connection, so it may or may not have taken effect.
             ScenarioError: there is no such operation or client, or the arguments do not fit.
             ClusterError: the client stayed busy, down or paused.

@@ -18,7 +18,7 @@ Each run creates a new instance, so instance attributes do not outlive the run.
 An operation has one of three outcomes:
 
 - `ok`: it returned.
-- `fail`: it raised `Failed`, so it certainly had no effect.
+- `fail`: it raised `Failed` or an exception of its `raises`, so it certainly had no effect.
 - `info`: it raised `Unknown`, `TimeoutError` or `trio.TooSlowError`, or timed out, so it may have had an effect.
 
 Any other exception is a bug in the client's code and fails the run.
@@ -29,6 +29,7 @@ from .arguments import KeyChoice, Unique, any_key, unique
 from .client import Client
 from .declaration import REPLICATION_ROLES as REPLICATION_ROLES
 from .declaration import Scenario
+from .earlier_results import earlier
 from .errors import ScenarioError
 from .hooks import ScenarioHooks
 from .operations import Effect, OperationSpec, operation
@@ -51,6 +52,7 @@ __all__ = [
     "Unique",
     "Unknown",
     "any_key",
+    "earlier",
     "operation",
     "planted",
     "set_up",

@@ -8,7 +8,7 @@ from typing import Any
 from ...properties.history import Value
 from .errors import ScenarioError
 
-__all__ = ["KeyChoice", "Unique", "any_key", "unique"]
+__all__ = ["UNDRAWN", "KeyChoice", "Unique", "any_key", "unique"]
 
 
 class Unique:
@@ -57,6 +57,10 @@ unique = Unique()
 
 `unique.text()` yields "v1", "v2", ... instead.
 """
+
+
+UNDRAWN = object()
+"""The source of an argument that only rules and scripts pass."""
 
 
 class KeyChoice(tuple[Any, ...]):

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from ...properties.history import Value
 from . import Effect, OperationSpec, Unique, any_key
 from .argument_pools import argument_pool
+from .earlier_results import EarlierSource, takes_earlier
 from .placeholders import find_layout, list_placeholders
 from .transactions import TransactionPool
 from .unique_values import has_unique
@@ -59,6 +60,8 @@ def is_pool(description: object) -> TypeGuard[Sequence[Value]]:
 
 def list_values(source: object) -> Sequence[Value]:
     """Return the templates to try for an argument: all listed ones, one `unique` value, or the first example of a strategy."""
+    if isinstance(source, EarlierSource):
+        return source[:1]
     if is_pool(source):
         return source
     if isinstance(source, Unique):
@@ -106,7 +109,7 @@ def list_readers(operations: Mapping[str, OperationSpec]) -> list[OperationSpec]
     2. Those that are declared as a read or named like one, and draw their other arguments from listed values.
     3. Those that take only the key, declare no effect and are not named like a write, if another operation writes a `unique` value.
     """
-    keyed = [spec for spec in operations.values() if list_chosen_keys(spec)]
+    keyed = [spec for spec in operations.values() if list_chosen_keys(spec) and not takes_earlier(spec)]
     finals = [spec for spec in keyed if spec.final and not has_unique(spec)]
     if finals:
         return finals
@@ -194,7 +197,7 @@ def list_pooled_keys(operations: Mapping[str, OperationSpec], hosts: Collection[
     written: set[str] = set()
     for spec in operations.values():
         for name, pool in spec.arguments.items():
-            if spec.weight <= 0 or pool is any_key or not is_pool(pool) or find_layout(pool).templates:
+            if spec.weight <= 0 or pool is any_key or isinstance(pool, EarlierSource) or not is_pool(pool) or find_layout(pool).templates:
                 continue
             if isinstance(pool[0], str) and pool[0] in hosts:
                 continue

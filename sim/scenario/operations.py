@@ -10,7 +10,9 @@ from typing import Any, TypeVar
 import msgspec
 
 from ..base.frames import defined_at
+from ..base.outcomes import Failed, Unknown
 from ..base.user_errors import format_location
+from .arguments import UNDRAWN
 from .errors import ScenarioError
 
 __all__ = ["Effect", "OperationSpec", "collect_operations", "operation"]
@@ -37,6 +39,7 @@ class OperationSpec(msgspec.Struct, frozen=True):
     effect: Effect | None = None
     may_block: bool = False
     must_end: bool = False
+    raises: tuple[type[Exception], ...] = ()
 
 
 _Method = TypeVar("_Method", bound=Callable[..., Any])
@@ -47,26 +50,29 @@ def operation(
 ) -> Callable[[_Method], _Method]:
     """Mark a method of a scenario as a client operation.
 
-    Three more keywords describe the operation.  If the method itself has an argument of that name, the keyword is its source instead.
+    Four more keywords describe the operation.  If the method itself has an argument of that name, the keyword is its source instead.
 
     - `effect` says what a call does to the data: `"read"` changes nothing, `"write"` leaves its key readable, and `"remove"` may leave it
       missing.  By default, the effect is guessed from the method's name.
     - `may_block=True` says that a call may go unanswered for ever, as with a lock without a lease.  `NoHang` then does not call it.
     - `must_end=True` says that a call ends by itself within its `timeout`, even under faults.  Otherwise `NoHang` fails.
+    - `raises` is the exception class, or a tuple of them, with which the system refuses a call because of its data.  Such a call has the
+      outcome `fail`, and counts as answered.  A plain model must raise the same exception.
 
     Args:
         timeout: The time limit in virtual seconds.  An operation that exceeds it has the outcome `info`.
-        weight: How often the operation is drawn, relative to the others.  The default is 1, or 0 for a `final` operation.
+        weight: How often the operation is drawn, relative to the others.  The default is 1, or 0 for a `final` operation.  With 0,
+            only rules and scripts call it, and its arguments need no sources.
         final: Call the operation after all faults have ended, for example to read the final state.  It is called for each combination of
             its listed arguments, and again after an unknown outcome.  A read that takes `any_key` is called for each written key.
-        **arguments: How to draw each argument: a Hypothesis strategy, `unique`, `unique.text()`, `any_key`, or a sequence of values.
-            `unique` and `any_key` may also stand inside the values of a strategy or a sequence, at any depth.
+        **arguments: How to draw each argument: a Hypothesis strategy, `unique`, `unique.text()`, `any_key`, `earlier(...)`, or a
+            sequence of values.  `unique` and `any_key` may also stand inside the values of a strategy or a sequence, at any depth.
 
     Returns:
         A decorator that marks the method and returns it.
 
     Raises:
-        ScenarioError: The decorator was used without parentheses, or one of those three keywords has a wrong value.
+        ScenarioError: The decorator was used without parentheses, or one of those four keywords has a wrong value.
     """
     if _misused:
         where = format_location(defined_at(_misused[0]))
@@ -76,7 +82,10 @@ def operation(
         share = weight if weight is not None else 0.0 if final else 1.0
         sources = dict(arguments)
         declared = _pop_effect(method, sources), _pop_flag(method, sources, "may_block"), _pop_flag(method, sources, "must_end")
-        method.__killpoint_operation__ = (timeout, share, final, sources, declared)  # type: ignore[attr-defined]
+        raises = _pop_raises(method, sources)
+        if share == 0 and not final:
+            sources = _add_undrawn(method, sources)
+        method.__killpoint_operation__ = (timeout, share, final, sources, (*declared, raises))  # type: ignore[attr-defined]
         return method
 
     return mark
@@ -111,6 +120,29 @@ def _pop_effect(method: Callable[..., Any], keywords: dict[str, object]) -> Effe
         where = format_location(defined_at(method))
         raise ScenarioError(f'the effect of operation {method.__name__}{where} is "read", "write" or "remove", and not {declared!r}')
     return Effect(str(declared))
+
+
+def _pop_raises(method: Callable[..., Any], keywords: dict[str, object]) -> tuple[type[Exception], ...]:
+    declared = _pop_keyword(method, keywords, "raises", type)
+    if declared is None:
+        return ()
+    kinds = tuple(declared) if isinstance(declared, tuple | list) else (declared,)
+    what = f"`raises` of operation {method.__name__}{format_location(defined_at(method))}"
+    for kind in kinds:
+        if not isinstance(kind, type) or not issubclass(kind, Exception):
+            raise ScenarioError(f"{what} is an exception class or a tuple of them, and not {declared!r}")
+        if kind is Failed or any(issubclass(each, kind) for each in (Unknown, TimeoutError, ConnectionError)):
+            raise ScenarioError(f"{what} has {kind.__name__}, which a fault can cause: name the errors that the system's data causes")
+    return kinds
+
+
+def _add_undrawn(method: Callable[..., Any], sources: dict[str, object]) -> dict[str, object]:
+    """Return the sources with `UNDRAWN` for each required argument without one.  They then have the order of the parameters."""
+    parameters = list(inspect.signature(method).parameters.values())[2:]
+    required = [each.name for each in parameters if each.default is each.empty and each.kind not in (each.VAR_POSITIONAL, each.VAR_KEYWORD)]
+    if sources.keys() >= set(required):
+        return sources
+    return {each.name: UNDRAWN for each in parameters if each.name in required or each.name in sources} | sources
 
 
 def collect_operations(scenario: type, root: type) -> dict[str, OperationSpec]:

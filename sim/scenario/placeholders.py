@@ -67,13 +67,14 @@ class Layout:
     """The places of the placeholders inside the values of one source.
 
     Attributes:
-        templates: The source's examples that have placeholders.
+        examples: The source's listed values, or some values of its strategy.
+        templates: The examples that have placeholders.
         has_unique: Whether any of them has `unique`.
         has_keys: Whether any of them has `any_key`.
     """
 
     def __init__(self, examples: Sequence[Value]) -> None:
-        self._examples = examples
+        self.examples = examples
         self.templates = [example for example in examples if list_placeholders(example)]
         # A strategy may call `unique.text()` for each example.
         self._placeholders = {repr(each): each for template in self.templates for each in list_placeholders(template)}
@@ -120,7 +121,7 @@ class Layout:
         return labelled
 
     def _label_by_template(self, value: Value) -> list[tuple[Placeholder | None, Value]] | None:
-        for template in (*self.templates, *self._examples):  # a value that may be `unique` counts as such
+        for template in (*self.templates, *self.examples):  # a value that may be `unique` counts as such
             if matches(template, value):
                 labels = [leaf.value if isinstance(leaf.value, Placeholder) else None for leaf in list_leaves(template)]
                 return list(zip(labels, (leaf.value for leaf in list_leaves(value)), strict=True))

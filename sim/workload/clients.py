@@ -8,6 +8,7 @@ from functools import partial
 from typing import NamedTuple
 
 from ...properties.history import FAIL, INFO, OK, Complete, Invoke, Outcome, Value
+from ...properties.specification import is_refusal
 from ..base.error_replies import ErrorReply
 from ..base.frames import defined_at
 from ..engines.engine import Waiter
@@ -18,6 +19,7 @@ from ..recording.payload import copy_values, encode_recorded
 from ..recording.result_views import make_view
 from ..recording.results import freeze_result
 from ..scenario import Client, OperationSpec, Scenario, ScenarioError
+from ..scenario.earlier_results import EarlierResults
 from ..schedule import Call
 from ..threaded.kept_thread import KeptThread
 from ..world import World
@@ -66,14 +68,16 @@ class Clients:
 
     Attributes:
         operations: The scenario's operations, by name.
+        properties: The scenario's properties.
         are_under_test: Whether a stall that only the clients cause is a violation.
         started: The number of calls that have started, which is also the id of the latest.
         skipped: The number of calls whose client was busy, paused or down.
-        last_unanswered: The virtual time at which a call last ended without success, or -1.
+        last_unanswered: The virtual time at which a call last ended with neither a success nor a declared refusal, or -1.
         first_success: The end of the first call for which another host reported success.
         last_success: The end of the latest such call.
         refused: The ids of the calls that another host has refused.
         error_replies: The HTTP error of each unsuccessful call that got one, by its id.
+        results: The results that `earlier` can refer to.
         overdue: The first call that had to end by itself, and did not.
         listeners: Each gets the client's name and the outcome of every call that ends.
     """
@@ -81,6 +85,7 @@ class Clients:
     def __init__(self, scenario: Scenario, operations: Mapping[str, OperationSpec], label: str) -> None:
         self._scenario = scenario
         self.operations = operations
+        self.properties = scenario.properties
         self.are_under_test = scenario._kp_tests_clients()
         self._label = label
         self._blocking = {name for name, spec in operations.items() if not inspect.iscoroutinefunction(spec.function)}
@@ -93,6 +98,7 @@ class Clients:
         self.last_success: Complete | None = None
         self.refused: set[int] = set()
         self.error_replies: dict[int, ErrorReply] = {}
+        self.results = EarlierResults()
         self.overdue: Overdue | None = None
         self.listeners: list[Callable[[str, Outcome], None]] = []
 
@@ -147,11 +153,14 @@ class Clients:
         return spec, client
 
     def call(self, action: Call) -> bool:
-        """Start an operation on a client.  Return False if the client is busy, paused or down."""
+        """Start an operation on a client.  Return False if the client is busy, paused or down, or a reference has no result."""
         spec, client = self.resolve(action)
-        arguments, machine = action.arguments, client.machine
+        machine = client.machine
         if client.waiter is None or machine.paused:
             self.skipped += 1
+            return False
+        arguments = self.results.resolve(spec, action.arguments)
+        if arguments is None:
             return False
         world = self._world
         argument: Value = None
@@ -175,7 +184,7 @@ class Clients:
         if self.canceller.waiting:
             spec = self.canceller.wrap(spec, self._scenario.loop)
         waiter, client.waiter = client.waiter, None
-        waiter.give((spec, action, invoke))
+        waiter.give((spec, arguments, invoke))
         world.run(machine)
         return True
 
@@ -193,6 +202,8 @@ class Clients:
             return f"{machine.name} was paused"
         if client.open is not None:
             return f"{client.name} was busy"
+        if client.waiter is not None:
+            return "no call had returned a result for earlier()"
         return f"{machine.name} was starting"
 
     async def _serve(self, host: Client) -> None:
@@ -206,11 +217,11 @@ class Clients:
         kept = KeptThread() if self.are_under_test and not self._world.config.fresh_threads else None
         while True:
             client.waiter = engine.create_waiter()
-            spec, action, invoke = await client.waiter.wait()
+            spec, given, invoke = await client.waiter.wait()
             host.begin(invoke.time)
             calls = HttpCalls(spec.name, spec.timeout, client.machine.watch_stream)
             host.http.begin(calls, client.machine.login)
-            arguments = copy_values(action.arguments)
+            arguments = copy_values(given)
             is_abandoned = partial(self.canceller.has_abandoned, invoke.index)
             if spec.name in self._blocking:
                 ended = await execute_in_thread(self._scenario, spec, host, arguments, is_abandoned, kept)
@@ -224,7 +235,7 @@ class Clients:
                 self.error_replies[invoke.operation] = calls.error_reply
             for doubt in calls.doubts.values():
                 self._world.event_log.add_doubt(doubt)
-            if not self._finish_call(client, spec, invoke, *revise_outcome(ended, calls)):
+            if not self._finish_call(client, spec, given, invoke, *revise_outcome(ended, calls)):
                 await engine.create_waiter().wait()
 
     async def _serve_all(self, host: Client) -> None:
@@ -243,7 +254,14 @@ class Clients:
         return serve
 
     def _finish_call(
-        self, client: _ClientState, spec: OperationSpec, invoke: Invoke, ended: Outcome, result: Value, error: str | None
+        self,
+        client: _ClientState,
+        spec: OperationSpec,
+        arguments: Mapping[str, Value],
+        invoke: Invoke,
+        ended: Outcome,
+        result: Value,
+        error: str | None,
     ) -> bool:
         """Record the outcome of an operation.  Return False if its result cannot be recorded, which ends the run."""
         try:
@@ -255,6 +273,8 @@ class Clients:
         views = self._world.event_log.result_views
         if views is not None and frozen is not result:
             views[invoke.operation] = make_view(result, frozen)
+        if ended is OK:
+            self.results.add(spec.name, arguments, frozen)
         self._complete(client, invoke, ended, frozen, error, code)
         return True
 
@@ -267,7 +287,7 @@ class Clients:
         if log.trace is not None:
             detail = {"process": invoke.process, "operation": invoke.operation, "outcome": str(ended), "result": result, "error": error}
             log.traced(index, "complete", client.machine.name, invoke.index, detail)
-        if ended is not OK:
+        if ended is INFO or (ended is FAIL and result is None):
             self.last_unanswered = world.now
         for listener in self.listeners:
             listener(client.name, ended)
@@ -281,7 +301,9 @@ class Clients:
         log.record(end)
 
     def _note_reply(self, client: _ClientState, invoke: Invoke, end: Complete) -> None:
-        if end.outcome is OK:
+        if is_refusal(end):
+            self.refused.add(end.operation)
+        if end.outcome is OK or is_refusal(end):
             client.has_reply = client.machine.heard_at > invoke.time
             if client.has_reply:
                 self.first_success = self.first_success or end

@@ -10,7 +10,8 @@ from ...properties.history import History, Operation
 from ...properties.values.parts import identify
 from ..record import KeyUse
 from ..scenario import Effect, OperationSpec, Unique
-from ..scenario.keys import is_read, list_pooled_keys, list_read_back, name_arguments, takes_keys
+from ..scenario.keys import is_read, list_finals, list_pooled_keys, list_read_back, name_arguments, takes_keys
+from ..scenario.models import is_seen_by_model
 from ..scenario.placeholders import find_keys
 from .written_keys import list_written_keys
 
@@ -34,13 +35,33 @@ class _Key:
     taken: set[str] = field(default_factory=set)
 
 
-def count_key_use(operations: Mapping[str, OperationSpec], hosts: Collection[str], history: History, read_back: Collection[int]) -> KeyUse:
+def count_key_use(
+    operations: Mapping[str, OperationSpec],
+    hosts: Collection[str],
+    history: History,
+    read_back: Collection[int],
+    properties: Sequence[object] = (),
+) -> KeyUse:
     """Return the counts of one run.  `read_back` has the ids of the operations of its read-backs."""
+    listings = {spec.name for spec in list_finals(operations) if not spec.arguments and is_seen_by_model(properties, spec.name)}
+    if listings and (use := _count_listed(operations, history, listings)) is not None:
+        return use
     if any(map(takes_keys, operations.values())):
         return _count_unread(operations, history, read_back)
     if any(is_read(spec) and spec.weight > 0 for spec in operations.values()):
         return _count_overwritten(operations, hosts, history)
     return KeyUse()
+
+
+def _count_listed(operations: Mapping[str, OperationSpec], history: History, listings: Collection[str]) -> KeyUse | None:
+    """Count a final listing as a read of every key.  Return None if the operations are no listings, because they return no items."""
+    results = [call.result for call in history.operations if call.function in listings and call.ok]
+    if results and not any(isinstance(result, tuple | frozenset) for result in results):
+        return None
+    if not results and list_read_back(operations):
+        return None
+    keys = len(list_written_keys(operations, history))
+    return KeyUse(keys=keys, unread=0 if results else keys)
 
 
 def _count_unread(operations: Mapping[str, OperationSpec], history: History, read_back: Collection[int]) -> KeyUse:

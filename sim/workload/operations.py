@@ -21,9 +21,11 @@ from ..threaded.waiter import calling_thread
 __all__ = ["Ended", "call_operation", "execute_in_thread", "execute_operation", "revise_outcome"]
 
 Ended = tuple[Outcome, Value, str | None]
-"""The outcome of an operation, its result, and the reason if it is not `ok`."""
+"""The outcome of an operation, its result, and the reason if it is not `ok`.  The result of a refusal is its exception's name."""
 
 _ABANDONED: Ended = (INFO, None, "a handler was cancelled")
+
+_UNCERTAIN = (Unknown, TimeoutError, trio.TooSlowError)
 
 _CONNECTION_ERRORS = (*NETWORK_ERRORS, "gaierror", "IncompleteRead", "OperationalError", "InterfaceError", "RpcError")
 """The exceptions with which clients report a lost connection, including those of database drivers and gRPC."""
@@ -57,10 +59,8 @@ async def execute_operation(
     except Exception as error:
         if is_abandoned():
             return _ABANDONED
-        if _is_outcome(error):
-            _note_timeout(error)
-            return _classify(error)
-        _advise_outcome(error)
+        if (ended := _end_with(error, spec)) is not None:
+            return ended
         raise
     return _ABANDONED if is_abandoned() else (OK, result, None)
 
@@ -100,10 +100,8 @@ def call_operation(scenario: Scenario, spec: OperationSpec, client: Any, argumen
     try:
         return OK, spec.function(scenario, client, **arguments), None
     except Exception as error:
-        if _is_outcome(error):
-            _note_timeout(error)
-            return _classify(error)
-        _advise_outcome(error)
+        if (ended := _end_with(error, spec)) is not None:
+            return ended
         raise
 
 
@@ -117,10 +115,22 @@ def revise_outcome(ended: Ended, calls: HttpCalls) -> Ended:
     return ended
 
 
-def _is_outcome(error: Exception) -> bool:
+def _end_with(error: Exception, spec: OperationSpec) -> Ended | None:
+    """Return the outcome that an exception of the operation means, or None if it is a bug."""
+    if isinstance(error, spec.raises) and not isinstance(error, _UNCERTAIN):
+        name = type(error).__name__
+        return FAIL, name, f"{name}: {error}".removesuffix(": ")
+    if _is_outcome(error, spec):
+        _note_timeout(error)
+        return _classify(error)
+    _advise_outcome(error)
+    return None
+
+
+def _is_outcome(error: Exception, spec: OperationSpec) -> bool:
     if isinstance(error, ExceptionGroup):
-        return all(map(_is_outcome, error.exceptions))
-    return isinstance(error, Failed | Unknown | TimeoutError | trio.TooSlowError)
+        return all(_is_outcome(member, spec) for member in error.exceptions)
+    return isinstance(error, (Failed, *_UNCERTAIN, *spec.raises))
 
 
 def _note_timeout(error: BaseException) -> None:
@@ -158,4 +168,4 @@ def _classify(error: Exception) -> Ended:
         return FAIL, None, str(error) or "failed"
     if isinstance(error, Unknown):
         return INFO, None, str(error) or "unknown"
-    return INFO, None, "timed out"
+    return INFO, None, "timed out" if isinstance(error, _UNCERTAIN) else type(error).__name__

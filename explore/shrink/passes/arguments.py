@@ -1,4 +1,7 @@
-"""A pass that deletes the micro-operations of transactions, and the items of other arguments that hold `unique` or `any_key`."""
+"""A pass that deletes the micro-operations of transactions, and the items of other arguments that hold `unique` or `any_key`.
+
+It also moves each reference of `earlier` towards the latest result.
+"""
 
 from __future__ import annotations
 
@@ -9,6 +12,7 @@ from msgspec.structs import replace
 
 from ....properties.history import Value
 from ....sim.scenario import OperationSpec
+from ....sim.scenario.earlier_results import Earlier
 from ....sim.scenario.nested_values import list_parts, replace_parts
 from ....sim.scenario.placeholders import find_layout
 from ....sim.schedule import Call, Load, Schedule
@@ -37,6 +41,9 @@ def _list_candidates(runner: CandidateRunner, index: int) -> Iterator[Schedule]:
 
 def _shorten_call(call: Call, operations: Mapping[str, OperationSpec]) -> Iterator[Call]:
     for name, source in operations[call.operation].arguments.items():
+        if isinstance(reference := call.arguments[name], Earlier):
+            for back in range(reference.back):
+                yield replace(call, arguments={**call.arguments, name: Earlier(reference.operations, reference.field, back)})
         layout = find_layout(source)
         if not layout.templates:
             continue
