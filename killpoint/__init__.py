@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from .explore.catalog import UnknownScenarioError
     from .explore.drills import Drill, ends, observes
     from .properties._secrets.masking import show_secrets
+    from .properties.models.plain.choices import any_of, any_value
     from .recorder import Recorder
     from .run import Run
     from .run.loading import load
@@ -33,7 +34,7 @@ if TYPE_CHECKING:
     from .sim.codec import ScheduleError
     from .sim.host import Disk, Host, Message
     from .sim.interpose.escapes import EscapeError
-    from .sim.scenario import Client, Failed, Scenario, ScenarioError, Unknown, any_key, operation, planted, set_up, unique
+    from .sim.scenario import Client, Failed, Scenario, ScenarioError, Unknown, any_key, earlier, operation, planted, set_up, unique
     from .sim.scenario.key_theft import KeyTheft
     from .sim.scenario.transactions import transactions
     from .sim.schedule import Boundary, Call, Inject, Load, Noise, Schedule, Trigger
@@ -80,10 +81,13 @@ __all__ = [
     "UnknownScenarioError",
     "affords",
     "any_key",
+    "any_of",
+    "any_value",
     "app",
     "check",
     "check_crashes",
     "draw",
+    "earlier",
     "ends",
     "faults",
     "load",
@@ -118,6 +122,8 @@ _HOMES = {
     "sim.host": ("Disk", "Host", "Message"),
     "sim.interpose.escapes": ("EscapeError",),
     "sim.scenario": ("Client", "Failed", "Scenario", "ScenarioError", "Unknown", "any_key", "operation", "planted", "set_up", "unique"),
+    "sim.scenario.earlier_results": ("earlier",),
+    "properties.models.plain.choices": ("any_of", "any_value"),
     "sim.schedule": ("Boundary", "Call", "Inject", "Load", "Noise", "Schedule", "Trigger"),
     "sim.session": ("Session",),
     "sim.scenario.key_theft": ("KeyTheft",),

@@ -8,10 +8,12 @@ from functools import partial
 import trio
 
 from ..properties.history import Complete, Invoke, Outcome, Value
+from ..properties.specification import is_refusal
 from ..sim.http.client import HttpCalls, Login
 from ..sim.recording.payload import encode_recorded
 from ..sim.recording.results import freeze_result
 from ..sim.scenario import OperationSpec, Scenario
+from ..sim.scenario.earlier_results import EarlierResults
 from ..sim.schedule import Call
 from ..sim.workload.operations import execute_operation, revise_outcome
 from ..sim.workload.shared_clients import GuestClient
@@ -54,7 +56,9 @@ class ClientRunner:
         now: Callable[[], float],
         number: Callable[[], int],
         has_ended: Callable[[str, float], bool],
+        results: EarlierResults,
     ) -> None:
+        self._results = results
         self.client = client
         self.threads = ClientThreads()
         self._execute = self.threads.execute if isinstance(client, ThreadedClient) else execute_operation
@@ -74,7 +78,9 @@ class ClientRunner:
 
     def create_guest(self, name: str, seed: int) -> ClientRunner:
         """Return the runner of another client that shares this client's host and event loop."""
-        guest = ClientRunner(GuestClient(self.client, name, seed), self._scenario, self._diary, self._now, self._number, self._has_ended)
+        guest = ClientRunner(
+            GuestClient(self.client, name, seed), self._scenario, self._diary, self._now, self._number, self._has_ended, self._results
+        )
         guest._execute = self._execute
         return guest
 
@@ -111,7 +117,9 @@ class ClientRunner:
         complete = Complete(0, 0.0, self._process, invoke.operation, outcome, result, error)
         detail = {"process": self._process, "operation": invoke.operation, "outcome": str(outcome), "result": result, "error": error}
         self._diary.write(self._now(), "complete", self.client.name, detail, cause, complete)
-        self.outcome = outcome
+        self.outcome = Outcome.OK if is_refusal(complete) else outcome
+        if outcome is Outcome.OK:
+            self._results.add(spec.name, action.arguments, result)
         if outcome is Outcome.INFO:
             self._processes += 1
             self._process = f"{self.client.name}.{self._processes}"

@@ -39,6 +39,7 @@ from ..sim.recording.monitoring import excuse_progress, replay_events, start_mon
 from ..sim.recovery.finals import list_final_calls
 from ..sim.recovery.read_back import ATTEMPTS, PAUSE, ReadBack
 from ..sim.scenario import CLIENTS, HOSTS, Scenario, ScenarioError
+from ..sim.scenario.earlier_results import EarlierResults
 from ..sim.scenario.intent import read_jobs, read_start
 from ..sim.scenario.keys import list_read_back
 from ..sim.scenario.unique_values import count_unused, renew_unique
@@ -203,6 +204,7 @@ class _RealRun:
         self.numbers = count(1)
         self.busy = 0
         self.started: list[Call] = []
+        self._results = EarlierResults()
         self.cleanup = ExitStack()
         self.calmed: float | None = None
         self.missed = dict.fromkeys(range(len(schedule.actions)), ENDED)
@@ -281,7 +283,7 @@ class _RealRun:
                 continue
             client = await self._start_client(name, threaded=needs_threads(self.kind))
             desks[name] = ClientRunner(
-                client, self.scenario, self.world.diary, lambda: self.world.now, lambda: next(self.numbers), self._has_ended
+                client, self.scenario, self.world.diary, lambda: self.world.now, lambda: next(self.numbers), self._has_ended, self._results
             )
             self.cleanup.callback(desks[name].threads.close)
         return desks
@@ -403,9 +405,12 @@ class _RealRun:
         if desk.dead or not desk.idle.is_set():
             self.busy += 1
             return False
+        arguments = self._results.resolve(spec, action.arguments)
+        if arguments is None:
+            return False
         desk.mark_busy()
         self.started.append(action)
-        self.nursery.start_soon(desk.call, spec, action)
+        self.nursery.start_soon(desk.call, spec, Call(action.at, action.client, action.operation, dict(arguments)))
         return True
 
     def _inject_fault(self, number: int, action: Inject) -> None:
@@ -472,7 +477,10 @@ class _RealRun:
         desk = next(iter(desks.values()))
         await self._wait_idle(desk)
         unused = count_unused(self.operations, self.started)
-        for name, template, client, _ in list_final_calls(self.operations, desk.client.name):
+        client = desk.client.name
+        finals = [(each.operation, each.arguments) for each in list_final_calls(self.operations, client)]
+        calls = [(name, each) for name, given in finals for each in self._results.expand(self.operations[name], given)]
+        for name, template in calls:
             for attempt in range(ATTEMPTS):
                 if attempt:
                     await self._sleep_until(self.world.now + PAUSE)

@@ -18,6 +18,7 @@ import msgspec
 from ...sim.fault import Fault
 from ...sim.faults import ConnectionDrop, ConnectionReset, Flap, Kill, Partition, PowerLoss, Preemption, Swizzle, Twin
 from ...sim.scenario import OperationSpec, Scenario
+from ...sim.scenario.earlier_results import Earlier
 from ...sim.scenario.nested_values import list_leaves
 from ...sim.scenario.placeholders import find_layout
 from ...sim.scenario.unique_values import count_unused
@@ -104,12 +105,14 @@ def is_smaller(schedule: Schedule, other: Schedule, scenario: type[Scenario]) ->
 
 
 def _count_items(calls: Iterable[Call], operations: Mapping[str, OperationSpec]) -> int:
-    """Count the leaves of the arguments that can be shortened, such as transactions."""
+    """Count the leaves of the arguments that can be shortened, such as transactions, and the distances of references."""
     items = 0
     for action in calls:
         for call in action.pattern if isinstance(action, Load) else [action]:
             for name, source in operations[call.operation].arguments.items():
-                if find_layout(source).templates:
+                if isinstance(reference := call.arguments[name], Earlier):
+                    items += reference.back
+                elif find_layout(source).templates:
                     items += len(list(list_leaves(call.arguments[name])))
     return items
 

@@ -50,6 +50,7 @@ from ..sim.engines.debugging import ignoring_breakpoints
 from ..sim.record import Record, find_stall_start
 from ..sim.scenario import Scenario
 from ..sim.scenario.hash_seed import OWN_SEED
+from ..sim.scenario.models import bind_models
 from ..sim.schedule import Schedule
 from ..sim.session import Session, execute, run
 from ..tables import Table
@@ -353,6 +354,8 @@ class Run:
 
         if prop is None:
             prop = next((each for each in self.scenario.properties if isinstance(each, Linearizable)), None)
+        if prop is not None:
+            [prop] = bind_models([prop], self.scenario)
         return draw(self.history, prop, title=run_title(self.record))
 
     @property

@@ -12,6 +12,7 @@ from typing import ClassVar
 
 from ..history import Complete, Event, Incident, Invoke, Operation, Outcome, Value, operation_of, render
 from ..judged import Judged, Need
+from ..specification import is_refusal
 from ..verdict import Evidence, Monitor, Status, Verdict, flatten_items
 from .fault_context import FaultContext
 from .selectors import (
@@ -272,6 +273,8 @@ class _ProgressMonitor:
         if self._exempting_fault:
             return None
         self._count += 1
+        if is_refusal(operation):
+            return None
         if operation.ok or (self._property.may_fail and operation.outcome is Outcome.FAIL):
             self._refused += not operation.ok
             return None

@@ -9,6 +9,7 @@ from math import ceil, inf
 from typing import NamedTuple, Protocol
 
 from ...properties.history import FAIL, INFO, OK, Complete, Event, Invoke, Outcome, Value, render
+from ...properties.specification import is_refusal
 from ...properties.values.parts import identify
 from ..base.error_replies import ErrorReply
 from ..base.run_options import FULL, RunOptions
@@ -175,7 +176,8 @@ class Caller:
                 del self._open[client]
                 reply = self.clients.error_replies.get(end.operation)
                 stack = self._stacks.pop(end.operation, ())
-                results.append(Result(probe, end.outcome, end.error or "", state.has_reply, end.time == began, end, reply, stack))
+                outcome = OK if is_refusal(end) else end.outcome  # a declared refusal is as good an answer
+                results.append(Result(probe, outcome, end.error or "", state.has_reply, end.time == began, end, reply, stack))
         return results
 
     def call(self, *probes: Probe) -> list[Result]:

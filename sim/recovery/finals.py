@@ -23,7 +23,15 @@ def list_final_calls(operations: Mapping[str, OperationSpec], client: str) -> It
 
 
 def call_final(caller: Caller, probe: Probe) -> None:
-    """Make a final call, and repeat it after an unknown outcome.  Its first attempt may meet a connection that a fault has broken."""
+    """Make a final call, and repeat it after an unknown outcome.  Its first attempt may meet a connection that a fault has broken.
+
+    A reference to an earlier result stands for each such result.
+    """
+    for arguments in caller.clients.results.expand(caller.operations[probe.operation], probe.arguments):
+        _call_until_known(caller, probe._replace(arguments=arguments))
+
+
+def _call_until_known(caller: Caller, probe: Probe) -> None:
     for attempt in range(ATTEMPTS):
         if attempt:
             caller.wait(PAUSE)

@@ -8,12 +8,19 @@ from random import Random
 
 from ...properties.history import Operation, Value
 from ..scenario import OperationSpec
+from ..scenario.arguments import UNDRAWN
+from ..scenario.earlier_results import takes_earlier
 from ..scenario.keys import is_pool, list_values, name_arguments
 from ..scenario.placeholders import fill
 from ..scenario.unique_values import renew_unique
 from .caller import Probe
 
 __all__ = ["Probes"]
+
+
+def _needs_example(spec: OperationSpec) -> bool:
+    """Return True if only a call of the run can give the operation its arguments."""
+    return takes_earlier(spec) or any(source is UNDRAWN for source in spec.arguments.values())
 
 
 class Probes:
@@ -33,7 +40,8 @@ class Probes:
         for call in self.calls:
             self._used.setdefault(call.function, []).append(call)
         wanted = [spec for spec in operations.values() if spec.weight > 0 or spec.final or spec.name in self._used]
-        self.names = list(dict.fromkeys([*(spec.name for spec in wanted if not spec.may_block), *required]))
+        names = dict.fromkeys([*(spec.name for spec in wanted if not spec.may_block), *required])
+        self.names = [name for name in names if name in self._used or not _needs_example(operations[name])]
         # The first values of a strategy need Hypothesis, which should not run inside the world.
         unused = [operations[name] for name in self.names if name not in self._used]
         self._simplest = {spec.name: {name: list_values(source)[0] for name, source in spec.arguments.items()} for spec in unused}
@@ -71,7 +79,7 @@ class Probes:
         example = self.copy(random.choice(self._used[name])) if name in self._used else self.repeat(name, client)
         arguments = dict(example.arguments)
         for key, pool in self.operations[name].arguments.items():
-            if is_pool(pool):
+            if is_pool(pool) and not takes_earlier(self.operations[name]):
                 arguments[key] = fill(random.choice(pool), count(1), random.choice)
         return self._create(name, arguments, client)
 

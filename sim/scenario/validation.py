@@ -21,8 +21,10 @@ from ..base.doubts import check_waiver
 from ..fault import FaultMix
 from ..fs.models import MODELS
 from . import OperationSpec, Scenario, SetUp, unique
+from .earlier_results import Earlier
 from .intent import FORMS, check_start, list_ignored, read_start
 from .keys import list_finals, list_values
+from .models import check_models
 from .placeholders import find_layout
 from .settings import list_misplaced
 
@@ -150,6 +152,22 @@ def scenario_problems(scenario: type[Scenario]) -> Iterator[str]:
             find_layout(source)  # learn it before a run needs it
         if spec.final:
             yield from _check_final(spec)
+        yield from _check_references(spec, list(scenario.operations()))
+    yield from check_models(scenario)
+
+
+def _check_references(spec: OperationSpec, operations: Sequence[str]) -> Iterator[str]:
+    for argument, source in spec.arguments.items():
+        for value in find_layout(source).examples:
+            if isinstance(value, Earlier):
+                for name in sorted(set(value.operations).difference(operations)):
+                    yield f"operation {spec.name} draws from earlier({name!r}), which does not exist; there are {', '.join(operations)}"
+            elif _holds_reference(value):
+                yield f"{argument!r} of operation {spec.name} has earlier(...) inside a value: give it an argument of its own"
+
+
+def _holds_reference(value: object) -> bool:
+    return isinstance(value, Earlier) or (isinstance(value, tuple) and any(map(_holds_reference, value)))
 
 
 def _check_final(spec: OperationSpec) -> Iterator[str]:
@@ -355,7 +373,7 @@ def _check_operation(name: str, function: Callable[..., object], arguments: tupl
     needs = {parameter.name for parameter in parameters if parameter.default is parameter.empty}
     missing, unknown = sorted(needs - set(arguments)), sorted(set(arguments) - takes)
     if missing:
-        yield f"operation {name} takes {missing[0]!r}, but @operation does not say how to draw it"
+        yield f"operation {name} takes {missing[0]!r}, but @operation does not say how to draw it; if only rules call it, add weight=0"
     if unknown:
         yield f"@operation of {name} draws {unknown[0]!r}, which the operation does not take"
 

@@ -14,6 +14,7 @@ from ..budget import impaired
 from ..fault_world import FaultWorld, MachineT
 from ..scenario import OperationSpec, Scenario
 from ..scenario.keys import list_read_back
+from ..scenario.models import bind_models
 from ..schedule import QUORUM_SAFE, Inject, Schedule, follows_read_back
 
 __all__ = ["LINGER", "choose_late_properties", "choose_properties", "has_survived", "list_failovers", "revive_hosts", "take_steps"]
@@ -96,7 +97,7 @@ def has_survived(world: FaultWorld[MachineT], scenario: Scenario, booting: Itera
 
 def choose_properties(scenario: Scenario | type[Scenario], budget: str) -> list[Property]:
     """Return the properties to check from the start.  Only a quorum-safe run is known in advance to owe liveness."""
-    properties = add_no_crash(scenario.properties)
+    properties = add_no_crash(bind_models(scenario.properties, scenario))
     if budget == QUORUM_SAFE:
         properties += scenario.liveness
     return properties

@@ -95,7 +95,9 @@ class RecordBuilder:
             unused_servers=tuple(name for name, server in servers.items() if not server.is_used),
             threaded_code=tuple(sorted(world.noise.threaded_code)),
             shared_state=() if self._shared is None else self._shared.inspect(),
-            key_use=count_key_use(self._clients.operations, world.system, history, set(self._recovery.read_back_ids)),
+            key_use=count_key_use(
+                self._clients.operations, world.system, history, set(self._recovery.read_back_ids), self._clients.properties
+            ),
             unreadable=self._recovery.unread.problem,
             unreached=tuple(network.localhost.list_unreached()),
             reached=network.localhost.list_reached(),
