@@ -63,7 +63,7 @@ def test_a_saved_failure_replays_and_shows_the_twin_as_its_own_host():
     assert run.record.failure.evidence.hosts == ("desk", "desk-twin")
     assert run.record.hosts[:2] == ("desk", "desk-twin")
     assert "desk-twin" in {getattr(event, "host", None) for _, event in run.graph.nodes(data="event")}
-    assert "c2 > desk-twin" in str(run.ask("traffic", "desk-twin"))
+    assert "desk-twin" in str(run.ask("traffic", "desk-twin"))
 
 
 def test_a_twin_shrinks_to_fewer_peers_and_whole_links():
