@@ -16,7 +16,6 @@ from pathlib import Path
 
 from .local_records import load_record, store_record
 from .options import current
-from .user_modules import put_first
 
 __all__ = ["add_folders", "list_added_folders", "note_import_path", "restore_import_path"]
 
@@ -70,7 +69,7 @@ def add_folders(folders: Iterable[Path]) -> None:
     """Put a test's folders first on the import path, as pytest does.  Leave out those that this machine lacks."""
     entries = [os.path.normpath(folder.absolute()) for folder in folders if os.access(folder, os.R_OK)]
     _added.update(entries)
-    put_first(*map(Path, entries))
+    sys.path[:] = [*entries, *(entry for entry in sys.path if entry not in entries)]
 
 
 def restore_import_path(path: Path) -> None:

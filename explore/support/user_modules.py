@@ -28,9 +28,15 @@ def put_first(*folders: Path) -> None:
 def list_child_path() -> list[str]:
     """Return the import path with which a child Python starts.
 
-    The child imports Killpoint before it loads the user's file and puts that folder first.  Until then, a `queue.py` there must not count.
+    A folder of `put_first` comes last if it has a file such as `queue.py`, with which the child could not import Killpoint.  The child puts
+    it first again when it loads the user's file.
     """
-    return sorted(map(str, sys.path), key=_moved.__contains__)
+    return sorted(map(str, sys.path), key=lambda entry: entry in _moved and _hides_library(Path(entry)))
+
+
+def _hides_library(folder: Path) -> bool:
+    modules = [*folder.glob("*.py"), *(file.parent for file in folder.glob("*/__init__.py"))]
+    return any(module.stem in sys.stdlib_module_names for module in modules)
 
 
 def module_of(module: str) -> object:
