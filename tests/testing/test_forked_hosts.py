@@ -59,6 +59,7 @@ def test_a_saved_failure_replays_and_shows_the_twin_as_its_own_host():
     cluster.call("take", client="c1")
     with pytest.raises(PropertyFailedError, match=r"given a duplicate of desk \(desk-twin\), which crash tolerance does not cover"):
         cluster.call("take", client="c2")
+    cluster.close()
     run = killpoint.load(cluster.save("twin.json"), Tickets)
     assert run.record.failure.evidence.hosts == ("desk", "desk-twin")
     assert run.record.hosts[:2] == ("desk", "desk-twin")
