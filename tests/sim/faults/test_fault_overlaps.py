@@ -211,3 +211,11 @@ def test_a_limit_on_the_offset_keeps_clocks_that_are_behind():
     mix = faults.ClockJump.mix().limit(max_offset=0.001)
     [(_kind, draw)] = mix
     assert {draw(Random(seed), faults.Cast(("n1",))).seconds for seed in range(20)} == {-0.001, 0.001}
+
+
+@pytest.mark.parametrize(("size", "minority"), [(2, {"n2"}), (4, {"n2"}), (5, {"n2", "n3"})])
+def test_halves_cut_off_the_largest_minority(size, minority):
+    with open_world(*[idle] * size) as world:
+        assert set(faults.Partition(target="n2", shape="halves", duration=1).strike(world).hosts) == minority
+        assert all((sender in minority) != (receiver in minority) for sender, receiver in world.network.cuts)
+        assert len(world.network.cuts) == 2 * len(minority) * (size - len(minority))

@@ -211,7 +211,7 @@ def test_a_key_whose_write_was_never_acknowledged_may_be_unreadable():
 
     record = run(Schedule("Keys", 0, (*PUTS, KILL)), type("Silent", (Keys,), {"hosts": {"n1": stay_silent}}))
     assert record.failure is None
-    assert "every operation has `may_block`" in record.marks["recovery"].reason
+    assert record.marks["recovery"].reason == "every operation has `may_block`"
 
 
 @pytest.mark.medium
