@@ -1,13 +1,16 @@
 """Give each incarnation its own value of the globals that a shared module replaces after a fork.
 
 With `os.register_at_fork(after_in_child=reset)`, a module declares that what `reset` assigns belongs to one process, and how to create it.
-A change of such a global is no reason to execute its whole package at each start.
+A change of such a global is no reason to execute its whole package at each start.  The source only shows the candidates.  A global is
+renewed only if the handler is seen to recreate the value that the import has left.
 """
 
 from __future__ import annotations
 
 import ast
+import gc
 import linecache
+import sys
 from collections import Counter
 from collections.abc import Iterator
 from functools import lru_cache
@@ -16,13 +19,42 @@ from types import FunctionType
 from typing import Any
 
 from ..interpose import current as running
+from ..state.holders import SCALARS
 from ..threaded.context import as_real_thread
 from .imports import Swap
 
-__all__ = ["find_fork_globals", "renew_fork_globals"]
+__all__ = ["list_renewable", "renew_fork_globals"]
 
 
-def find_fork_globals(namespace: dict[str, Any]) -> dict[str, FunctionType]:
+def list_renewable(namespace: dict[str, Any]) -> list[str]:
+    """Return the globals of a newly imported module for which its fork handlers create equal values."""
+    if "os" not in namespace:
+        return []
+    return [name for _, name, value in _create_values(namespace) if _is_copy(namespace[name], value, set())]
+
+
+def _is_copy(old: object, new: object, seen: set[int]) -> bool:
+    """Return True if two objects have equal content, and no other object refers to a part of the old one."""
+    if old is new or id(old) in seen:
+        return True
+    if type(old) is not type(new) or type(old) in SCALARS:
+        return type(old) is type(new) and old == new
+    seen.add(id(old))
+    old_parts, new_parts = _list_parts(old), _list_parts(new)
+    if len(old_parts) != len(new_parts):
+        return False
+    for place in range(len(old_parts)):  # a variable for a part would count as a reference
+        is_shared = sys.getrefcount(old_parts[place]) != sys.getrefcount(new_parts[place])
+        if (is_shared and type(old_parts[place]) not in SCALARS) or not _is_copy(old_parts[place], new_parts[place], seen):
+            return False
+    return True
+
+
+def _list_parts(value: object) -> list[object]:
+    return [*gc.get_referents(value), *(value if type(value) is dict else ())]  # the collector skips the keys that are strings
+
+
+def _find_handlers(namespace: dict[str, Any]) -> dict[str, FunctionType]:
     """Return the globals that a module's fork handlers create as its import does, each with its handler."""
     with as_real_thread(), running.outside():
         source = "".join(linecache.getlines(str(namespace.get("__file__"))))
@@ -76,7 +108,11 @@ def renew_fork_globals(module: str) -> list[Swap]:
             namespace = vars(import_module(module))
     except ImportError:  # another version of the package
         return []
-    handlers = find_fork_globals(namespace)
+    return _create_values(namespace)
+
+
+def _create_values(namespace: dict[str, Any]) -> list[Swap]:
+    handlers = _find_handlers(namespace)
     before = {name: namespace[name] for name in handlers}
     try:
         for handler in dict.fromkeys(handlers.values()):

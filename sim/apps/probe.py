@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import builtins
-import re
 import selectors
 import socket
 import threading
@@ -26,7 +25,7 @@ from ..state.holders import SCALARS, Holder, globals_of
 from ..state.packages import can_reload, is_library, is_user_path
 from ..state.watch import Change, StateWatch, list_standard_objects
 from ..threaded.context import as_real_thread
-from .fork_globals import find_fork_globals
+from .fork_globals import list_renewable
 from .imports import BOOTSTRAP, Swap
 
 __all__ = ["Probe", "ProbedStart", "active_probe", "probing"]
@@ -126,7 +125,8 @@ class ProbedStart:
         self._own = {"__main__"}
         self._new: list[Any] = []
         self._holders: list[Holder] = []
-        self._namespaces: dict[str, dict[str, Any]] = {}
+        self._renewable: dict[str, object] = {}
+        """The values that `fork_globals.py` can renew, by their paths."""
         self._importing: list[str] = []
         self._load: Callable[[Any], Any] = BOOTSTRAP["_load_unlocked"]
         self._import: Callable[..., Any] = builtins.__import__
@@ -153,12 +153,10 @@ class ProbedStart:
 
     def _note_fork_global(self, change: Change) -> bool:
         """Return True if a change is within a global that each incarnation can get for itself."""
-        for module, namespace in self._namespaces.items():
-            if change.path.startswith(f"{module}."):
-                name = re.split(r"\W", change.path.removeprefix(f"{module}."))[0]
-                if name in namespace and name in find_fork_globals(namespace) and not self._has_alias(namespace[name]):
-                    self._probe.renewed.add(module)
-                    return True
+        for path, value in self._renewable.items():
+            if _is_within(change, path) and not self._has_alias(value):
+                self._probe.renewed.add(path.rpartition(".")[0])
+                return True
         return False
 
     def _has_alias(self, value: object) -> bool:
@@ -206,7 +204,6 @@ class ProbedStart:
             raise
         else:
             self._new.append((package, module))
-            self._namespaces[spec.name] = globals_of(module)
             for name in list_lazy_imports(spec, globals_of(module)):
                 self._probe.importers.setdefault(name.partition(".")[0], set()).add(package)
         finally:
@@ -217,17 +214,26 @@ class ProbedStart:
 
     def _settle(self) -> None:
         """Attribute the changes since the last call to the package that is being imported, or else to the host."""
+        for _, module in self._new:  # as the host, like the import
+            namespace = globals_of(module)
+            self._renewable |= {f"{namespace['__name__']}.{name}": namespace[name] for name in list_renewable(namespace)}
         with as_real_thread(), running.outside():
             if self._importing:
                 self._note_effects(self._importing[-1])
                 self._watch_new_modules()
             else:
                 self.note_changes()
+                for package in sorted({path.partition(".")[0] for path in self._renewable} & self._watches.keys()):
+                    self._watches[package].accept()  # or the host's changes of those values would count as the next import's
 
     def _note_effects(self, importer: str) -> None:
         """Record the packages that an import has changed.  If `importer` is reloaded, each start would change them again."""
         for package in self._list_watched():
-            if package == importer:
+            paths = [path for path in self._renewable if path.startswith(f"{package}.")]
+            changes = self._watches[package].find_changes() if paths else ()
+            if changed := next((change.path for change in changes if any(_is_within(change, path) for path in paths)), None):
+                self._probe.stateful[package] = changed  # a renewed value would lack what this import has added
+            elif package == importer:
                 self._watches[package].accept()
             elif importer in self._probe.importers.get(package, ()) or len(self._importing) == 1:
                 if self._find_change(package) is not None:
@@ -245,6 +251,10 @@ class ProbedStart:
                 if resource is not None:
                     self._probe.stateful[package] = resource
         self._new.clear()
+
+
+def _is_within(change: Change, path: str) -> bool:
+    return change.path == path or change.path.startswith((f"{path}.", f"{path}["))
 
 
 def _find_resource(holders: list[Holder]) -> str | None:

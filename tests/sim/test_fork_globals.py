@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from killpoint import Scenario, app
 from killpoint.explore.catalog import find_scenario
 from killpoint.explore.inspection.reloading import find_reloaded
 from killpoint.sim.apps.fork_globals import renew_fork_globals
@@ -40,6 +41,21 @@ def test_only_a_handler_that_repeats_the_import_gives_new_values(tmp_path, monke
     swaps = renew_fork_globals(name)
     assert [key for _, key, value in swaps if value is not shared] == renewed
     assert module.pool is shared
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize(
+    ("later", "imported", "reloaded"),
+    [("", "", "pooled:fork"), ("add(0)", "", "pooled"), ("", "import pooled.extra", "pooled"), ("", "import other", "pooled")],
+)
+def test_a_value_that_an_import_has_filled_is_not_renewed(write, later, imported, reloaded):
+    write("site-packages/pooled/__init__.py", MODULE.replace("EXTRA", "").replace("LATER", f"def add(item): pool.append(item)\n{later}"))
+    for path in ("pooled/extra.py", "other.py"):
+        write(f"site-packages/{path}", "import pooled\npooled.add(0)")
+    write("site-packages/harmless.py", "")
+    script = write("script.py", f"import pooled\n{imported}\npooled.add(1)\nimport harmless")
+    found = find_reloaded(type("Pooled", (Scenario,), {"hosts": {"a": app(script)}}))
+    assert [name for name in found if name.startswith("pooled")] == [reloaded]
 
 
 @pytest.mark.smoke
