@@ -29,7 +29,7 @@ class StopRequests:
     def __init__(self, machine: Machine) -> None:
         self._daemons: list[tuple[Thread, StateWatch]] = []
         self._modules: StateWatch | None = None
-        state_of(machine).on_daemon = self._add
+        state_of(machine).watch_daemons(self._add)
 
     def _add(self, thread: Thread) -> None:
         watch = _create_watch()

@@ -98,6 +98,10 @@ class ProcessState:
         """Accept the id of a real process as a second name.  The host keeps its own id, because the real one differs between runs."""
         self.identity = identity
 
+    def watch_daemons(self, callback: Callable[[Thread], None]) -> None:
+        """Set `on_daemon`."""
+        self.on_daemon = callback
+
     def note_daemon(self, thread: Thread) -> None:
         """Pass a new daemon thread to `on_daemon`."""
         if self.on_daemon is not None:
