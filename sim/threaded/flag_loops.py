@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 __all__ = ["LoopWatch", "QuietLines", "watch_start"]
 
-_MOST_THREADS = 32
+_MOST_THREADS = 16
 """An incarnation's later threads are not watched, because a server may start one for each request."""
 _LINES, _POLLS = 1000, 200
 """The lines between two looks at a loop, and the number of polls for which they count."""
