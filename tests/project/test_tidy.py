@@ -308,7 +308,7 @@ ALLOWED = {
     ("sim/engines/driving.py", "threading"): "asks which thread is calling",
     **{
         (f"explore/{name}.py", "threading"): "recognizes the functions of simulated threads and locks"
-        for name in ("marked/overlap", "marked/unfinished", "switches/lock_orders")
+        for name in ("marked/overlap", "marked/stop_requests", "marked/unfinished", "switches/lock_orders")
     },
     ("sim/engines/watchdog.py", "threading"): "interrupts a host that never yields",
     **{
