@@ -35,6 +35,8 @@ def choose_questions(record: Record, scenario: type[Scenario], story: Story | No
             host, since = str(answer.host), _format_since(_find_arrival(record, answer))
         if place.kind == "request" and place.host == host:
             return *trace, (*lines, *since), ("calls", "--host", host, *since)
+        if place.kind == "request" and answer is not None and answer.host not in opaque:  # the client only reports the answer
+            return *trace, ("calls", "--host", host, *since)
         return *trace, lines, ("calls", "--host", host, *since)
     evidence = None if record.failure is None else record.failure.evidence
     crashed = [name for name in evidence.hosts if name in record.hosts] if evidence and evidence.category == "crash" else []

@@ -14,7 +14,7 @@ __all__ = ["describe_omissions", "name_hosts", "request_lines", "shorten_apart"]
 
 _CONTEXT = 24
 """The most equal characters that are shown before the difference between two texts."""
-_FUNCTION_LINES = 3
+_FUNCTION_LINES = 4
 """The most lines for the functions of one row, and for those of the omitted rows."""
 _DEEPEST = 8
 """The levels that are indented."""
@@ -51,7 +51,7 @@ def request_lines(story: Story, room: int | None) -> list[str]:
         rows = [row for row in story.requests if row.rank < count]
         lines = _format_rows(rows, story.values, None if room is None else _FUNCTION_LINES)
         for note in describe_omissions(story, rows):
-            lines += _wrap(f"    {note}", None if room is None else _FUNCTION_LINES + 1, 6)
+            lines += _wrap(f"    {note}", None if room is None else _FUNCTION_LINES, 6)
         if room is None or len(lines) <= room:
             break
     return lines
@@ -84,10 +84,13 @@ def _format_rows(rows: Sequence[RequestRow], values: Sequence[str], most: int | 
         room = max(WIDTH - len(start + end) - 1, 2 * _SHORTEST)
         text = _shorten(row.text, texts, values, max(room - len(row.outcome), room // 2))
         outcome = _shorten_outcome(row.outcome, outcomes, values, room - len(text))
+        text = _shorten(row.text, texts, values, max(room - len(outcome), _SHORTEST // 2))
         line = f"{start}{text} {outcome}".rstrip() + end
         functions = ", ".join(brief[name] if name in named else name for name in row.functions)
-        named.update(row.functions)
         margin = len(indent) + 2
+        if most is not None and len(functions) > 2 * (WIDTH - margin) and not named.isdisjoint(row.functions):
+            functions = ", ".join(["\u2026", *(name for name in row.functions if name not in named)])
+        named.update(row.functions)
         if functions and len(line) + len(functions) + 4 <= WIDTH:
             lines.append(f"{line}  [{clean(functions)}]")
         else:

@@ -290,6 +290,12 @@ def test_equal_rows_are_joined_and_a_loss_is_shown():
     assert "    0.105 s      r3  7001 lost (host down)" in lines
 
 
+def test_a_request_that_arrives_during_a_recovery_has_its_functions():
+    story = explain(Replicated, WRITE_AND_READ[0], Inject(0.4, faults.Kill("db", duration=0.1005)), WRITE_AND_READ[1]).story
+    [answer] = [step for row in story.requests if row.text == "'get'" for step in row.steps if step.kind == "answer"]
+    assert answer.text == "answers c2 None"
+
+
 def test_long_values_keep_the_part_in_which_they_differ():
     texts = [f"Card(owner='{'x' * 80}', ballot={ballot}, note='{'y' * 80}')" for ballot in (3, 4)]
     first, second = (shorten_apart(text, texts, 50) for text in texts)

@@ -173,12 +173,13 @@ class Tracer(Observer):
         self._skipped: set[object] = set()
         self._error: Exception | None = None
         self._hooks: dict[int, Hook] = {}
-        self._hooked_files: set[str] = set()
+        self._hooked_files: dict[str, bool] = {}
+        """Whether each file with a hook is also one of the `CREATING_MODULES`."""
 
     def add_hooks(self, hooks: Mapping[CodeType, Hook]) -> None:
         """Call a hook for each call of some untraced functions, on any host or on none.  Call this before the run."""
         self._hooks |= {id(code): hook for code, hook in hooks.items()}
-        self._hooked_files.update(code.co_filename for code in hooks)
+        self._hooked_files |= {code.co_filename: is_module(code.co_filename, *CREATING_MODULES) for code in hooks}
 
     def guard(self, function: Callable[..., object], *arguments: object) -> None:
         """Call a function from the trace function of a hook.  An exception ends the tracing, and does not reach the host."""
@@ -279,7 +280,7 @@ class Tracer(Observer):
                 hook = self._hooks.get(id(code))
                 if hook is not None and self.world is not None and not self.world.stopped:
                     return hook(frame)
-                return self.identities.watch(frame, code) if self.is_live() and is_module(code.co_filename, *CREATING_MODULES) else None
+                return self.identities.watch(frame, code) if self._hooked_files[code.co_filename] and self.is_live() else None
             file = frame.f_globals.get("__file__")
             is_watched = type(file) is str and (file in self._hooked_files or is_module(file, *CREATING_MODULES))
             if type(file) is str and not is_watched and not self._is_traced(file):

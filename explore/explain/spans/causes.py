@@ -113,8 +113,7 @@ class Causes:
             return self._open_calls[host]
         number = self._current.get()
         cause = self._threads.get(id(here.thread)) if number is None else self.spans[number]
-        start = self._find_start(host)
-        return cause if cause is not None and cause.host == host and cause.index >= start.index else start
+        return cause if cause is not None and cause.host == host else self._find_start(host)
 
     def _find_start(self, host: str) -> Span:
         if host not in self._starts:  # the first starts come before the tracing
@@ -256,7 +255,7 @@ class Causes:
             return
         cause = message if message.request is None else message.request.cause
         current = self.find_current()
-        if current.kind == "call" and cause is not current and message.request is not None:
+        if current is self._open_calls.get(current.host) and cause is not current and message.request is not None:
             world = self._tracer.world
             self._attach(Span("read", current.host, world.now, world.event_log.index, current, answer=message))
         elif cause is not None:

@@ -90,7 +90,7 @@ class SpanInquiry(ErrorInquiry):
         self._wanted = wanted
         self._near_until = 0
         self.is_near = False
-        self.process_hosts: list[str] = []
+        self.process_hosts: set[str | None] = set()
         self._work = {True: 0, False: 0}
         self._room = _BYTES
         self._changes = _Changes(self.tracer, self._add_change)
@@ -100,11 +100,10 @@ class SpanInquiry(ErrorInquiry):
     def begin(self, world: World) -> None:
         """Keep whole segments, because half of a secret would not be masked."""
         self._changes.begin(world)
-        self.process_hosts = [name for name, machine in world.machines.items() if hasattr(machine.program, "is_app")]
         world.network.trace_uncut(self._keeps_bytes)
 
     def list_own_functions(self, record: Record) -> list[str]:
-        """Return the names of the user's functions that ran, except for the operations.  The least called come first, and constructors last."""
+        """Name the user's functions that ran, except for the operations.  The least called come first, and constructors last."""
         operations = {operation.function for operation in record.history.operations}
         calls = [span.children[0].seen for span in self.causes.spans if span.kind == "call" and span.children]
         own = {seen.call.function for seen in calls if seen is not None and seen.call.function.code.co_name in operations}
@@ -158,7 +157,7 @@ class SpanInquiry(ErrorInquiry):
         for seen, spans in reversed(stack):
             if cause not in spans:
                 spans[cause] = Span("function", cause.host, world.now, world.event_log.index, cause, seen=seen, is_continued=True)
-                spans[cause].is_idle = seen.call.number in self.subjects
+                spans[cause].is_idle = spans[cause].is_subject = seen.call.number in self.subjects
                 path[-1].children.append(spans[cause])
             path.append(spans[cause])
         return path[1:]
@@ -216,6 +215,8 @@ class SpanInquiry(ErrorInquiry):
         if self.tracer.is_over:
             return
         self.causes.note_event(event)
+        if event.host in self.tracer.world.machines and self.tracer.world.machines[event.host].processes is not None:
+            self.process_hosts.add(event.host)
         if event.kind == "restart" or event.index + _NEAR in self._wanted:
             self._near_until = event.index + _NEAR
         self.is_near = event.index <= self._near_until

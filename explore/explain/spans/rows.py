@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from itertools import islice
+from pathlib import PurePath
 
 from ....properties.rendering import render
 from ....report.answers.masking import mask_rows
@@ -32,8 +32,8 @@ _FIRST_ROWS, _MOST_ROWS = 5, 50
 """The rows of each tree that rank before the next tree, and the rows of a verbose report."""
 _MOST_STEPS = 60
 """The steps that a page has for one request."""
-_PACKAGE_FUNCTIONS = 6
-"""The most functions of one package in a row."""
+_FURTHER_FRAMES = 5
+"""The frames of installed packages in a row, besides one of each."""
 
 
 @dataclass(eq=False)
@@ -128,7 +128,7 @@ class Formatter:
         if request.answer is not None:
             text, loss = self._read_message(request.answer)
             remarks = [fate] if fate.startswith("delivered") else []
-            remarks += [f"the answer is {loss}"] if loss else []
+            remarks += [f"answer {loss}"] if loss else []
             return f"-> {text}  ({'; '.join(remarks)})" if remarks else f"-> {text}"
         if fate:
             return fate
@@ -243,7 +243,7 @@ class Formatter:
         if span.answer is not None and span.answer.cause is not span:
             functions += span.answer.callers
         remarks = [self._describe_read(step) for step in steps if step.kind == "read"][:1]
-        if change is not None and (change.cause is span or change.cause is span.cause):
+        if change is not None and (change.cause is span or (change.cause is span.cause and not depth)):
             remarks.append(f"{change.host}: {self._describe_step(change).text}")
             functions += change.callers
         row.functions = _name_functions(functions, self._operations[span.index].function if span.kind == "call" else "")
@@ -270,26 +270,44 @@ def _is_trivial(span: Span) -> bool:
 
 
 def _name_functions(spans: Iterable[Span], operation: str) -> tuple[str, ...]:
-    """Return the names of the user's functions, and of some of each package, in the order of their first calls.
+    """Return the names of the user's functions in the order of their calls, and then some frames of installed packages.
 
-    Of a package, those come first that have met an exception, and then those that have sent, written or waited.
+    A package has a frame if it has sent, written or waited, or if the user's code has called it.  Of the packages that the user's code
+    has called, a few more such frames follow.  Those that have met an exception are preferred.
     """
-    functions: dict[str, tuple[str, tuple[bool, bool, bool]]] = {}
+    own: dict[str, None] = {}
+    frames: dict[str, tuple[str, Span]] = {}
     for span in spans:
         assert span.seen is not None
-        seen, function = span.seen, span.seen.call.function
-        has_output = any(child.kind != "function" for child in span.children)
-        order = not seen.errors, not has_output, seen.ended == seen.call.time
-        entry = name_package(function.code.co_filename), order
-        functions[function.name] = min(entry, functions.get(function.name, entry))
-    first = next(iter(functions), "")
-    if operation and first.rpartition(".")[2] == operation:  # the row itself names it
-        del functions[first]
-    kept: set[str] = set()
-    for package in {package for package, _ in functions.values()}:
-        names = sorted((name for name in functions if functions[name][0] == package), key=functions.__getitem__)
-        kept.update(islice(names, _PACKAGE_FUNCTIONS if package else None))
-    return tuple(name for name in functions if name in kept)
+        code = span.seen.call.function.code
+        if not (package := name_package(code.co_filename)):
+            own[PurePath(code.co_filename).name if code.co_name == "<module>" else span.seen.call.function.name] = None
+        elif _is_active(span) or _is_called_by_user(span):
+            frames.setdefault(span.seen.call.function.name, (package, span))
+    if operation and next(iter(own), "").rpartition(".")[2] == operation:  # the row itself names it
+        del own[next(iter(own))]
+    preferred = sorted(frames, key=lambda name: _rank_frame(frames[name][1]))
+    kept = {frames[name][0]: name for name in reversed(preferred)}.values()
+    further = [name for name in preferred if name not in kept and frames[name][1].is_subject and _is_active(frames[name][1])]
+    return *own, *(name for name in frames if name in kept or name in further[:_FURTHER_FRAMES])
+
+
+def _is_active(span: Span) -> bool:
+    """Return True if a function has sent, written or waited."""
+    assert span.seen is not None
+    has_waited = span.seen.ended != span.seen.call.time
+    return has_waited or any(step.kind != "function" for step in span.walk())
+
+
+def _is_called_by_user(span: Span) -> bool:
+    assert span.seen is not None
+    parent = span.seen.call.parent
+    return span.is_subject and parent is not None and not name_package(parent.function.code.co_filename)
+
+
+def _rank_frame(span: Span) -> tuple[bool, ...]:
+    assert span.seen is not None
+    return not _is_active(span), not span.seen.errors, span.seen.call.function.code.co_name.startswith("__")
 
 
 def _join(nodes: Sequence[_Node]) -> list[_Node]:

@@ -26,6 +26,7 @@ class Span:
         event: The event of a call, a start, a disk operation or an observation.
         seen: The call of a function.  It is shared by the spans of all causes for which that call has worked.
         is_continued: Whether that call began under another cause.
+        is_subject: Whether the function belongs to the user, or to a package that the user's code has called.
         is_idle: Whether that call is a subject that only waited for its callee under this cause.
         sends: The events that carry a message.
         answer: The answer to a request, or the answer that a `read` has taken.
@@ -43,6 +44,7 @@ class Span:
     event: TraceEvent | None = None
     seen: SeenCall | None = None
     is_continued: bool = False
+    is_subject: bool = False
     is_idle: bool = False
     change: Change | None = None
     sender: str = ""

@@ -39,7 +39,20 @@ __all__ = ["examine_code"]
 
 _INTERRUPTIONS = ("cancellation handler", "cleanup", "preemption", "cancellation")
 """The kinds of fact that any failure lists, because a row of a request cannot show them."""
-_ORDER = ("crash", "stall", *_INTERRUPTIONS, "skipped use", "start", "left", "exception", "other stall", "caller", "write", "handler")
+_ORDER = (
+    "crash",
+    "stall",
+    *_INTERRUPTIONS,
+    "skipped use",
+    "start",
+    "left",
+    "exception",
+    "other stall",
+    "write",
+    "timeout",
+    "caller",
+    "handler",
+)
 """The kinds of fact of a crash or a stall."""
 _PLACES, _PLACES_AFTER_REQUESTS = 4, 2
 _PER_KIND = 2
@@ -82,11 +95,12 @@ def examine_code(record: Record, scenario: type[Scenario], end: float, stop: Cal
     related, others = choose_trees(judged, inquiry)
     formatter = Formatter(inquiry, traced)
     requests, other_requests = formatter.list_requests(related + others)
-    if not begins_with_places:
+    if not begins_with_places or not places:
         answer = find_wrong_answer(judged)
         request = inquiry.causes.messages[answer.index].request if answer and answer.index in inquiry.causes.messages else None
-        for root in (choice.root for choice in related[:1]):
-            last = [step for step in root.walk() if step.kind == "request" and root.kind == "call"][-1:]
+        roots = [choice.root for choice in related + others]
+        for root in ([root for root in roots if root.kind != "start"] or roots)[:1]:
+            last = [step for step in root.walk() if step.kind == "request" and root.kind == "call" and not begins_with_places][-1:]
             places += _list_functions([request, root] if request else [*last, root], places)
     named = {place.function for place in places if place.kind != "request"} | {name for row in requests for name in row.functions}
     story = Story(
