@@ -122,5 +122,5 @@ def adopt_argument(machine: Machine, value: object) -> object:
         machine.delays.be_punctual()
     clock = _VirtualClock(machine, value)
     trio.lowlevel.add_instrument(clock)
-    machine.clock.on_block = clock.take_time_back
+    machine.clock.watch_blocking(clock.take_time_back)
     return clock

@@ -282,6 +282,10 @@ class MachineClock:
         self.choose_lead()
         self.add_lead(max(0.0, lead_at_send - transit + min(_UNREPORTED, transit) - self._lead))
 
+    def watch_blocking(self, callback: Callable[[], None]) -> None:
+        """Set `on_block`."""
+        self.on_block = callback
+
     def block(self, seconds: float) -> None:
         """Account for a blocking call of `seconds` by the host's clock.  The host's other tasks run only after that time."""
         if self._start:
