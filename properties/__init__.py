@@ -35,7 +35,6 @@ if TYPE_CHECKING:
     from .models.kv import KeyValue, Mutex
     from .models.ledger import IssuanceLedger
     from .models.locks import FencedMutex, OwnedMutex, ReentrantMutex
-    from .models.plain.choices import any_of, any_value
     from .models.queues import FifoQueue, PriorityQueue, Stack
     from .models.registers import CasRegister, MultiRegister, Register
     from .models.sets import GrowSet, Set
@@ -133,8 +132,6 @@ __all__ = [
     "Verdict",
     "VersionedRegister",
     "Violation",
-    "any_of",
-    "any_value",
     "find_cycle",
     "graph_property",
     "highest_before",
@@ -148,7 +145,6 @@ _NAMES_BY_MODULE = {
     "invariants.agreement": ("Agreement",),
     "judged": ("Judged", "Need"),
     "models.queues": ("FifoQueue", "PriorityQueue", "Stack"),
-    "models.plain.choices": ("any_of", "any_value"),
     "models.counter": ("Counter",),
     "graph_cycles": ("find_cycle",),
     "graph_properties": ("GraphProperty", "Violation", "graph_property", "highest_before", "ordered_pairs"),

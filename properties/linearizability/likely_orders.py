@@ -4,8 +4,9 @@ Each lost call doubles the orders of a full search.  So a user's model first get
 
 1. A lost call with an argument that no other call has, such as a `unique` value, takes effect just before the first reply that shows the
    value.  If no reply shows it, the call is left out.
-2. Few lost calls take effect between two replies.
-3. Only the calls that no reply shows are left out.
+2. A lost call takes effect only if it brings a plain class's result closer to the next reply, as for a balance or a listing.
+3. Few lost calls take effect between two replies.
+4. Only the calls that no reply shows are left out.
 
 Each is a guess, so only a success counts.  Its order is a linearization of the whole history, and is replayed before it is used.
 """
@@ -23,21 +24,21 @@ from ..models.plain.results import list_leaves
 from ..specification import Refusal, Specification
 from .direct_orders import state_after
 from .search import LinearizationSearch
+from .suffix_model import find_plain_model
 
-__all__ = ["GUESSES", "find_likely_order"]
+__all__ = ["FEW_LOST", "GUESSES", "find_likely_order"]
 
 FEW_LOST = 3
 """A full search of up to this many lost calls is cheap."""
 
-GUESSES = 5
+GUESSES = 6
 """The most searches that `find_likely_order` makes."""
 
 
 def find_likely_order(specification: Specification, operations: Sequence[Operation], budget: int) -> tuple[list[Operation] | None, int]:
     """Return a linearization or None, and the steps taken.  None proves nothing.  Each search takes at most about `budget` steps."""
     steps = 0
-    for members, burst in _list_guesses(operations):
-        search = LinearizationSearch(specification, members, burst=burst)
+    for search in _list_guesses(specification, operations):
         search.run(budget)
         steps += search.steps
         if (found := search.linearization()) is not None:
@@ -48,8 +49,7 @@ def find_likely_order(specification: Specification, operations: Sequence[Operati
     return None, steps
 
 
-def _list_guesses(operations: Sequence[Operation]) -> Iterator[tuple[Sequence[Operation], int | None]]:
-    """Yield the operations of each search, and the most lost calls that it may place between two returns."""
+def _list_guesses(specification: Specification, operations: Sequence[Operation]) -> Iterator[LinearizationSearch]:
     lost = [operation for operation in operations if operation.pending]
     if len(lost) <= FEW_LOST:
         return
@@ -59,11 +59,13 @@ def _list_guesses(operations: Sequence[Operation]) -> Iterator[tuple[Sequence[Op
     shown = _time_shown_calls(operations, owners)
     likely = [operation for operation in operations if operation.id in shown or operation.id not in marked]
     if shown:
-        yield [shown.get(operation.id, operation) for operation in likely], 1
+        yield LinearizationSearch(specification, [shown.get(operation.id, operation) for operation in likely], burst=1)
+    if find_plain_model(specification) is not None:
+        yield LinearizationSearch(specification, operations, approaches=True)
     for burst in (1, 2, 3):
-        yield operations, burst
+        yield LinearizationSearch(specification, operations, burst=burst)
     if len(likely) < len(operations):
-        yield likely, None
+        yield LinearizationSearch(specification, likely)
 
 
 def _time_shown_calls(operations: Sequence[Operation], owners: dict[Value, Operation]) -> dict[int, Operation]:

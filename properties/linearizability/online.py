@@ -21,8 +21,9 @@ Prior art: the just-in-time linearization of Lowe 2017, as in Knossos's `linear`
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable, Iterator, Sequence
 from enum import Enum
+from operator import attrgetter
 
 from .._support.interruption import CheckScope, Interrupted
 from ..history import INFO, OK, Complete, Invoke, Operation, operation_of
@@ -30,7 +31,7 @@ from ..models.plain.model import RUN_STEPS, PlainModel
 from ..models.user_model import is_user_written, validate_call
 from ..specification import Refusal, Specification, State, call_from_tuple, call_of, unknown_of
 from .direct_orders import state_after
-from .likely_orders import find_likely_order
+from .likely_orders import FEW_LOST, find_likely_order
 from .search import LinearizationSearch
 from .suffix_model import SuffixModel
 
@@ -170,7 +171,7 @@ class _PartLinearization:
             self._order.append(operation)
             states.append(following)
             return True
-        if specification.pure(call):
+        if self._is_plain or specification.pure(call):  # a plain class does not say which calls are reads
             for place in range(len(self._order) - 1, self._earliest_position(operation) - 1, -1):
                 if specification.step(states[place], call) == states[place]:
                     self._order.insert(place, operation)
@@ -203,10 +204,9 @@ class _PartLinearization:
     def _reorder_suffix(self, start: int, added: Sequence[Operation]) -> WitnessStatus:
         """Search for a new order of the suffix from `start` and the `added` operations.  Extend the window until one is found."""
         starts = sorted({max(start - more, 0) for more in WINDOWS}, reverse=True)
-        for cut in (start, *(other for other in starts if other < start)):
-            if cut == 0:
-                break
-            members = [*self._order[cut:], *added, *self.open.values()]
+        cuts = [cut for cut in (start, *(other for other in starts if other < start)) if cut > 0]
+        for cut, pending in self._list_windows(cuts):
+            members = [*self._order[cut:], *added, *pending]
             suffix = SuffixModel(self._specification, self.states[cut], reduces=self._is_plain)
             if self._search(suffix, cut, members, added, self._short) is ALIVE:
                 return WitnessStatus.ALIVE
@@ -217,6 +217,14 @@ class _PartLinearization:
         except Interrupted as stop:
             stop.heard = True
             return WitnessStatus.LOST
+
+    def _list_windows(self, cuts: Sequence[int]) -> Iterator[tuple[int, list[Operation]]]:
+        """Yield the start of each window to search, and its open operations.  A user's model first does without old lost calls."""
+        pending = list(self.open.values())
+        if len(pending) > FEW_LOST and is_user_written(self._specification):
+            recent = sorted(pending, key=attrgetter("invoked"))[-FEW_LOST:]
+            yield from ((cut, recent) for cut in cuts[:2])
+        yield from ((cut, pending) for cut in cuts)
 
     def _search(
         self, start: Specification, cut: int, members: Sequence[Operation], added: Sequence[Operation], budget: int

@@ -109,6 +109,8 @@ class LinearizationSearch:
         fast: Continue a long search in compiled code (see `compiled/loader.py`).
         optional: The ids of completed operations that may be left out (see `segments.py`).
         burst: The most pending operations to place between two returns.  With a limit, a failure proves nothing.
+        approaches: Place only the pending operations that bring a plain class's result closer to that of the next return.  A failure then
+            proves nothing either.
 
     Attributes:
         steps: The number of steps taken so far.
@@ -129,13 +131,14 @@ class LinearizationSearch:
         fast: bool = False,
         optional: Collection[int] = (),
         burst: int | None = None,
+        approaches: bool = False,
     ) -> None:
         self.steps = 0
         self._compared = 0
         """The number of cache comparisons not yet counted as steps."""
         self.outcome: bool | None = None
         self.fast = fast
-        self._burst = burst
+        self._burst, self._approaches = burst, approaches
         self.continued: Compiled | None = None
         self._specification = specification
         self._memory = memory or CacheLimit()
@@ -277,6 +280,11 @@ class LinearizationSearch:
             following = step(call, state)
             if following < 0 or following == state:
                 continue
+            if self._approaches:
+                due = self._table.classes[self._window.returning[rank]]
+                if self._table.measure(due, following) < self._table.measure(due, state):
+                    return index, following
+                continue
             if twins is None:
                 open_calls = [entry[3] for entry in self._window.mutators[rank] if not mask & entry[0]]
                 twins = {(requests[twin], step(twin, state)) for twin in open_calls}
@@ -295,6 +303,8 @@ class LinearizationSearch:
 
     def _affects_enabled_call(self, rank: int, mask: int, before: int, after: int, pending: int) -> bool:
         """Return True if some enabled call behaves differently in state `after` than in state `before`."""
+        if self._table.plain is not None:  # finding out would cost more runs than it saves
+            return True
         window, step = self._window, self._table.step
         known = self._fitting[rank]
         fitting = known.get(after) if known is not None else None

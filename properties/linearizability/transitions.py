@@ -39,6 +39,7 @@ class TransitionTable:
         self.demanding: list[bool] = []  # per call: it is a completed read, or was refused in some state
         self.requests: list[int] = []  # per call: an id for its function and argument, ignoring the result
         self.skip = -1
+        self._distances: dict[tuple[int, int], float] = {}
         self.specification = specification
         self.plain = find_plain_model(specification)
         self.classes = self._intern_calls(operations)
@@ -55,20 +56,20 @@ class TransitionTable:
         classes = []
         for operation in operations:
             call = call_of(operation)
-            argument_type = _type_signature(call.argument)
-            number = numbers.setdefault((call, argument_type, _type_signature(call.result)), len(numbers))
+            # Calls of a plain class are equal if they differ only in arguments that it ignores, such as request ids.
+            seen = call if self.plain is None else call._replace(argument=self.plain.make_request(call).argument)
+            argument_type = _type_signature(seen.argument)
+            number = numbers.setdefault((seen, argument_type, _type_signature(call.result)), len(numbers))
             if number == len(self.calls):
                 # Validate the call now, because the search may end without ever reaching it.
                 if self.plain is None:
                     self._call_step(self.specification.initial, call)
-                else:
-                    self.plain.make_request(call)
                 pure = self.specification.pure(call)
                 self.calls.append(call)
                 self.next.append({})
                 self.pure.append(pure)
                 self.demanding.append(pure and call.known)
-                self.requests.append(requests.setdefault((call.function, call.argument, argument_type), len(requests)))
+                self.requests.append(requests.setdefault((call.function, seen.argument, argument_type), len(requests)))
             classes.append(number)
         return classes
 
@@ -98,6 +99,13 @@ class TransitionTable:
                 self.states.append(following)
         self.next[call][state] = number
         return number
+
+    def measure(self, call: int, state: int) -> float:
+        """Estimate how far a plain class's result is from that of a call."""
+        assert self.plain is not None
+        if (call, state) not in self._distances:
+            self._distances[call, state] = self.plain.measure(self.states[state], self.calls[call])
+        return self._distances[call, state]
 
     def _call_step(self, state: State, call: Call) -> State | Refusal:
         try:

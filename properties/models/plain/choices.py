@@ -37,7 +37,7 @@ class Attempt:
     """The decisions of one run of a method.
 
     Args:
-        label: The function and the argument of the call, after which its placeholders are named.
+        label: The function and the named arguments of the call, after which its placeholders are named.
         taken: The placeholders of the state.
         bound: The values that are assumed for placeholders.
         path: The first choices.  Later ones take the first option.
@@ -119,8 +119,9 @@ class Placeholder:
         self._kp_name = name
 
     def __repr__(self) -> str:
-        function, argument, _ = self._kp_name
-        return f"<any value of {function}({'' if argument is None else render(argument)})>"
+        function, pairs, number = self._kp_name
+        arguments = ", ".join(render(value) for _, value in pairs) if isinstance(pairs, tuple) else ""
+        return f"<any value {f'{number + 1} ' if number else ''}of {function}({arguments})>"
 
     def __eq__(self, other: object) -> bool:
         if isinstance(other, Placeholder) and self._kp_name == other._kp_name:

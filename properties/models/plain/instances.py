@@ -120,7 +120,7 @@ class Copier:
             dict.update(new, value)
             return new
         for key, item in value.items():
-            new[self.copy(key)] = self.copy(item)
+            new[key if type(key) in SCALARS else self.copy(key)] = item if type(item) in SCALARS else self.copy(item)
         if len(new) < len(value):
             raise CollisionError
         return new
@@ -198,8 +198,9 @@ class Fingerprinter:
         build: Callable[[Any], Hashable] = tuple if self._is_ordered else frozenset
         if _is_flat(map(type, value)) and _is_flat(map(type, value.values())):
             return build(value.items())
-        keys = [self.describe(key, (path, place)) for place, key in enumerate(value)]
-        return len(keys), build([(key, self.describe(item, (path, "at", key))) for key, item in zip(keys, value.values(), strict=True)])
+        keys = [key if type(key) in SCALARS else self.describe(key, (path, place)) for place, key in enumerate(value)]
+        pairs = zip(keys, value.values(), strict=True)
+        return len(keys), build([(key, item if type(item) in SCALARS else self.describe(item, (path, "at", key))) for key, item in pairs])
 
     def _describe_apart(self, value: Value) -> Hashable:
         return Fingerprinter(is_ordered=False, skips_defaults=True).describe(value)

@@ -13,6 +13,7 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Seq
 from enum import Enum, auto
 from functools import cached_property
 from itertools import chain
+from math import inf
 from typing import TypeGuard
 
 from ...history import FAIL, OK, Operation, Value
@@ -20,7 +21,7 @@ from ...specification import Call, Refusal, Specification, SpecificationError, S
 from .calls import Declaration
 from .choices import Bindings, ExcludedValue, Placeholder, ValueNeeded, resolve
 from .instances import CollisionError, Copier, Fingerprinter
-from .results import list_leaves, match_result
+from .results import list_leaves, match_result, measure_distance
 from .runs import MOST_RUNS, Request, Run, Runner, Snapshot
 
 __all__ = ["RUN_STEPS", "Mode", "OrderSeenError", "PlainModel", "is_plain_class"]
@@ -174,7 +175,8 @@ class PlainModel(Specification):
 
     def make_request(self, call: Call | Operation) -> Request:
         """Bind a call to its method.  Raise `SpecificationError` if it does not fit."""
-        return Request(call.function, call.argument, self.runner.methods.bind(call.function, call.argument))
+        keywords = self.runner.methods.bind(call.function, call.argument)
+        return Request(call.function, tuple(keywords.items()), keywords)
 
     def step(self, state: State, call: Call) -> State | Refusal:
         """Return the instances that can follow those of `state`, or a refusal if the method never gives the call's answer."""
@@ -295,6 +297,12 @@ class PlainModel(Specification):
         except (CollisionError, IndexError):
             return True
 
+    def measure(self, state: State, call: Call) -> float:
+        """Estimate how far the method's result in a state is from that of a successful call.  This only aims a search."""
+        self.runner.limit = self.runner.count + MOST_RUNS
+        runs = self.runner.run_all(_list_snapshots(state)[0], self.make_request(call), {})
+        return min((measure_distance(run.result, call.result) for run in runs if run.error is None), default=inf)
+
     def explain(self, state: State, call: Call) -> list[str]:
         """Return the lines of a report that show the state, and the answers of the method with their lines."""
         request, runner = self.make_request(call), self.runner
@@ -326,10 +334,11 @@ def _contradicts(snapshot: Snapshot, bound: Bindings) -> bool:
                 return True
         except TypeError:
             return True
-    values = {each: resolve(each, bound) for each in bound}
-    for placeholder, value in values.items():
-        equal = [value, *(other for other in values if values[other] == value and other != placeholder)]
-        if any(frozenset((placeholder, other)) in snapshot.unequal for other in equal):
+    for placeholder, excluded in snapshot.unequal:
+        value = resolve(placeholder, bound)
+        if value is not placeholder and value in excluded:
+            return True
+        if any(other in excluded and resolve(other, bound) == value for other in bound):
             return True
     return False
 
@@ -343,14 +352,16 @@ def _take_snapshot(before: Snapshot, run: Run, unequal: Iterable[tuple[Placehold
     fingerprinter = Fingerprinter(is_ordered=False)
     fingerprinter.describe(instance)
     remaining = fingerprinter.placeholders
-    created = [(each, value) for each, values in run.attempt.created for value in values]
-
-    def list_open(pairs: Iterable[Iterable[Value]]) -> Iterator[tuple[Value, Value]]:
-        for pair in pairs:
-            one, other = (resolve(each, bound) for each in pair)
-            inside = [each for each in (one, other) if type(each) is Placeholder]
-            if inside and one != other and all(each in remaining for each in inside):
-                yield one, other
-
-    differing = frozenset(map(frozenset, list_open(chain(before.unequal, unequal, created))))
-    return Snapshot(instance, tuple(sorted(remaining, key=repr)), differing, frozenset(list_open(run.attempt.smaller)))
+    gone = [each for each in (*before.placeholders, *bound) if each not in remaining]
+    known: dict[Value, frozenset[Value]] = dict.fromkeys(remaining, frozenset())
+    for placeholder, values in chain(before.unequal, run.attempt.created, ((each, [value]) for each, value in unequal)):
+        value, excluded = resolve(placeholder, bound), frozenset(values)
+        if value in known:
+            known[value] |= excluded
+        for other in remaining:
+            if other in excluded:
+                known[other] |= {value}
+    differing = frozenset((each, known[each].difference(gone)) for each in remaining)
+    smaller = [(low, high) for low, high in run.attempt.smaller if low not in gone and high not in gone]
+    open_pairs = frozenset(pair for pair in smaller if any(each in remaining for each in pair))
+    return Snapshot(instance, tuple(sorted(remaining, key=repr)), differing, open_pairs)

@@ -18,7 +18,7 @@ from ...values.kinds import SCALARS, is_atomic, list_fields
 from ...values.parts import list_parts
 from .choices import Bindings, Placeholder
 
-__all__ = ["list_leaves", "match_result"]
+__all__ = ["list_leaves", "match_result", "measure_distance"]
 
 
 def list_leaves(value: Value) -> list[Value]:
@@ -125,3 +125,31 @@ def _assign(expected: Sequence[Any], recorded: Sequence[Value], bound: Bindings,
     for place, candidate in enumerate(recorded):
         for extended in match_result(expected[0], candidate, bound, is_loose=is_loose):
             yield from _assign(expected[1:], [*recorded[:place], *recorded[place + 1 :]], extended, is_loose)
+
+
+def measure_distance(expected: Any, recorded: Any) -> float:
+    """Estimate how far a method's result is from a recorded one.  An item without a partner counts 1, and a wrong number less."""
+    if type(expected) in (int, float) and type(recorded) in (int, float):
+        difference: float = min(abs(expected - recorded), 1e12)
+        return difference / (1 + difference)
+    if not isinstance(recorded, tuple | frozenset) or not isinstance(expected, Mapping | list | tuple | deque | AbstractSet):
+        return float(next(match_result(expected, recorded, {}), None) is None)
+    distance, left = 0.0, list(recorded)
+    if isinstance(expected, Mapping):
+        found = {pair[0]: pair[1] for pair in left if isinstance(pair, tuple) and len(pair) == 2}
+        distance = sum(min(measure_distance(item, found[key]), 2) for key, item in expected.items() if found.get(key, item) != item)
+        left = [pair for pair in found.items() if pair[0] not in expected]
+        expected = [pair for pair in expected.items() if pair[0] not in found]
+    unpaired = []
+    for item in expected:
+        if item in left:
+            left.remove(item)
+        else:
+            unpaired.append(item)
+    for item in sorted(unpaired, key=repr):
+        place = next((place for place, each in enumerate(left) if next(match_result(item, each, {}), None) is not None), None)
+        if place is None:
+            distance += 1
+        else:
+            del left[place]
+    return distance + len(left)

@@ -51,7 +51,7 @@ class Snapshot:
 
     Attributes:
         placeholders: The placeholders in the instance.
-        unequal: The pairs of a placeholder and a value that it is known to differ from.
+        unequal: Each placeholder, with the values and the placeholders that it is known to differ from.
         smaller: The pairs with a placeholder in which the first value is known to be smaller.
     """
 
@@ -59,7 +59,7 @@ class Snapshot:
         self,
         instance: Any,
         placeholders: tuple[Placeholder, ...] = (),
-        unequal: frozenset[frozenset[Value]] = frozenset(),
+        unequal: frozenset[tuple[Placeholder, frozenset[Value]]] = frozenset(),
         smaller: frozenset[tuple[Value, Value]] = frozenset(),
     ) -> None:
         self.instance, self.placeholders, self.unequal, self.smaller = instance, placeholders, unequal, smaller
@@ -83,7 +83,7 @@ class Snapshot:
 
 
 class Request(NamedTuple):
-    """A call without its outcome, and the keyword arguments of its method."""
+    """A call without its outcome.  `argument` has the pairs of `keywords`, which are the arguments that the method takes."""
 
     function: str
     argument: Value
