@@ -265,6 +265,23 @@ def test_a_listing_decides_which_of_many_lost_calls_took_effect():
     assert judge(Tickets, *lost, ("all", None, listing), budget=200_000).status is Status.VALID
 
 
+@pytest.mark.medium
+def test_balances_decide_which_of_many_lost_payments_took_effect():
+    class Balances:
+        def __init__(self):
+            self.paid = dict.fromkeys(range(20), 0)
+
+        def pay(self, account, amount):
+            self.paid[account] += amount
+
+        def statement(self):
+            return self.paid
+
+    lost = [("pay", (number % 20, 100), LOST) for number in range(40)]
+    statement = tuple((account, account % 3 * 100) for account in range(20))
+    assert judge(Balances, *lost, ("statement", None, statement), budget=200_000).status is Status.VALID
+
+
 class Log(Specification):
     initial = ()
 
