@@ -214,9 +214,10 @@ class Cluster:
         self._kp_check = check
         self._kp_infer_budget = False
         self._kp_saves = True
+        self._kp_is_script = False
         self._kp_unique = 0
         self._kp_own_numbers: set[int] = set()
-        """The numbers that the caller has passed for `unique` arguments.  Counting on from one would meet the caller's next."""
+        """The numbers that rules have passed for `unique` arguments.  Counting on from one would meet the rule's next."""
         self._kp_awaited: list[int] = []
         self._kp_sought: dict[str, None] = {}
         """The names that `find` was asked for."""
@@ -230,6 +231,7 @@ class Cluster:
 
     def _kp_open(self, scenario: type[Scenario], session: Session, *, check: bool) -> None:
         self._kp_attach(scenario, session, check=check)
+        self._kp_is_script = True
         weakref.finalize(self, session.close)  # a notebook drops a cluster whenever its cell runs again
         problems = [message for _, _, message in find_unknown_names(session.schedule, scenario.fitted(session.schedule.settings))]
         if problems:
@@ -240,7 +242,7 @@ class Cluster:
 
     def _kp_hand_over(self) -> None:
         """Leave saving and finishing to the state machine that owns this cluster."""
-        self._kp_saves = False
+        self._kp_saves = self._kp_is_script = False
         if self._kp_options.clusters is not None:
             self._kp_options.clusters.remove(self)
 
@@ -257,7 +259,7 @@ class Cluster:
                 yield self._kp_unique
 
     def _kp_repeats_own_number(self, action: Action) -> bool:
-        """Return True if a generated action has a `unique` value that the caller has passed."""
+        """Return True if a generated action has a `unique` value that a rule has passed."""
         return not self._kp_own_numbers.isdisjoint(list_numbers(self._kp_session.operations, [action]))
 
     def _kp_fill_unique(self, operation: str, given: Mapping[str, Value]) -> dict[str, Value]:
@@ -266,8 +268,11 @@ class Cluster:
         given = {name: fill(drop_views(value), numbers, random.choice) for name, value in given.items()}
         operations = self._kp_session.operations
         declared = operations[operation].arguments if operation in operations else {}
-        passed = list_numbers(operations, [Call(self.now, "", operation, given)])
-        self._kp_own_numbers.update(number for number in passed if number > self._kp_unique)
+        passed = Call(self.now, "", operation, given)
+        if self._kp_is_script:  # a script sees each value that is filled in
+            self._kp_reserve_unique(passed)
+        else:
+            self._kp_own_numbers.update(number for number in list_numbers(operations, [passed]) if number > self._kp_unique)
         missing = [(name, description) for name, description in declared.items() if isinstance(description, Unique) and name not in given]
         filled = {**given, **{name: each.make_value(next(numbers)) for name, each in missing}}
         return {name: filled[name] for name in (*declared, *filled) if name in filled}

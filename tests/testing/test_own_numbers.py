@@ -1,4 +1,4 @@
-"""Generated `unique` values stay clear of the numbers that a rule or a script passes."""
+"""Generated `unique` values stay clear of the numbers that a rule passes."""
 
 from contextlib import suppress
 
@@ -6,7 +6,7 @@ import pytest
 from hypothesis import settings
 from hypothesis.stateful import rule, run_state_machine_as_test
 
-from killpoint import Cluster, ClusterMachine, Scenario, Unknown, faults, operation, unique
+from killpoint import ClusterMachine, Scenario, Unknown, faults, operation, unique
 from killpoint.properties import NoDuplicates
 
 
@@ -34,12 +34,18 @@ class Journal(Scenario):
         return await client.request("db", (), timeout=5)
 
 
+@pytest.mark.medium
 def test_generated_values_skip_passed_numbers_and_do_not_count_on_from_them():
-    with Cluster(Journal) as cluster:
-        for own in (2, 500, 501):
-            cluster.call("note", entry=own)
-            cluster.call("note")
-        assert cluster.call("entries") == (2, 1, 500, 3, 501, 4)
+    class Noting(ClusterMachine):
+        scenario = Journal
+
+    state = Noting()
+    state.start()
+    for own in (2, 500, 501):
+        state.cluster.call("note", entry=own)
+        state.cluster.call("note")
+    assert state.cluster.call("entries") == (2, 1, 500, 3, 501, 4)
+    state.teardown()
 
 
 @pytest.mark.medium
