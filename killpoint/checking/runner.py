@@ -262,7 +262,8 @@ def _check_with_location(question: Question, name: str, history: History, timeou
         said = str(error)
         if isinstance(error, UnknownFunctionError):
             # Suggest writing a model only if the user has none and this one knows no function at all.  Otherwise it may be a typo.
-            some = is_user_model(name) or any(one.function in error.functions for one in history.operations)
+            is_own = is_user_model(name) or isinstance(question.specifications.get(name), PlainModel)
+            some = is_own or any(one.function in error.functions for one in history.operations)
             said += f": {_suggest_models(history.operations, name, some=some)}"
         elif found is not None and error.operation is None:
             said += f", as in operation {found.id} of process {found.process}, {found.called()}"
@@ -273,7 +274,7 @@ def _check_with_location(question: Question, name: str, history: History, timeou
 
 def _find_malformed(question: Question, name: str, operations: Sequence[Operation]) -> Operation | None:
     """Return the first operation that a registered specification rejects as malformed, or None."""
-    if name not in question.specifications or is_user_model(name):
+    if name not in question.specifications or is_user_model(name) or isinstance(question.specifications[name], PlainModel):
         return None
     specification, given = as_meant(question.specifications[name], operations)
     for operation in given:

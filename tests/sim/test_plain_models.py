@@ -21,7 +21,8 @@ from killpoint import (
     operation,
     unique,
 )
-from killpoint.properties import Compose, Linearizable, Status
+from killpoint.explore.shrink import shrink
+from killpoint.properties import Compose, Linearizable, Progress, Status
 from killpoint.sim.session import run
 
 
@@ -133,6 +134,25 @@ def test_a_final_operation_is_called_for_each_earlier_result():
             await Board.drop(self, client, note)
 
     assert list_arguments(play(Sweeping, POST, POST, POST), "drop") == [100, 101, 102]
+
+
+def test_a_declared_refusal_is_progress():
+    class Asking(Board):
+        liveness = (Progress(),)
+
+        @operation(note=[5], raises=Gone, final=True)
+        async def drop(self, client, note):
+            await Board.drop(self, client, note)
+
+    record = run(Schedule("board", seed=1, budget="quorum-safe"), Asking)
+    assert list_arguments(record, "drop") == [5]
+    assert record.status is Status.VALID
+
+
+@pytest.mark.medium
+def test_a_reference_shrinks_to_the_latest_result():
+    small = shrink(WrongRefusal, play(WrongRefusal, POST, *[("drop", {"note": refer(5)})] * 2)).record
+    assert [action.arguments["note"] for action in small.schedule.actions[1:]] == [refer(0)] * 2
 
 
 def test_a_final_listing_reads_every_key_only_for_a_model():

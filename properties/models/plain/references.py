@@ -16,6 +16,8 @@ from .instances import Fingerprinter
 
 __all__ = ["References"]
 
+_SIMPLE = (int, float, str, type(None), dict, list, set, deque)
+
 
 class References:
     """The objects that a class names in its body and its methods, or in the functions and classes of its module that they use.
@@ -30,9 +32,8 @@ class References:
         self._visited: set[object] = set()
         self._readers: dict[str, Callable[[], object]] = {}
         self._visit(kind.__name__, lambda: kind)
-        values = {name: read() for name, read in self._readers.items()}
-        self._containers = {name: value for name, value in values.items() if isinstance(value, dict | list | set | deque)}
-        self._copies = {name: copy(value) for name, value in self._containers.items()}
+        self._simple = {name: read for name, read in self._readers.items() if isinstance(read(), _SIMPLE)}
+        self._copies: dict[str, object] = {}
 
     def _visit(self, name: str, read: Callable[[], object]) -> None:
         value = read()
@@ -56,11 +57,14 @@ class References:
             for subclass in kind.__subclasses__():
                 self._add_error(subclass)
 
-    def find_changed_container(self) -> str | None:
-        """Return the name of a shared container whose items have changed since this object was created.  This is cheap."""
-        if self._containers == self._copies:
-            return None
-        return next(name for name, value in self._containers.items() if value != self._copies[name])
+    def find_change(self) -> str | None:
+        """Return the name of a shared scalar or container that has changed since the last call.  This is cheap, but shallow."""
+        changed = None
+        for name, read in self._simple.items():
+            value, known = read(), self._copies.get(name)
+            if value is not known and value != known:
+                changed, self._copies[name] = name, copy(value)
+        return changed
 
     def describe_shared(self) -> dict[str, Hashable]:
         """Return the fingerprints of the shared data, by name."""
@@ -77,7 +81,10 @@ def _list_attributes(kind: type) -> Iterator[tuple[str, Callable[[], object]]]:
             if isinstance(value, FunctionType):  # `super()` reaches the overridden ones too
                 yield name, partial(vars(base).get, name)
             elif not name.startswith("__"):
-                yield f"{kind.__name__}.{name}", partial(inspect.getattr_static, kind, name, None)
+                yield (
+                    f"{kind.__name__}.{name}",
+                    partial(getattr if isinstance(value, _SIMPLE) else inspect.getattr_static, kind, name, None),
+                )
 
 
 def _list_variables(function: FunctionType) -> Iterator[tuple[str, Callable[[], object]]]:

@@ -1,6 +1,6 @@
 """Run the methods of a model on copies of its instances, and detect a faulty model.
 
-Every run is checked for an undeclared exception, a change before a refusal, and a change of a shared container.  An **audit** also
+Every run is checked for an undeclared exception, a change before a refusal, and a shallow change of shared data.  An **audit** also
 watches the calls of clocks and random sources, compares all shared data, and repeats the run with its sets reversed.  The first runs of
 each method are audited, then a sample, and all runs that confirm a violation.
 """
@@ -253,8 +253,9 @@ class Runner:
         self.charge(request)
         attempt = Attempt(request[:2], snapshot.placeholders, bound, path, snapshot.smaller, tries_orders=self._is_careful)
         instance = Copier(bound, replacements).copy(snapshot.instance)
+        self._references.find_change()  # other code may change data whose name the model only uses for an attribute
         run = self.call(instance, request, attempt, watch)
-        if (name := self._references.find_changed_container()) is not None:
+        if (name := self._references.find_change()) is not None:
             self._reject_shared(snapshot, request, name)
         if run.is_refusal and _has_changed(snapshot, instance, bound):
             problem = f"changes the state and then {run.describe_answer()}{run.place}"

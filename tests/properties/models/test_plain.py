@@ -147,6 +147,17 @@ def test_a_faulty_model_is_an_error_that_names_the_call(method, words):
         assert SpecificationError in (raised.type, type(raised.value.__cause__)) or "failed to check" in str(raised.value)
 
 
+guests = []
+
+
+def test_other_code_may_change_a_global_that_is_named_like_an_attribute():
+    monitor = Linearizable(Rooms).start()
+    for event in record(BOOK, ("guest", 1, "ann")):
+        guests.append(event)
+        assert monitor.feed(event) is None
+    assert monitor.finish().status is Status.VALID
+
+
 @pytest.mark.parametrize("second", [None, Taken])
 def test_per_with_coupled_keys_is_an_error_whatever_the_verdict(second):
     class Tiny(Rooms):
