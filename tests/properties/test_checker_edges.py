@@ -144,3 +144,12 @@ def test_a_write_makes_exactly_the_next_version(version, status):
     assert judge(prop, tell(("write", "a", (1, "a")), ("write", "b", (version, "b")))) == status
     written = prop.specification.step((1, "a"), p.Call("write", "b", (version, "b"), OK))
     assert isinstance(written, p.Refusal) == (status == "invalid")
+
+
+@pytest.mark.parametrize(("seen", "stops"), [((), False), ((1, 1), True)])
+def test_only_a_violation_that_no_later_call_can_undo_stops_a_run(seen, stops):
+    tale = tell(("add", 1), *[("read", None, seen)] * 70)
+    monitor = p.SetFull().start()
+    assert any(monitor.feed(event) is not None for event in tale.events) is stops
+    assert (monitor.so_far() is not None) is stops
+    assert monitor.finish().status == "invalid"

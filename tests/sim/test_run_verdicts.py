@@ -1,10 +1,14 @@
 """How the verdicts of several properties make the verdict of a run."""
 
+import os
+import sqlite3
+from contextlib import suppress
+
 import pytest
 import trio
 
 from killpoint import Inject, Scenario, Schedule, faults
-from killpoint.properties import Status, Verdict
+from killpoint.properties import Agreement, Status, Verdict
 from killpoint.sim.session import run
 
 
@@ -66,3 +70,26 @@ def test_an_unlimited_run_owes_liveness_if_the_system_survives_outages_and_its_d
     actions = tuple(Inject(0.1, faults.DiskLoss(target=name, duration=0.1)) for name in damaged)
     members = {"hosts": dict.fromkeys(("n1", "n2", "n3"), tick), "tolerates": 1, "survives_outages": survives_outages}
     assert play(liveness=[Fixed("Live", "invalid")], budget="unlimited", actions=actions, **members).status == status
+
+
+@pytest.mark.parametrize(("tolerated", "undecided"), [((), ["NoEscape"]), (("sqlite3.connect",), [])])
+def test_a_run_that_caught_an_escape_is_unknown_unless_the_call_is_tolerated(tmp_path, monkeypatch, tolerated, undecided):
+    async def go_on_without_database(host):
+        with suppress(Exception):
+            sqlite3.Connection(tmp_path / "real.db").close()
+        await tick(host)
+
+    monkeypatch.delenv("KILLPOINT_ESCAPES", raising=False)
+    record = play(hosts={"n1": go_on_without_database}, tolerated_refusals=tolerated)
+    assert [verdict.name for verdict in record.verdicts if verdict.status != "valid"] == undecided
+    assert record.failure is None
+
+
+@pytest.mark.parametrize(("second", "status"), [("yes", "unknown"), ("no", "invalid")])
+def test_a_refusal_that_ends_a_program_does_not_excuse_an_earlier_violation(second, status):
+    async def decide_and_fork(host):
+        host.observe(decided=(1, "yes"))
+        host.observe(decided=(1, second))
+        os.fork()
+
+    assert play(Agreement("decided"), hosts={"n1": decide_and_fork}).status == status

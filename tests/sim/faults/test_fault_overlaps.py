@@ -219,3 +219,23 @@ def test_halves_cut_off_the_largest_minority(size, minority):
         assert set(faults.Partition(target="n2", shape="halves", duration=1).strike(world).hosts) == minority
         assert all((sender in minority) != (receiver in minority) for sender, receiver in world.network.cuts)
         assert len(world.network.cuts) == 2 * len(minority) * (size - len(minority))
+
+
+@pytest.mark.parametrize(("is_killed", "heard"), [(False, ["queued"]), (True, [])])
+def test_messages_for_a_paused_host_die_with_it(is_killed, heard):
+    received = []
+
+    async def listen(host):
+        while True:
+            received.append((await host.receive()).body)
+
+    with open_world(listen) as world:
+        inject(world, faults.Pause(target="n1", duration=1))
+        world.tell("n1", "queued")
+        world.advance(0.5)
+        if is_killed:
+            inject(world, faults.Kill(target="n1", duration=0.1))
+        world.advance(1)
+        inject(world, faults.Pause(target="n1", duration=1))
+        world.advance(2)
+    assert received == heard

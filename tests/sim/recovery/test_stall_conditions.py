@@ -80,6 +80,16 @@ def test_one_operation_that_must_end_is_judged_even_without_probes(patience, kin
     assert find_kind(play(answer, Call(0.1, "c1", "give_up"), give_up=give_up, check_hangs=False)) == kind
 
 
+def test_a_call_is_overdue_only_at_its_own_timeout_and_not_while_its_client_is_paused():
+    @operation(must_end=True, timeout=3.0)
+    async def wait(self, client):
+        await trio.sleep(2)
+
+    first, second = Call(0.1, "c1", "wait"), Call(2.5, "c1", "wait")
+    assert play(answer, first, second, wait=wait).failure is None
+    assert play(answer, first, Inject(1.0, faults.Pause(target="c1", duration=5.0)), wait=wait, calm=9.0, run_for=9.0).failure is None
+
+
 @pytest.mark.parametrize(("has_reply", "kind"), [(False, "hang"), (True, None)])
 def test_a_refusal_is_a_sign_of_life_only_if_a_host_has_replied(has_reply, kind):
     async def serve(host):
