@@ -476,10 +476,13 @@ class Linearizable:
         return analyse(self.specification, operations, budget, expired, fast=fast)
 
     def _kp_describe_unchecked(self, operations: Sequence[Operation]) -> str:
-        """Name the errors of a recorded history that a plain class does not know, because one may be a misspelt refusal."""
+        """Name an error of a recorded history that may be a refusal, but was not checked as one."""
         model = self.specification
         if not isinstance(model, PlainModel) or model.declared is not None:
             return ""
+        for one in operations:
+            if one.pending and (name := model.runner.methods.find_error(one.error or "")):
+                return f"; {name} was not checked as a refusal, because it was recorded as an unknown outcome: record it as a failure"
         errors = [one.error for one in operations if one.outcome is Outcome.FAIL and not model.evidence_of_failure(one)]
         return f"; failures such as {render(errors[0])} were not checked, because {model.name} names no such exception" if errors else ""
 

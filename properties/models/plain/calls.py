@@ -120,8 +120,12 @@ class Methods:
         """Return a recorded failure with the name of its exception as its result, as in a simulated run, if it is a refusal."""
         if ending.outcome is not FAIL or self._declared is not None:
             return ending
-        found = _ERROR_NAME.match(ending.error or (ending.result if isinstance(ending.result, str) else ""))
-        return replace(ending, result=found[1] if found and found[1] in self._errors else None)
+        return replace(ending, result=self.find_error(ending.error or (ending.result if isinstance(ending.result, str) else "")))
+
+    def find_error(self, text: str) -> str | None:
+        """Return the name of the model's exception with which a recorded error begins, or None."""
+        found = _ERROR_NAME.match(text)
+        return found[1] if found and found[1] in self._errors else None
 
     def is_refusal(self, function: str, error: BaseException) -> bool:
         """Return True if the operation may refuse with this exception of the model."""

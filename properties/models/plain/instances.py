@@ -48,7 +48,7 @@ def _watch(kind: type) -> type:
 class _ReversedSet(set[Any]):
     def __iter__(self) -> Iterator[Any]:
         items: list[Any] = [*set.__iter__(self)]
-        return reversed(items)
+        return iter(items[::-1])
 
     def pop(self) -> Any:
         for item in self:

@@ -5,6 +5,9 @@ recorded answer.  A placeholder in a result is bound to the recorded value, and 
 
 A lookup such as `order in self.orders` cannot tell that a placeholder may equal the argument.  So the step also runs the method with the
 two equal.  If that changes the outcome, both cases are kept, and the other one remembers that the values differ.
+
+Cost: a copy of the instance and a run of the method for each step, times the choices and the placeholders.  The evidence is that of
+`Linearizable`, with the model's state and answer.
 """
 
 from __future__ import annotations

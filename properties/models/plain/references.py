@@ -54,7 +54,8 @@ class References:
         if kind not in (Exception, BaseException):
             self.errors.add(kind.__name__)
         if kind.__module__ != "builtins":
-            for subclass in kind.__subclasses__():
+            subclasses: list[type] = kind.__subclasses__()
+            for subclass in subclasses:
                 self._add_error(subclass)
 
     def find_change(self) -> str | None:

@@ -90,6 +90,13 @@ def test_a_failure_that_the_model_does_not_name_is_reported_as_unchecked():
     assert "'ConnectionRefusedError: no' were not checked" in verdict.reason
 
 
+def test_a_refusal_that_was_recorded_as_unknown_is_reported_as_unchecked():
+    log = killpoint.Recorder()
+    with pytest.raises(Taken), log.call("c1", "book", (1, "ann")):
+        raise Taken
+    assert "Taken was not checked as a refusal" in Linearizable(Rooms).judge(log.history().operations).reason
+
+
 def test_the_report_shows_the_state_the_answer_and_its_line():
     verdict = judge(Rooms, BOOK, ("book", (1, "bob"), None))
     line = Rooms.book.__code__.co_firstlineno + 2
