@@ -61,7 +61,7 @@ TIMED_OUT = object()
 """The result of a wait whose time has passed."""
 
 TimeLimiter: TypeAlias = Callable[[float], AbstractAsyncContextManager[object]]
-"""Takes seconds, and returns a block that raises the engine's `timeout_type` after that time."""
+"""Takes seconds, and returns a block that raises a timeout error after that time."""
 
 
 class LivelockError(Exception):
@@ -153,11 +153,9 @@ class InProcessEngine(Engine, Protocol):
 
     Attributes:
         hands_over: Whether a woken waiter is certain to get its value.  An asyncio task can still be cancelled.
-        timeout_type: The exception that a timeout raises.
     """
 
     hands_over: bool
-    timeout_type: type[Exception]
 
     def interrupt_main(self, handler: Callable[[], None]) -> None:
         """Call a signal handler in the main thread, in the next slice."""

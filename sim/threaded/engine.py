@@ -68,7 +68,6 @@ class ThreadEngine:
         self.machine, self.world, self.clock = machine, machine.world, machine.clock
         self.halted = self.poisoned = self.finished = self.deadlocked = self.in_trio_run = False
         self.hands_over = False
-        self.timeout_type: type[Exception] = TimeoutError
         self.may_be_trio = self.world.config.loop == "trio"
         self.trio_main: Callable[[], Any] | None = None
         self.app_state: AppState | None = None

@@ -67,7 +67,7 @@ class TrioEngine:
 
     __slots__ = (
         *("_deadlines", "_delayed", "_generator", "_idle_at", "_machine", "_runner", "_trap", "_unused", "_watching"),
-        *("clock", "deadlocked", "finished", "halted", "hands_over", "poisoned", "started", "timeout_type"),
+        *("clock", "deadlocked", "finished", "halted", "hands_over", "poisoned", "started"),
     )
 
     def __init__(self, machine: EngineHost, program: Callable[[], Awaitable[None]], variables: Mapping[RunVar[Any], Any]) -> None:
@@ -76,7 +76,6 @@ class TrioEngine:
         self._machine, self._trap = machine, trap
         self._unused: list[TrioWaiter] = []
         self.hands_over = True
-        self.timeout_type: type[Exception] = trio.TooSlowError
         clock = HostClock(machine.world, machine.clock)
         wakeup = ParkedWakeup()
         self._delayed = None if machine.delays is None else DelayedDeadlines(machine.delays, clock.current_time)
