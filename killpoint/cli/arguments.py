@@ -334,7 +334,7 @@ def _add_replay_options(command: _Parser) -> None:
 
 def _add_ask_options(command: _Parser) -> None:
     command.add_argument("file", type=Path, metavar="FILE", help="a schedule file")
-    command.add_argument("question", metavar="QUESTION", help="calls, lines, writes, errors or traffic")
+    command.add_argument("question", metavar="QUESTION", help="trace, calls, lines, writes, errors or traffic")
     subjects = "for trace, an operation, a client or the id of a call; for calls and lines, a function or the number of a call; "
     subjects += "for writes, a variable or file; for traffic, one or two hosts"
     command.add_argument("subjects", nargs="*", default=[], metavar="SUBJECT", help=subjects)

@@ -13,8 +13,8 @@ from .story import RequestRow, Story, TraceRow
 __all__ = ["requests_html"]
 
 _Row = TypeVar("_Row", bound=TraceRow)
-_OPEN_ROWS = 25
-"""The ranks of the rows that are visible at first."""
+_OPEN_ROWS = 10
+"""The ranks of the rows that are unfolded at first.  So are the calls with a request among the next ranks."""
 
 
 def requests_html(story: Story) -> str:
@@ -30,7 +30,8 @@ def requests_html(story: Story) -> str:
         periods.append(period)
 
     def format_request(place: int, inner: str) -> str:
-        is_open = any(each.rank < _OPEN_ROWS for each in rows[place : _find_end(rows, place)])
+        ranks = _OPEN_ROWS * (2 if rows[place].kind == "call" else 1)
+        is_open = any(each.rank < ranks for each in rows[place : _find_end(rows, place)])
         return _format_request(rows[place], periods[place], inner, is_open=is_open)
 
     notes = "".join(f"<p>{escape_html(note)}</p>" for note in describe_omissions(story, rows))
@@ -55,7 +56,7 @@ def _format_request(row: RequestRow, period: tuple[float, float], inner: str, *,
     began, ended = period
     scale = 100 / ((ended - began) or 1)
     left, width = (row.time - began) * scale, ((row.ended or row.time) - row.time) * scale
-    bar = f'<span class="bar"><i style="margin-left:{min(left, 99):.1f}%;width:{width:.1f}%"></i></span>'
+    bar = f'<span class="period"><i style="margin-left:{min(left, 99):.1f}%;width:{width:.1f}%"></i></span>'
     heading = f"<span><b>{escape_html(name_hosts(row))}</b> {_describe(row)}</span><time>{seconds(row.time)}</time>{bar}"
     body = f"<p>{_escape(row.remark)}</p>" if row.remark else ""
     if row.functions:

@@ -306,7 +306,7 @@ def test_evidence_is_numbered_in_the_diagram_and_the_text() -> None:
         assert [int(row.get("data-event", "")) for row in rows] == [TRACE[place].index for place, _ in data.evidence]
         assert [row[0].text for row in rows] == ["1", "2", "3"]
         assert rows[-1][0].get("class") == "number last"
-        assert f"issue({RECORD.history.operation(blamed[-1]).argument}" in told(rows[-1])
+        assert f"issue{RECORD.history.operation(blamed[-1]).argument}" in told(rows[-1])
 
 
 @pytest.mark.parametrize(

@@ -83,7 +83,7 @@ def choose_trees(record: Record, inquiry: SpanInquiry) -> tuple[list[Choice], li
     reasons = [named, observed, writers, _find_carriers(background, items), restarts]
     first = list(dict.fromkeys(_find_root(span) for spans in reasons for span in spans[:_FIRST]))
     choices = {root: Choice(root) for root in first}
-    for change in _find_last_changes(first, spans)[: 2 * _FIRST]:
+    for change in _find_last_changes(first, spans, _find_first_action(record))[: 2 * _FIRST]:
         root = _find_root(_find_trigger(change))
         choices.setdefault(root, Choice(root, change))
     for root in map(_find_root, chain(named, observed, writers)):
@@ -91,6 +91,10 @@ def choose_trees(record: Record, inquiry: SpanInquiry) -> tuple[list[Choice], li
     remaining = [call for call in reversed(calls.values()) if call not in choices]
     others = [*remaining[:_FIRST], *_find_rare(record, background)[: 2 * _FIRST], *remaining]
     return list(choices.values()), [Choice(root) for root in dict.fromkeys(others) if root not in choices]
+
+
+def _find_first_action(record: Record) -> int:
+    return next((event.index for event in record.trace or () if event.kind in ("strike", "invoke")), 0)
 
 
 def _find_root(cause: Span) -> Span:
@@ -157,12 +161,15 @@ def _find_rare(record: Record, background: Mapping[Span, str]) -> list[Span]:
     return [_find_root(span) for span in sorted(rare, key=lambda span: -span.index)]
 
 
-def _find_last_changes(roots: Sequence[Span], spans: Sequence[Span]) -> list[Span]:
-    """Return the last change of each variable that the user's functions in some trees mention, if another tree has made it."""
+def _find_last_changes(roots: Sequence[Span], spans: Sequence[Span], since: int) -> list[Span]:
+    """Return the last change of each variable that the user's functions in some trees mention, if another tree has made it.
+
+    Changes before the event `since` are left out, because every run has them.
+    """
     changes: defaultdict[tuple[str, str], list[Span]] = defaultdict(list)
     for step in sorted((step for span in spans for step in span.walk() if step.change), key=lambda step: step.index):
         assert step.change is not None
-        if step.time > 0 and not isinstance(step.change.new, float):  # a float is usually a timer
+        if step.index >= since and not isinstance(step.change.new, float):  # a float is usually a timer
             changes[step.host, step.change.name.rpartition(".")[2]].append(step)
     found: dict[Span, Span] = {}
     for root in roots:

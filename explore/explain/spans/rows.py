@@ -245,7 +245,7 @@ class Formatter:
         remarks = [self._describe_read(step) for step in steps if step.kind == "read"][:1]
         if change is not None and (change.cause is span or (change.cause is span.cause and not depth)):
             remarks.append(f"{change.host}: {self._describe_step(change).text}")
-            functions += change.callers
+            functions += [each for each in change.callers if not each.is_idle]
         row.functions = _name_functions(functions, self._operations[span.index].function if span.kind == "call" else "")
         row.remark = "; ".join(remarks)
         node = _Node(row, span)
