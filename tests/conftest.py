@@ -166,7 +166,7 @@ def _add_implied_markers(item: pytest.Item) -> None:
         item.add_marker(pytest.mark.long_runs)
     if is_slow and not _is_smoke_test(item):
         item.add_marker(pytest.mark.nightly)
-    if names & {"real_time", "medium", "nightly"}:
+    if names & {"real_time", "medium", "smoke", "nightly"}:
         item.add_marker(pytest.mark.slow)
 
 
