@@ -5,8 +5,9 @@ import subprocess
 
 import pytest
 
+from benchmarks import ROOT
 from benchmarks.suite import mistakes
-from benchmarks.suite._entries import LIST
+from benchmarks.suite._entries import LIST, check_entries, read_mistakes
 
 SOURCE = """
 def larger(a, b):
@@ -114,3 +115,13 @@ def test_an_entry_that_does_not_fit_the_source_is_an_error(check, change, reason
     code, output = check(change)
     assert code == 2
     assert reason in output
+
+
+@pytest.mark.medium
+def test_each_entry_of_the_list_fits_the_source_and_names_existing_tests():
+    listed = read_mistakes(ROOT)
+    check_entries(ROOT, listed)
+    for test in sorted({test for mistake in listed for test in mistake.tests}):
+        path, *names = test.partition("[")[0].split("::")
+        source = (ROOT / path).read_text(encoding="utf-8")
+        assert all(name in source for name in names), test
