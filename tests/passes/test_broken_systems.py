@@ -22,8 +22,8 @@ SETTINGS = settings(database=None, deadline=None, phases=[Phase.generate], state
 COVER = [
     ("forgets", "own-rules"),
     ("cannot-restart", "own-scenario"),
-    ("exits", "explore"),
-    ("duplicates", "machine"),
+    ("exits", "cluster"),
+    ("duplicates", "cluster"),
     ("silent", "sample"),
     ("refuses", "cluster"),
     ("early-reply", "cluster"),
