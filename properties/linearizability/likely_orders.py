@@ -4,8 +4,8 @@ Each lost call doubles the orders of a full search.  So a user's model first get
 
 1. A lost call with an argument that no other call has, such as a `unique` value, takes effect just before the first reply that shows the
    value.  If no reply shows it, the call is left out.
-2. A lost call takes effect only if it brings a plain class's result closer to the next reply, as for a balance or a listing.
-3. Few lost calls take effect between two replies.
+2. Few lost calls take effect between two replies.
+3. A lost call takes effect only if it brings a plain class's result closer to the next reply, as for a balance or a listing.
 4. Only the calls that no reply shows are left out.
 
 Each is a guess, so only a success counts.  Its order is a linearization of the whole history, and is replayed before it is used.
@@ -60,9 +60,10 @@ def _list_guesses(specification: Specification, operations: Sequence[Operation])
     likely = [operation for operation in operations if operation.id in shown or operation.id not in marked]
     if shown:
         yield LinearizationSearch(specification, [shown.get(operation.id, operation) for operation in likely], burst=1)
+    yield LinearizationSearch(specification, operations, burst=1)
     if find_plain_model(specification) is not None:
         yield LinearizationSearch(specification, operations, approaches=True)
-    for burst in (1, 2, 3):
+    for burst in (2, 3):
         yield LinearizationSearch(specification, operations, burst=burst)
     if len(likely) < len(operations):
         yield LinearizationSearch(specification, likely)
