@@ -3,7 +3,7 @@
 A connection that serves one request is open for milliseconds, so a fault at a fixed time would seldom meet it.  These faults can therefore
 wait for a segment.  Their `duration` bounds that wait, and not the damage: a broken connection never works again.
 
-They do not count against the budget, because new connections work at once.
+They do not count against the budget, because new connections work at once.  The connections of a twin count as its original's too.
 """
 
 from __future__ import annotations
@@ -74,7 +74,8 @@ class _Connections(Fault, frozen=True):
             world.network.traps.append(trap.catch)
             world.end_later(self.duration, partial(world.network.traps.remove, trap.catch))
             return FaultOutcome("struck", names)
-        ends = _list_open(machines)
+        twins = [machine for machine in world.machines.values() if machine.original in machines]
+        ends = _list_open([*machines, *twins])
         if not ends:
             return FaultOutcome("nothing", detail="the host has no open connection to another host")
         if self.connection:
@@ -146,11 +147,12 @@ class _Trap:
         self._kind = kind
         self._hit = hit
 
-    def catch(self, sender: str, to: str, end: TcpConnection) -> str:
+    def catch(self, end: TcpConnection) -> str:
         """Count an arriving segment.  Return the reason for its loss, or "" if it passes."""
         if not self._remaining or not _is_open(end):
             return ""
-        if sender not in self._hosts and to not in self._hosts:
+        machines = [each.stack.machine for each in _order_ends(end)]
+        if not any(machine.name in self._hosts or machine.identity.name in self._hosts for machine in machines):
             return ""
         self._remaining -= 1
         if self._remaining:

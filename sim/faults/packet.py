@@ -52,7 +52,8 @@ class _Packets(Fault, frozen=True):
 
     def strike(self, world: World) -> FaultOutcome:
         """Apply the effect to the target's links for `duration` seconds."""
-        targets = [machine.name for machine in world.resolve_several(self.target, world.strike_action)]
+        machines = world.resolve_several(self.target, world.strike_action)
+        targets = [machine.identity.name for machine in machines]  # a twin has the links of its original
         if not targets:
             return FaultOutcome("nothing")
         links, trouble = self._kp_links(world, targets), self.trouble()

@@ -81,8 +81,8 @@ class Network:
         self._troubles: dict[Link, ActiveLinkEffects] = {}
         self._affected: Counter[tuple[str, str, str]] = Counter()
         self._dropped_ends: list[TcpConnection] = []
-        self.traps: list[Callable[[str, str, TcpConnection], str]] = []
-        """The faults that wait for a data segment.  Each gets its sender, receiver and sending end, and may return a reason to drop it."""
+        self.traps: list[Callable[[TcpConnection], str]] = []
+        """The faults that wait for a data segment.  Each gets its sending end, and may return a reason to drop it."""
         self._is_uncut: Callable[[str, str, int], bool] | None = None
         self.twins: TwinRoutes | None = None
         """None until the first twin, so that other runs pay nothing."""
@@ -208,7 +208,7 @@ class Network:
         if segment.origin is None or not segment.data:
             return False
         for trap in self.traps:
-            if why := trap(message.sender, message.to, segment.origin):
+            if why := trap(segment.origin):
                 self._drop(message, why)
                 return True
         return False
