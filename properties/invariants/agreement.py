@@ -30,8 +30,8 @@ class Agreement:
     Attributes:
         observed: The name of the observation.
         key: The name of the observation that holds the key.  By default `observed` is a pair of key and value.
-        twins: Whether a host is still judged once it has had a twin or a disk rollback, and whether its twin is.  Pass False if hosts
-            trust their own messages, so that only the honest ones must agree.
+        twins: Whether to judge twins, and hosts that have had a twin or got an old, an empty or another host's disk.  Pass False if
+            hosts trust their own messages, so that only the honest ones must agree.
 
     Example:
         >>> from killpoint.properties import verdict_of
@@ -131,14 +131,24 @@ class _HonestAgreementMonitor(_AgreementMonitor):
 
     def __init__(self, prop: Agreement) -> None:
         super().__init__(prop)
-        self._forked: set[Value] = set()
+        self._faulty: set[Value] = set()
+        self._replaced_at: float | None = None
+        """The time of the latest fault, if it replaces disks."""
 
     def feed(self, event: Event) -> Verdict | None:
-        if isinstance(event, Incident) and event.kind in ("twin", "rollback"):
-            self._forked.update((event.host, event.detail.get("twin")))
-        if isinstance(event, Observe) and event.host not in self._forked:
+        if isinstance(event, Incident):
+            self._note_incident(event)
+        elif isinstance(event, Observe) and event.host not in self._faulty:
             return super().feed(event)
         return None
+
+    def _note_incident(self, event: Incident) -> None:
+        if event.kind in ("twin", "rollback"):
+            self._faulty.update((event.host, event.detail.get("twin")))
+        elif event.kind == "strike":  # its target may be a role, so the power losses that follow name the hosts
+            self._replaced_at = event.time if event.detail.get("fault") in ("disk-loss", "disk-swap") else None
+        elif event.kind == "power-loss" and event.time == self._replaced_at:
+            self._faulty.add(event.host)
 
 
 def _contains(key: Value, host: str) -> bool:

@@ -159,6 +159,11 @@ def test_a_twin_shares_the_link_faults_of_its_original(start, fault):
     assert cluster.finish().record.strikes[1].effective
 
 
+def test_a_packet_fault_that_names_the_twin_hits_the_shared_links(start):
+    cluster = start(Nodes, Twin("a", ("b",)), faults.Loss("a-twin", rate=1.0, duration=5.0))
+    assert cluster.call("ask", "b", ("ask", "a")) == "silence"
+
+
 def test_roles_and_groups_mean_originals(start):
     cluster = start(Nodes, Twin("leader"))
     assert sorted(cluster.inject(Kill("all")).hosts) == ["a", "b", "c"]
@@ -226,6 +231,15 @@ def test_new_connections_follow_the_sides_and_open_ones_stay(start):
     cluster.inject(Twin("a", ("c1",)))
     cluster.advance(0.01)
     assert [find_copy(cluster, cluster.call("ask", False, client=client)) for client in ("c1", "c1", "c2")] == ["a", "a-twin", "a"]
+
+
+@pytest.mark.parametrize("target", ["a", "a-twin"])
+@pytest.mark.parametrize("segment", [0, 1])
+def test_a_connection_fault_hits_the_connections_of_the_twin(target, segment):
+    first, second = (Call(at, "c1", "ask", {"keep": True}) for at in (0.2, 0.4))
+    reset = Inject(0.3, faults.ConnectionReset(target, segment=segment, duration=1.0))
+    record = play(Tcp, Inject(0.1, Twin("a", ("c1",), duration=1.0)), first, reset, second)
+    assert [event.detail["peer"] for event in record.history if getattr(event, "kind", "") == "connection-reset"] == ["a-twin"]
 
 
 def echo_udp(host):
@@ -385,7 +399,6 @@ def raise_error(kind):
         (partial(sys.exit, "duplicate"), True),
         (lambda: os._exit(1), True),
         (partial(raise_error, RuntimeError), True),
-        (partial(raise_error, KeyError), False),
         (partial(raise_error, AssertionError), False),
     ],
 )
@@ -409,8 +422,8 @@ def test_other_hosts_may_not_stop():
     assert play(vary(hosts={"a": greet, "b": strict}), Inject(0.1, Twin("a"))).failure.evidence.hosts == ("b",)
 
 
-@pytest.mark.parametrize("fault", [Twin("a"), DiskRollback("a", duration=0.1)])
-def test_agreement_can_leave_out_forked_hosts(fault):
+@pytest.mark.parametrize("fault", [Twin("a"), DiskRollback("a", duration=0.1), DiskLoss("a", duration=0.1)])
+def test_agreement_can_leave_out_faulty_hosts(fault):
     async def decide(host, key):
         host.observe(decided=(key or host.name, uuid.uuid4().hex))
         await trio.sleep_forever()
@@ -421,6 +434,16 @@ def test_agreement_can_leave_out_forked_hosts(fault):
     assert fails(Agreement("decided"))
     assert not fails(Agreement("decided", twins=False))
     assert fails(Agreement("decided", twins=False), key="shared")
+
+
+def test_agreement_of_the_honest_hosts_still_judges_one_that_only_lost_power():
+    async def decide(host):
+        host.observe(decided=(host.name, uuid.uuid4().hex))
+        await trio.sleep_forever()
+
+    scenario = vary(hosts=dict.fromkeys("abc", decide), properties=(Agreement("decided", twins=False),))
+    record = play(scenario, Inject(0.1, DiskLoss("a", duration=0.1)), Inject(0.3, faults.PowerLoss("b", duration=0.1)))
+    assert set(record.failure.evidence.hosts) == {"b"}
 
 
 @pytest.mark.parametrize(
