@@ -148,6 +148,7 @@ class Machine:
         self.disk_troubles = ActiveDiskEffects()
         self.lost_durable_data = False  # whether a fault has destroyed data that was, or seemed, durable
         self.is_forked = False  # whether it is a twin, or has had a twin or a rollback
+        self.may_stand_down = False  # whether its program can have noticed a twin or an old disk, and so is right to stop
         self.original: Machine | None = None
         """The machine of which this one is, or was, the twin."""
         self.installed: frozenset[str] = frozenset()

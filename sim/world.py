@@ -649,6 +649,7 @@ class World:
         """Start a twin with the current program and durable files of its original."""
         original = twin.identity
         twin.role = TWIN
+        twin.may_stand_down = original.may_stand_down = True
         twin.disk, twin.installed = original.disk.durable_copy(), original.installed
         twin.install(original.program, original.version)
         self.event_log.incident("twin", original.name, self.strike_index, twin=twin.name)

@@ -155,6 +155,7 @@ class DiskRollback(_Fork, frozen=True):
                 world.kill(machine, cause=cause)
             if machine.disk.files() != backup.files() or machine.disk.durable() != backup.durable():
                 world.fault_ends.mark_effective(action)
+                machine.may_stand_down = True
             machine.disk, machine.installed = backup, installed
             index = world.incident("rollback", machine.name, cause)
             if was_alive:
