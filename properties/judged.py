@@ -34,6 +34,8 @@ class Need(msgspec.Struct, frozen=True):
         operations: The names of the operations that it refers to.  A summary suggests similar names.
         observations: The names of the observations that it refers to.
         failures: The number of calls that could have met it, if none did.  The need counts as met until a search has 10 of them.
+        parts: The things that it tests in combination, such as a host and a key.  If met needs have tested each of them, the combination
+            may not exist in the system, and a search only warns.
     """
 
     what: str
@@ -41,6 +43,7 @@ class Need(msgspec.Struct, frozen=True):
     operations: tuple[str, ...] = ()
     observations: tuple[str, ...] = ()
     failures: int = 0
+    parts: tuple[str, ...] = ()
 
     @classmethod
     def for_operation(cls, *names: str, met: bool) -> Need:
@@ -99,6 +102,11 @@ class Judged(msgspec.Struct, frozen=True):
     needs: tuple[Need, ...] = ()
     writes: int | None = None
     is_preset: bool = False
+
+    def list_unmet_combinations(self) -> list[Need]:
+        """Return the unmet needs whose `parts` were each tested by another need."""
+        tested = {part for need in self.needs if need.met for part in need.parts}
+        return [need for need in self.needs if not need.met and need.parts and tested.issuperset(need.parts)]
 
     def add(self, other: Judged) -> Judged:
         """Return the sum of two counts.  A need is met if it is met in either."""

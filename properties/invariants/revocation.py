@@ -35,7 +35,7 @@ class RevocationEnforced:
     `KeyTheft` makes all these observations, and four more for a thief that speaks for other hosts: `stolen_key=(name, key)`,
     `revoked_there=(host, key)`, `meant_for=host` beside a signature, and `presented_to=host` beside an answer.  Such an answer counts from
     the time of the signature.  Each of those hosts must reject a late token in some run.  It must also accept a forgery of each key in some
-    run, or its rejections show nothing.
+    run, or its rejections show nothing.  A search only warns if the host has accepted another key, and another host this one.
 
     The verdict is `unknown` in these cases:
 
@@ -230,7 +230,8 @@ class _RevocationMonitor:
             needs += (Need("a rejected token that was signed after a revocation", met=bool(self._tested)),)
         needs += tuple(Need(f"an answer of {host} after a revocation", met=met) for host, met in self._has_answered.items())
         for (host, key), met in self._was_fooled.items():
-            needs += (Need(f"a forgery with the key {render(key)} that {host} accepts before the revocation", met=met),)
+            what = f"a forgery with the key {render(key)} that {host} accepts before the revocation"
+            needs += (Need(what, met=met, parts=(f"host {host}", f"key {render(key)}")),)
         return Judged(self._late_tokens, "revoked token", needs)
 
     def _list_coverage_gaps(self) -> Iterator[str]:

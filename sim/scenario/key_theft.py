@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from functools import partial
 from inspect import iscoroutinefunction
 from itertools import count
@@ -28,7 +28,7 @@ from .readers import is_observation_read
 if TYPE_CHECKING:
     from ..world import World
 
-__all__ = ["KeyTheft"]
+__all__ = ["KeyTheft", "find_theft_doubts"]
 
 _THIEF = "thief"
 _METHODS = ("steal", "present", "revoke")
@@ -120,7 +120,8 @@ class KeyTheft(Scenario):
     def compromise(self, world: World, key: str) -> tuple[str, ...]:
         """Let the thief steal a key in its next round."""
         if "_kp_orders" not in vars(self) and hasattr(world, "event_log"):  # a real run has none
-            self._kp_check_judged(world)
+            for doubt in find_theft_doubts(self):
+                world.event_log.add_doubt(doubt)
         self._kp_give_order(world, key, is_noticed=False)
         return (_THIEF,)
 
@@ -128,15 +129,17 @@ class KeyTheft(Scenario):
         """Let the thief revoke the keys that it has stolen under this name."""
         self._kp_give_order(world, key, is_noticed=True)
 
-    def _kp_check_judged(self, world: World) -> None:
-        if not is_observation_read("accepted", (*self.properties, *self.liveness), _THIEF, _LATE_FORGERY):
-            message = "A key was stolen, but no property reads the thief's observation `accepted`, so no forgery can fail a run."
-            world.event_log.add_doubt(Doubt("theft-not-judged", Severity.WARNING, message, "Add RevocationEnforced() to `properties`."))
-
     def _kp_give_order(self, world: World, name: str, *, is_noticed: bool) -> None:
         if "_kp_orders" not in vars(self):  # the thief costs nothing until then
             world.tell(_THIEF, "begin")
         vars(self).setdefault("_kp_orders", []).append((name, is_noticed))
+
+
+def find_theft_doubts(scenario: KeyTheft | type[KeyTheft]) -> Iterator[Doubt]:
+    """Yield a doubt if no property of a scenario reads what its thief achieves."""
+    if not is_observation_read("accepted", (*scenario.properties, *scenario.liveness), _THIEF, _LATE_FORGERY):
+        message = "No property reads the thief's observation `accepted`, so no forgery can fail a run."
+        yield Doubt("theft-not-judged", Severity.WARNING, message, "Add RevocationEnforced() to `properties`.")
 
 
 def _make_missing_error(scenario: KeyTheft, name: str) -> ScenarioError:
