@@ -1,7 +1,8 @@
 """Find out whether a marked test may have told a daemon thread to stop.
 
 A sleeping thread can learn of such a request only from data that has changed since its start.  So the data of each daemon is copied then:
-its object, its arguments, its closure and its module.  Cost: about a millisecond for each daemon.
+its object, its arguments, its closure and its module.  All but the module is copied again at its first wait, because a request may restore a
+flag that the thread has set itself.  Cost: about a millisecond for each daemon.
 """
 
 from __future__ import annotations
@@ -42,10 +43,10 @@ class StopRequests:
 
     def may_include(self, thread: Thread) -> bool:
         """Return True if data that a running daemon can read has changed since its start."""
-        watch = next((watch for daemon, watch in self._daemons if daemon is thread), None)
-        if watch is None or self._modules is None:
+        watches = [watch for daemon, watch in self._daemons if daemon is thread]
+        if not watches or self._modules is None:
             return False
-        if any(map(_is_data, watch.find_changes())):
+        if any(_is_data(change) for watch in watches for change in watch.find_changes()):
             return True
         changes = list(filter(_is_data, self._modules.find_changes()))
         return bool(changes) and any(map(Reach(_list_parts(thread)).includes, changes))

@@ -14,6 +14,8 @@ from typing import TYPE_CHECKING
 import trio
 
 from ...sim.engines import state_of
+from ...sim.engines.spins import describe_loops
+from .overlap import select_program_frames
 
 if TYPE_CHECKING:
     from ...sim.machine import Machine, MachineWorld
@@ -27,7 +29,7 @@ _SECONDS = 60.0
 _UNASKED_SECONDS = 10.0
 """The same for daemon threads without a request to stop.  A later timer of theirs would fire only because virtual time is fast."""
 _BRIEFLY = 2.0
-"""The longest single wait of those threads.  It is also the whole time in a test with servers, whose timers are expensive."""
+"""The same if none of those threads waits in a loop, and in a test with servers, whose timers are expensive."""
 _MOST_ROUNDS = 300
 """The most times that the threads are woken.  It bounds the cost of a thread that polls for ever."""
 _SETTLING = 0.001
@@ -40,13 +42,20 @@ def let_threads_finish(main: SimThread, world: MachineWorld, requests: StopReque
     if all(thread is main or thread.is_idle_worker for thread in engine.threads):
         return
     seconds = _stop_judging(world, [thread.public for thread in engine.threads if thread is not main], requests)
-    longest_wait = _BRIEFLY if seconds == _UNASKED_SECONDS else inf
-    end, due = engine.now() + seconds, -inf
-    for _ in range(_MOST_ROUNDS):
-        if len(engine.threads) == 1 or due > min(end, engine.now() + longest_wait):
+    began, due = engine.now(), -inf
+    for number in range(_MOST_ROUNDS):
+        if len(engine.threads) == 1 or due > began + seconds:
             return
         main.park(max(due, engine.now()) + _SETTLING)
         due = engine.next_deadline()
+        if not number and seconds == _UNASKED_SECONDS and not any(_polls(thread) for thread in engine.threads if thread is not main):
+            seconds = _BRIEFLY
+
+
+def _polls(thread: SimThread) -> bool:
+    """Return True if a thread waits in a loop of any kind.  It may then stop because of a file, the clock or another thread's end."""
+    frames = select_program_frames(thread.frames())
+    return bool(describe_loops((frame.f_code.co_filename, frame.f_lineno, frame.f_code.co_name) for frame in frames))
 
 
 async def let_daemons_finish(machine: Machine, requests: StopRequests) -> None:

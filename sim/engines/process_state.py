@@ -60,7 +60,7 @@ class ProcessState:
         libpq: The sockets and connections of PostgreSQL's C client, once the program has used it.
         tls_contexts: The process's additions to each `ssl.SSLContext` that it has used.
         daemon_threads: The threads that a program on trio has started, and that have not ended.
-        on_daemon: Called with each daemon thread before it begins to run.
+        on_daemon: Called with each daemon thread before it begins to run, and again at its first wait.
         busy_loop: The calls that trio's event loop repeats.
         previous: The state of the last incarnation.  Freeing its hooks before teardown could run finalizers.
     """
@@ -103,7 +103,7 @@ class ProcessState:
         self.on_daemon = callback
 
     def note_daemon(self, thread: Thread) -> None:
-        """Pass a new daemon thread to `on_daemon`."""
+        """Pass a daemon thread to `on_daemon`."""
         if self.on_daemon is not None:
             self.on_daemon(thread)
 

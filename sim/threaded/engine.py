@@ -290,7 +290,7 @@ class ThreadEngine:
 
     def _forget(self, thread: SimThread) -> None:
         self.threads.pop(thread, None)  # Ctrl-C may have arrived in `shelve`
-        thread.carrier = thread.call = thread.loop_watch = None
+        thread.carrier = thread.call = thread.loop_watch = thread.on_wait = None
         if thread.public is not None:
             _threads_queues.pop(thread.public, None)  # type: ignore[attr-defined]  # or the interpreter would join it at exit
             vars(thread.public)["_is_stopped"] = True

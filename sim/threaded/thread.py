@@ -60,6 +60,7 @@ class SimThread:
         entering: Whether it is acquiring a `Lock` for a `with` statement.
         lines: The source of line events, while the thread runs and can be preempted.
         loop_watch: Looks for a loop that spins on a variable, from the start of a thread until this one waits by itself.
+        on_wait: Called once, when it next waits by itself.
         preempted: How often it was preempted since it last waited by itself.
         unwinds: 0 until teardown, then the number of `EndedError`s raised in it plus 1.
     """
@@ -67,7 +68,7 @@ class SimThread:
     __slots__ = (
         *("__weakref__", "call", "carrier", "daemon", "deadline", "done", "engine", "ident", "interrupts", "joiners", "parked"),
         *("entering", "lines", "masked", "number", "preempted", "public", "spin_rounds", "spins", "ticket", "unwinds", "waiting_for"),
-        *("_spin", "busy_loop", "idle_waits", "loop_watch"),
+        *("_spin", "busy_loop", "idle_waits", "loop_watch", "on_wait"),
     )
 
     def __init__(self, engine: ThreadEngine, call: Callable[[], object]) -> None:
@@ -90,6 +91,7 @@ class SimThread:
         self._spin: Spin | None = None
         self.lines: LineEvents | None = None
         self.loop_watch: LoopWatch | None = None
+        self.on_wait: Callable[[], None] | None = None
 
     @property
     def name(self) -> str:
@@ -184,6 +186,9 @@ class SimThread:
             heappush(engine.timers, (deadline, engine.timer_count, self, self.ticket))
         if not keeps_watch:
             self.loop_watch = None
+            if self.on_wait is not None:
+                on_wait, self.on_wait = self.on_wait, None
+                on_wait()
         self.parked, self.deadline = True, deadline
         self.spins = self.spin_rounds = self.preempted = 0
         self.leave()

@@ -73,6 +73,7 @@ def _start(machine: Machine, bootstrap: Callable[[], object], *_: Any, **__: Any
         start()
     else:
         caller.wait(partial(_call_in_loop, start))
+    state_of(machine).note_daemon(public)
 
 
 def _mark_started(machine: Machine, public: Any) -> HostLock:

@@ -82,7 +82,8 @@ def _start(thread: SimThread, public: Any) -> None:
     if thread.engine.machine.delays is not None:
         slow_anyio_worker(public)
     if started.daemon and started.idle_waits is None:
-        state_of(thread.engine.machine).note_daemon(public)
+        started.on_wait = partial(state_of(thread.engine.machine).note_daemon, public)
+        started.on_wait()
     watch_start(thread, started)
     thread.yield_to_others()
 

@@ -196,6 +196,39 @@ def test_a_daemon_that_sleeps_long_finishes_only_if_a_global_that_it_reads_has_c
     assert ended == [False] * is_told
 
 
+@pytest.mark.parametrize("loop", ["trio", "asyncio"])
+def test_a_daemon_finishes_if_the_test_has_restored_a_flag_that_it_had_set(loop):
+    def work(state):
+        state["running"] = True
+        while state["running"]:
+            time.sleep(15)
+        ended.append(True)
+
+    async def test():
+        state = {"running": False}
+        threading.Thread(target=work, args=[state], daemon=True).start()
+        await (trio if loop == "trio" else asyncio).sleep(1)
+        state["running"] = False
+
+    ended = []
+    assert (run_once(test, loop=loop).failure, ended) == (None, [True])
+
+
+def test_a_daemon_that_polls_a_file_finishes():
+    def work():
+        while not Path("stop").exists():
+            time.sleep(5)
+        ended.append(True)
+
+    def test():
+        threading.Thread(target=work, daemon=True).start()
+        time.sleep(1)
+        Path("stop").touch()
+
+    ended = []
+    assert (run_once(test).failure, ended) == (None, [True])
+
+
 def test_the_timeout_of_a_daemon_that_waits_for_an_event_does_not_expire():
     def expire(event):
         expired.append(event.wait(30))
