@@ -7,7 +7,6 @@ values back to shared cells when a trace function returns.
 from __future__ import annotations
 
 import ctypes
-import inspect
 import sys
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from types import FrameType
@@ -49,10 +48,10 @@ def read_slot(frame: FrameType, slot: int) -> object:
 
 
 def read_variables(frame: FrameType) -> list[object]:
-    """Return the local variables of a running frame, or the globals if it is not a function's."""
-    if not frame.f_code.co_flags & inspect.CO_OPTIMIZED:
-        return list(frame.f_globals.values())
-    return [read_slot(frame, slot) for slot in range(frame.f_code.co_nlocals)]
+    """Return the local variables and cells of a running or suspended frame, and the globals that its code names."""
+    code = frame.f_code
+    count = len({*code.co_varnames, *code.co_cellvars}) + len(code.co_freevars)
+    return [*(read_slot(frame, slot) for slot in range(count)), *map(frame.f_globals.get, code.co_names)]
 
 
 def write_back_locals(frame: FrameType) -> None:

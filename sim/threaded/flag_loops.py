@@ -2,22 +2,21 @@
 
 Such a loop calls nothing that the simulator replaces, so only line events show it.  Those are slow, so they are limited to the usual place
 of such a loop.  A new thread and its starter are watched until each of them waits, in the user's files and in the functions on the
-starter's stack.  A loop **spins** if an iteration leaves the local variables of its stack unchanged.  Its lines then count as polls.
+starter's stack.  A loop **spins** if an iteration leaves the `Variables` of its stack unchanged.  Its lines then count as polls.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from operator import is_
 from types import CodeType, FrameType
 from typing import TYPE_CHECKING
 
 from ..base.decisions import PreemptionScope
-from ..cpython.operands import read_variables
 from ..cpython.switch_points import InnerPoint
 from ..engines.stacks import list_running_frames
 from .code_files import CodeFile, can_suspend, classify
 from .line_events import FrameState, LineEvents, call_as_program, enter_with_events
+from .variables import Variables
 from .watchlist import Watchlist
 
 if TYPE_CHECKING:
@@ -49,8 +48,9 @@ class LoopWatch:
         self.codes = codes
         self._lines = 0
         self._head: tuple[FrameState, int] | None = None
-        self._variables: list[object] = []
-        """The variables at the last visit to `_head`."""
+        self._variables = Variables(())
+        self._ticket = 0
+        """The variables and the thread's ticket at the last visit to `_head`."""
 
     def on_line(self, thread: SimThread, frame: FrameType, state: FrameState, line: int) -> None:
         """Count a line, and compare the variables of two iterations after many."""
@@ -60,15 +60,15 @@ class LoopWatch:
         if self._lines < _LINES:
             return
         if self._head is None and line <= state.previous_line:  # the GIL can switch threads at a backward jump
-            self._head, self._variables = (state, line), _read_stack()
+            self._head, self._variables, self._ticket = (state, line), _read_stack(), thread.ticket
         elif self._head == (state, line) or self._lines > 2 * _LINES:
             self._judge(thread, frame, has_looped=self._head == (state, line))
 
     def _judge(self, thread: SimThread, frame: FrameType, *, has_looped: bool) -> None:
-        before, after = self._variables, _read_stack()
-        is_unchanged = len(before) == len(after) and all(map(is_, before, after))
-        self._lines, self._head, self._variables = 0, None, []
-        del before, after
+        is_unchanged = self._variables.matches(_read_stack())
+        self._lines, self._head, self._variables = 0, None, Variables(())
+        if thread.ticket != self._ticket and has_looped:  # other threads have run, and the changes may be theirs
+            return
         engine = thread.engine
         may_switch = has_looped and not engine.halted and len(engine.threads) > 1 and can_suspend(frame, in_loops=True)
         if may_switch and is_unchanged:
@@ -79,9 +79,8 @@ class LoopWatch:
             call_as_program(frame, thread.yield_to_others)
 
 
-def _read_stack() -> list[object]:
-    frames = [frame for frame in list_running_frames() if classify(frame.f_code.co_filename).name]
-    return [value for frame in frames for value in read_variables(frame)]
+def _read_stack() -> Variables:
+    return Variables(frame for frame in list_running_frames() if classify(frame.f_code.co_filename).name)
 
 
 class QuietLines:

@@ -6,11 +6,13 @@ per thread, so `_Tracer` takes its place while a simulated thread runs, and forw
 
 from __future__ import annotations
 
+import dis
 import inspect
 import os
 import sys
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections.abc import Callable, Iterable
+from functools import lru_cache
 from types import CodeType, FrameType, FunctionType, MethodType
 from typing import TYPE_CHECKING, Any, ClassVar, Protocol
 
@@ -165,6 +167,7 @@ def _claim_tool() -> None:
     _monitoring.register_callback(tool, events.PY_RESUME, _on_monitored_resume)
     _monitoring.register_callback(tool, events.PY_THROW, _on_monitored_throw)
     _monitoring.register_callback(tool, events.LINE, _on_monitored_line)
+    _monitoring.register_callback(tool, events.JUMP, _on_monitored_jump)
     _monitoring.register_callback(tool, events.INSTRUCTION, _on_monitored_instruction)
     _monitoring.register_callback(tool, events.CALL, _on_monitored_call)
     _monitoring.set_events(tool, events.PY_START | events.PY_RESUME | events.PY_THROW)
@@ -178,7 +181,7 @@ def _instrument(code: CodeType) -> None:
         watched = monitor.listener.watchlist.find(code)
         if watched is None:
             continue
-        events |= _monitoring.events.LINE
+        events |= _monitoring.events.LINE | _monitoring.events.JUMP
         if watched.inner:
             events |= _monitoring.events.INSTRUCTION
         if monitor.listener.tracks_calls:
@@ -222,6 +225,26 @@ def _on_monitored_line(_code: CodeType, line: int) -> None:
         state.previous_line = line
     if frame.f_trace is not None:
         report_line(frame)
+
+
+def _on_monitored_jump(code: CodeType, source: int, target: int) -> object:
+    """Show the loop watch an iteration within one line, for which only `sys.settrace` has a line event."""
+    if not _repeats_line(code, source, target):
+        return _monitoring.DISABLE
+    thread, frame = here.thread, sys._getframe(1)
+    if thread is None or thread.loop_watch is None or not isinstance(monitor := thread.lines, _Monitor):
+        return None
+    if (state := monitor.state_of(frame)) is not None:
+        state.previous_line = frame.f_lineno
+        thread.loop_watch.on_line(thread, frame, state, frame.f_lineno)
+    return None
+
+
+@lru_cache(maxsize=256)
+def _repeats_line(code: CodeType, source: int, target: int) -> bool:
+    """Return True for a backward jump within a line.  Iterators are left out, because events would slow every comprehension down."""
+    lines = {line for start, end, line in code.co_lines() if start <= source < end or start <= target < end}
+    return target <= source and len(lines) == 1 and code.co_code[target] != dis.opmap["FOR_ITER"]
 
 
 def _on_monitored_instruction(_code: CodeType, offset: int) -> None:

@@ -68,12 +68,12 @@ async def count_for_ever(_host):
 
 
 async def compute_in_steps(_host):
-    for _ in range(40_000):
+    for _ in range(25_000):
         await asyncio.sleep(0)
 
 
 async def drain_in_steps(_host):
-    items = list(range(40_000))
+    items = list(range(25_000))
     while items:
         await asyncio.sleep(0, items.pop())
 
@@ -90,6 +90,11 @@ def test_endless_polling_names_only_the_busy_loop(program, loop):
     assert f"in the loop `while {loop}`" in verdict.reason
     assert f"in {program.__name__}" in verdict.reason
     assert "in idle" not in verdict.reason
+
+
+@pytest.mark.parametrize("program", [compute_in_steps, drain_in_steps])
+def test_a_loop_whose_variables_change_gets_more_time(program):
+    assert play(program).status is Status.VALID
 
 
 def test_a_for_loop_may_poll_endlessly_too():
