@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from .base.run_options import FULL, RunOptions
 from .engines.debugging import call_as_debugger
+from .engines.watchdog import THREAD_YIELDS
 from .processes import PROCESS_YIELDS, SERVER_YIELDS
 from .record import Record
 from .recording.trace import TraceEvent
@@ -27,7 +28,7 @@ __all__ = ["Observer", "describe_mismatch", "find_limit", "is_limit", "look_befo
 
 def is_limit(name: str, kind: str) -> bool:
     """Return True for the signature of a verdict that a limit of the real machine gives, such as one on real time."""
-    return name in (PROCESS_YIELDS, SERVER_YIELDS, HOST_WAITS) or kind == "crash:NeverYields"
+    return name in (PROCESS_YIELDS, SERVER_YIELDS, THREAD_YIELDS, HOST_WAITS) or kind == "crash:NeverYields"
 
 
 def find_limit(record: Record | None) -> str | None:

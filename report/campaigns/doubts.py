@@ -13,6 +13,7 @@ import msgspec
 from ...properties.judged import FAILURE_LIMIT
 from ...sim.base.doubts import Doubt, Severity
 from ...sim.engines import NO_REFUSAL
+from ...sim.engines.watchdog import THREAD_YIELDS
 from ...sim.record import Record
 from ..failures.shared_state import find_shared_state_doubts
 from ..formatting import clean, format_count
@@ -310,6 +311,8 @@ def _check_verdicts(counts: Counts, *, is_void: bool = False) -> Iterator[Doubt]
             yield Doubt("failed-after-refusal", Severity.UNKNOWN, message, "Replace the call, or catch and tolerate it.")
         elif is_void:
             yield Doubt("never-decided", Severity.UNKNOWN, message, "Remove the cause: no run has reached its end.", name)
+        elif name == THREAD_YIELDS:  # the loop may be endless, and then a pass would hide it
+            yield Doubt("never-decided", Severity.UNKNOWN, message, "Otherwise make it end.", name)
         elif name in counts.judged and undecided >= FEW and not verdicts.get("valid"):
             yield Doubt("never-decided", Severity.UNKNOWN, message, "Remove the cause: no run decided this property.", name)
         else:

@@ -22,10 +22,9 @@ from typing import TYPE_CHECKING, Any
 from ...properties.verdict import Status, Verdict
 from ..engines import debugging
 from ..engines.spins import describe_loops
-from ..engines.watchdog import Alarm, NeverYieldsError, watchdog
+from ..engines.watchdog import THREAD_YIELDS, Alarm, NeverYieldsError, watchdog
 from ..interpose import current as running
 from ..threaded.engine import ThreadEngine
-from ..threaded.spinning import HOST_WAITS
 from ..trio_engine.batches import TaskTrap
 from ..trio_engine.global_state import driving
 from .capture import HostLogs, HostOutput, HostWarnings
@@ -163,7 +162,7 @@ class Drive:
         if isinstance(engine, ThreadEngine) and engine.has_ready_threads():  # on CPython they would have run, and might have ended the loop
             problem = f"a thread of {alarm.machine.name} kept the others from running for {watchdog.limit:g} s of real time"
             reason = f"{problem}, {loops or f'at {alarm.where}'}.  If it waits for one of them, let that loop sleep"
-            world.event_log.give_up(Verdict(HOST_WAITS, Status.UNKNOWN, reason))
+            world.event_log.give_up(Verdict(THREAD_YIELDS, Status.UNKNOWN, reason))
             return
         world.crash(alarm.machine, "NeverYields", watchdog.complaint(), alarm.where, (), advice=loops)
         world.stopped = True

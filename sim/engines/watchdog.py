@@ -30,8 +30,10 @@ from .slice_clock import SliceClock
 if TYPE_CHECKING:
     from .engine import EngineHost, EngineWorld
 
-__all__ = ["Alarm", "NeverYieldsError", "Watchdog", "call_and_interrupt", "interrupt_thread", "watchdog"]
+__all__ = ["THREAD_YIELDS", "Alarm", "NeverYieldsError", "Watchdog", "call_and_interrupt", "interrupt_thread", "watchdog"]
 
+THREAD_YIELDS = "ThreadYields"
+"""The name of the `unknown` verdict of a run in which the interrupted thread may have waited for another one."""
 INSIST = 0.02
 """The seconds between repeated exceptions in a slice that keeps running."""
 

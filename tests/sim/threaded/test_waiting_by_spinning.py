@@ -12,6 +12,8 @@ import pytest
 
 from killpoint import Scenario, Schedule
 from killpoint.properties.verdict import Status
+from killpoint.report.campaigns.stats import Tally
+from killpoint.sim.base.doubts import Severity
 from killpoint.sim.engines.watchdog import watchdog
 from killpoint.sim.schedule import Noise
 from killpoint.sim.session import run
@@ -75,6 +77,12 @@ def wait_for_new_thread(_host):
         pass
 
 
+def wait_in_one_line(_host):
+    ready = []
+    later(ready.append, True)
+    while not ready: pass  # noqa: E701  # fmt: skip
+
+
 def wait_for_starter(_host):
     def work():
         for _ in iter(int, 1):
@@ -88,7 +96,7 @@ def wait_for_starter(_host):
 
 
 @pytest.mark.parametrize("noise", NOISES, ids=["quiet", "tasks", "threads"])
-@pytest.mark.parametrize("program", [wait_for_new_thread, wait_for_starter])
+@pytest.mark.parametrize("program", [wait_for_new_thread, wait_in_one_line, wait_for_starter])
 def test_a_loop_around_a_variable_ends(program, noise):
     check_ends(program, noise)
 
@@ -128,12 +136,39 @@ def test_a_package_may_spin_for_its_new_thread(write, noise):
     check_ends(lambda _host: service().start(), noise)
 
 
-def test_a_computation_beside_a_new_thread_takes_no_time():
+def count_locally():
+    for number in range(20_000):
+        abs(number)
+
+
+def drain_a_list():
+    items = [0] * 20_000
+    while items:
+        items.pop()
+
+
+def count_in_an_attribute():
+    state = SimpleNamespace(done=0)
+    while state.done < 20_000:
+        state.done += 1
+
+
+def count_in_a_cell():
+    def step():
+        nonlocal left
+        left -= 1
+
+    left = 20_000
+    while left:
+        step()
+
+
+@pytest.mark.parametrize("compute", [count_locally, drain_a_list, count_in_an_attribute, count_in_a_cell])
+def test_a_computation_beside_a_new_thread_takes_no_time(compute):
     def program(host):
         later(int)
         began = time.monotonic()
-        for number in range(20_000):
-            abs(number)
+        compute()
         host.observe(seconds=time.monotonic() - began)
 
     assert {event.detail["seconds"] for event in play(program).trace if event.kind == "observe"} == {0.0}
@@ -169,6 +204,11 @@ def test_a_loop_that_keeps_a_ready_thread_from_running_is_unknown(monkeypatch):
             pass
 
     monkeypatch.setattr(watchdog, "limit", 0.1)
-    [verdict] = play(program).verdicts
-    assert (verdict.name, verdict.status) == ("HostWaits", Status.UNKNOWN)
+    record = play(program)
+    [verdict] = record.verdicts
+    assert (verdict.name, verdict.status) == ("ThreadYields", Status.UNKNOWN)
     assert "in the loop `while not done`" in verdict.reason
+    tally = Tally()
+    for each in (play(lambda _host: None), record):
+        tally.add(each)
+    assert [doubt.severity for doubt in tally.decide().doubts if "while not done" in doubt.message] == [Severity.UNKNOWN]
