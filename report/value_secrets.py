@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from enum import Enum
 from itertools import islice
@@ -31,9 +31,9 @@ class Part(NamedTuple):
     is_hidden: bool = False
 
 
-def note_named_secrets(value: object, name: str = "") -> None:
+def note_named_secrets(value: object, name: str = "", keys: Sequence[str] = ()) -> None:
     """Remember the strings that a value stores under a secret's name, which may be its own.  None of the program's code runs."""
-    for names, text in list_named_strings(value, name):
+    for names, text in list_named_strings(value, name, keys):
         note_stored(names, text)
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 import sys
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from itertools import islice
 from types import CodeType, FunctionType, MethodType, ModuleType
 from typing import TYPE_CHECKING, Any
@@ -18,11 +18,13 @@ if TYPE_CHECKING or __package__:
 else:
     from killpoint_values import list_fields
 
-__all__ = ["MAY_BE_SECRET", "list_code_names", "list_named_strings"]
+__all__ = ["MAY_BE_SECRET", "list_code_keys", "list_code_names", "list_named_strings"]
 
 MAY_BE_SECRET = re.compile(r"(?i)pass|pwd|secret|token|auth|cred|cookie|session|[a-z]_?key|-key")
 _MOST_PARTS, _MOST_ITEMS = 200, 50
 """The parts that are read of a value, and of one container in it.  Both bound the cost."""
+_MOST_NAMED = 200
+"""The items that are read of a container with a suggestive name.  The simulator remembers only about 300 secrets."""
 _LONGEST_NAME = 64
 _GENERATED = re.compile(r"(?=.*\d[A-Za-z])[\w+/=.-]{16,}")
 """A key in a mapping from secrets to their owners."""
@@ -34,16 +36,36 @@ Names = tuple[str, ...]
 
 
 def list_code_names(code: CodeType) -> list[str]:
-    """Return the variables and attributes of a function, and the constants that may be keys or keywords."""
+    """Return the variables, attributes and keys of a function."""
+    return [*code.co_names, *code.co_varnames, *code.co_cellvars, *code.co_freevars, *list_code_keys(code)]
+
+
+def list_code_keys(code: CodeType) -> list[str]:
+    """Return the constants of a function that may be keys or keywords."""
     constants = [item for each in code.co_consts for item in (each if type(each) is tuple else (each,))]
-    keys = [each for each in constants if type(each) is str and len(each) <= _LONGEST_NAME and " " not in each]
-    return [*code.co_names, *code.co_varnames, *code.co_cellvars, *code.co_freevars, *keys]
+    return [each for each in constants if type(each) is str and len(each) <= _LONGEST_NAME and " " not in each]
 
 
-def list_named_strings(value: object, name: str) -> Iterator[tuple[Names, str | bytes]]:
-    """Yield each string that has a suggestive name or is inside a value with one.  It comes with the names from that one down."""
+def list_named_strings(value: object, name: str, keys: Sequence[str] = ()) -> Iterator[tuple[Names, str | bytes]]:
+    """Yield each string that has a suggestive name or is inside a value with one.  It comes with the names from that one down.
+
+    `keys` are those that the running code mentions.  They are looked up in dicts of any size.
+    """
+    yield from _walk(_extend((), name), value)
     pending: deque[tuple[Names, Any]] = deque([(_extend((), name), value)])
     for _ in range(_MOST_PARTS):
+        if not pending:
+            return
+        names, part = pending.popleft()
+        if issubclass(type(part), dict):
+            pending += [(_extend(names, key), dict.get(part, key)) for key in keys if dict.__contains__(part, key)]
+        elif names and part is not value:
+            yield from _walk(names, part)
+
+
+def _walk(outer: Names, value: object) -> Iterator[tuple[Names, str | bytes]]:
+    pending: deque[tuple[Names, Any]] = deque([(outer, value)])
+    for _ in range(_MOST_PARTS + _MOST_NAMED):
         if not pending:
             return
         names, part = pending.popleft()
@@ -65,9 +87,9 @@ def _extend(names: Names, name: object) -> Names:
 
 
 def _list_parts(value: Any, names: Names, *, is_outermost: bool) -> Iterator[tuple[Names, object]]:
-    kind = type(value)
+    kind, most = type(value), _MOST_NAMED if names else _MOST_ITEMS
     if issubclass(kind, dict):
-        for key, item in list(islice(dict.items(value), _MOST_ITEMS)):
+        for key, item in list(islice(dict.items(value), most)):
             yield _extend(names, key), item
             if names and type(key) is str and _GENERATED.fullmatch(key):
                 yield _extend(names, ""), key
@@ -75,7 +97,7 @@ def _list_parts(value: Any, names: Names, *, is_outermost: bool) -> Iterator[tup
     for base in _SEQUENCES:
         if issubclass(kind, base):
             fields = vars(kind).get("_fields", ()) if base is tuple else ()
-            for place, item in enumerate(list(islice(base.__iter__(value), _MOST_ITEMS))):
+            for place, item in enumerate(list(islice(base.__iter__(value), most))):
                 yield _extend(names, fields[place] if place < len(fields) else ""), item
             return
     if (names or is_outermost) and _is_data(kind):

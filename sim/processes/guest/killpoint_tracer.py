@@ -37,7 +37,7 @@ if TYPE_CHECKING or __package__:
         format_message,
         note,
     )
-    from .killpoint_secrets import MAY_BE_SECRET, list_code_names, list_named_strings
+    from .killpoint_secrets import MAY_BE_SECRET, list_code_keys, list_code_names, list_named_strings
     from .killpoint_values import Values, address_of, list_fields
 else:
     from killpoint_notes import (
@@ -55,7 +55,7 @@ else:
         format_message,
         note,
     )
-    from killpoint_secrets import MAY_BE_SECRET, list_code_names, list_named_strings
+    from killpoint_secrets import MAY_BE_SECRET, list_code_keys, list_code_names, list_named_strings
     from killpoint_values import Values, address_of, list_fields
 
 _UNTRACED = (os.path.dirname(os.__file__) + "/", "<frozen ", "<attrs ")  # noqa: PTH120
@@ -84,8 +84,8 @@ def _send_secret(names: tuple[str, ...], value: str | bytes) -> None:
     _send("secret", names, value if isinstance(value, str) else value.decode(errors="replace"))
 
 
-def _send_secrets_in(value: object, name: str) -> None:
-    for names, text in list_named_strings(value, name):
+def _send_secrets_in(value: object, name: str, keys: list[str] | None = None) -> None:
+    for names, text in list_named_strings(value, name, keys or ()):
         _send_secret(names, text[: 2 * LONGEST])
 
 
@@ -147,14 +147,14 @@ def _send_secrets_of(frame: FrameType, values: Values) -> None:
     """Send the secrets that a call may pass on under another name."""
     if not _names_secret(frame.f_code):
         return
-    running = _list_variables(frame.f_code).get(frame.f_lineno, ())
+    running, keys = _list_variables(frame.f_code).get(frame.f_lineno, ()), list_code_keys(frame.f_code)
     operands = [(path[:end], "") for path in running for end in range(1, len(path) + 1)]
     for path, name in _list_secret_paths(frame.f_code) + operands:
         value: Any = frame.f_locals.get(path[0], frame.f_globals.get(path[0]))
         for attribute in path[1:]:
             values.note_hidden(value)
             value = list_fields(value).get(attribute)
-        _send_secrets_in(value, name)
+        _send_secrets_in(value, name, keys)
 
 
 def _find_caller(frame: FrameType) -> Any:
