@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from ..properties.history import Operation, Value
 from ..properties.readers.values import argument_of, result_of
-from ..properties.values.kinds import list_fields
+from ..properties.values.kinds import View, list_fields
 
 __all__ = [
     "SETTING",
@@ -19,6 +19,7 @@ __all__ = [
     "convert_drains",
     "convert_named_arguments",
     "expand_transactions",
+    "index_records",
     "keyless",
     "lowercase_functions",
     "nest_cas_triples",
@@ -145,6 +146,39 @@ def _unpack_operation(one: Operation) -> Operation:
 def _unpack(value: Value) -> Value:
     names = None if isinstance(value, tuple) else list_fields(type(value))
     return value if names is None else tuple(getattr(value, name) for name in names)
+
+
+class _Fields(tuple[Value, ...], View):  # noqa: SLOT001  # a tuple cannot have a slot for `kind`
+    """The fields of a record.  They equal a plain tuple, but not the fields of a record of another class."""
+
+    kind: type
+    __hash__ = tuple.__hash__
+
+    def __eq__(self, other: object) -> bool:
+        if isinstance(other, _Fields) and other.kind is not self.kind:
+            return False
+        return super().__eq__(other)
+
+    def __ne__(self, other: object) -> bool:
+        return not self == other
+
+    def to_plain(self) -> Value:
+        return tuple(self)
+
+
+def index_records(operations: Sequence[Operation]) -> Sequence[Operation]:
+    """Replace every record with its fields, for a user's model that reads them by position."""
+    return [replace(one, argument=_index(one.argument), result=_index(one.result)) for one in operations]
+
+
+def _index(value: Value) -> Value:
+    if type(value) is tuple:
+        return tuple(map(_index, value))
+    if (parts := _unpack(value)) is value or not isinstance(parts, tuple):
+        return value
+    fields = _Fields(map(_index, parts))
+    fields.kind = type(value)
+    return fields
 
 
 def convert_named_arguments(operations: Sequence[Operation]) -> Sequence[Operation]:
