@@ -223,7 +223,8 @@ class _RevocationMonitor:
         observed = {prop.signed: bool(self._signed), prop.revoked: bool(self._revoked), prop.accepted: bool(self._trusted)}
         needs: tuple[Need, ...] = ()
         if self._stolen:  # the thief observes it, and not the user's code
-            needs = (Need("a revocation that all `revokers` confirm", met=observed.pop(prop.revoked)),)
+            needs = (Need("a revocation that all `revokers` confirm", met=bool(self._revoked)),)
+            observed[prop.revoked] = True  # a search still has this need from its runs without a theft
         needs += tuple(Need.for_observation(name, met=met) for name, met in observed.items())
         is_excused = self._thefts and not self._owes_progress
         if is_excused or self._tested:

@@ -120,6 +120,17 @@ def list_unmet(record):
     return [need.what for need in record.judged["RevocationEnforced"].needs if not need.met]
 
 
+@pytest.mark.parametrize("is_confirmed", [True, False])
+def test_a_run_without_a_theft_leaves_no_need_of_its_own(is_confirmed):
+    async def time_out(self, host, revoker, key):
+        raise TimeoutError
+
+    scenario = Tokens if is_confirmed else vary(revoke=time_out)
+    idle, stolen = (record.judged["RevocationEnforced"] for record in (run(Schedule("test", 1, ()), scenario), steal_twice(scenario)))
+    unmet = [need.what for need in idle.add(stolen).needs if not need.met and "answer" not in need.what]
+    assert unmet == ([] if is_confirmed else ["a revocation that all `revokers` confirm"])
+
+
 def test_a_verifier_that_rejects_a_key_from_the_start_is_untested_although_others_are():
     async def steal(self, host, name):
         return f"id of {name}", SECRET
