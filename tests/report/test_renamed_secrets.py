@@ -92,6 +92,31 @@ def test_no_view_of_a_failure_shows_a_secret_under_another_name(tmp_path):
     assert [secret for secret in [*SECRETS, "swordfish"] if secret[:8] in text] == []
 
 
+LARGE = """
+from hashlib import sha256
+make = lambda number: "x" + sha256(bytes([number])).hexdigest()[:20]
+
+def use(first):
+    return None
+
+def work():
+    api_keys = [""] * 150 + [make(0)]
+    settings = dict.fromkeys(range(5000)) | {"db": dict.fromkeys(range(5000)) | dict.fromkeys(["password"], make(1))}
+    use(api_keys[150])
+    use(settings["db"]["password"])
+
+work()
+"""
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("process", [False, AS_PROCESS])
+def test_a_secret_far_inside_a_container_is_masked(tmp_path, process):
+    text = str(crash(tmp_path, LARGE, process=process).ask("calls", "use", full=True))
+    assert text.count("first=") == 2
+    assert [secret for secret in SECRETS if secret[:8] in text] == []
+
+
 def test_the_public_fields_of_a_credential_stay_readable():
     value = {"credentials": {"c-1": {"id": "urn:cred:4f2a9b", "issuer": "did:web:city.example", "proof": SECRETS[0]}}, "keys": ["k-000001"]}
     note_value_secrets(value)

@@ -21,7 +21,7 @@ from ....report.value_secrets import note_named_secrets
 from ....sim.base.frames import is_installed, is_module
 from ....sim.base.run_options import RunOptions
 from ....sim.cpython.bytecode import find_start, is_leaving_handler, is_return, is_yield
-from ....sim.processes.guest.killpoint_secrets import list_code_names
+from ....sim.processes.guest.killpoint_secrets import list_code_keys, list_code_names
 from ....sim.record import DEATHS, Record
 from ....sim.recording.trace import TraceEvent
 from ....sim.rerun import Observer
@@ -97,11 +97,12 @@ class Function:
         """Remember the current values of the secrets that it mentions, and those inside the operands of its running statement."""
         if not self.names_secret:
             return
+        keys = list_code_keys(self.code)
         if statement := self.statements.get(frame.f_lineno):
             for path in _list_starts(statement):
-                note_named_secrets(self.scope.find(frame, path).value)
+                note_named_secrets(self.scope.find(frame, path).value, "", keys)
         for path, name in self.secret_paths:
-            note_named_secrets(self.scope.find(frame, path).value, name)
+            note_named_secrets(self.scope.find(frame, path).value, name, keys)
 
     def locate(self, line: int) -> SourceLine:
         """Return one of the function's lines."""
