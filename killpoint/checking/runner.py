@@ -7,7 +7,7 @@ The timeout is in wall-clock seconds.  A check that times out is `unknown`, and 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from dataclasses import is_dataclass, replace
 from enum import Enum
 from pathlib import Path
@@ -58,6 +58,7 @@ from .normalize import (
     convert_drains,
     convert_named_arguments,
     expand_transactions,
+    index_records,
     keyless,
     lowercase_functions,
     nest_cas_triples,
@@ -256,7 +257,7 @@ def _check_with_location(question: Question, name: str, history: History, timeou
     """Check one model, and convert a `SpecificationError` into a `ReadError` with the line of the offending operation."""
     try:
         with CheckScope(lambda: f"{len(history.operations):,} operations by {name}"):
-            return _check_model(question, name, history, timeout, path)
+            return _check_either_form(question, name, history, timeout, path)
     except SpecificationError as error:
         found = error.operation or _find_malformed(question, name, history.operations)
         said = str(error)
@@ -285,9 +286,24 @@ def _find_malformed(question: Question, name: str, operations: Sequence[Operatio
     return None
 
 
-def _check_model(question: Question, name: str, history: History, timeout: float | None, path: str | None) -> Examined:
-    """Normalize the operations for one model and run the matching kind of check."""
+def _check_either_form(question: Question, name: str, history: History, timeout: float | None, path: str | None) -> Examined:
+    """Check one model.  Give a specification the fields of records if it fails on the records, because 0.10.0 recorded structs as tuples."""
     operations = _normalize(name, history.operations)
+    try:
+        return _check_model(question, name, history, operations, timeout, path)
+    except SpecificationError as error:
+        if not isinstance(error.__cause__, TypeError) or isinstance(question.specifications.get(name), PlainModel):
+            raise
+        if (indexed := index_records(operations)) != list(operations):
+            with suppress(SpecificationError):  # the first error describes the history as it is
+                return _check_model(question, name, history, indexed, timeout, path)
+        raise
+
+
+def _check_model(
+    question: Question, name: str, history: History, operations: Sequence[Operation], timeout: float | None, path: str | None
+) -> Examined:
+    """Run the kind of check that matches one model on its normalized operations."""
     known = functions_known(name)
     judged = operations if known is None else [one for one in operations if one.function in known]
     if not judged:

@@ -4,6 +4,7 @@ import msgspec
 import pytest
 
 from killpoint import Recorder, check
+from killpoint.properties.specification import Refusal, Specification
 
 
 def record(*calls, **options):
@@ -42,3 +43,22 @@ def test_a_struct_serves_where_a_model_needs_several_parts(read, expected):
     append = [step("append", "k", 2)]
     lists = record(("txn", append, append), ("txn", [step("r", "k", None)], [step("r", "k", [read])]))
     assert check(lists.history(), "list-append").status == expected
+
+
+class Positional(Specification):
+    initial = None
+
+    def step(self, state, call):
+        if call.function == "put":
+            _key, value = call.argument
+            return value
+        return state if call.result == state else Refusal("another value")
+
+
+@pytest.mark.parametrize("frozen", [False, True])
+def test_a_specification_may_unpack_a_struct_whose_class_still_counts(frozen):
+    put = msgspec.defstruct("Put", ["key", "value"], frozen=frozen)
+    opened, closed = (msgspec.defstruct(name, ["door"], frozen=frozen) for name in ("Opened", "Closed"))
+    for read, expected in ((opened(3), "valid"), ((3,), "valid"), (opened(4), "invalid"), (closed(3), "invalid")):
+        verdict = check(record(("put", put("k", opened(3)), None), ("get", None, read)), Positional())
+        assert verdict.status == expected, str(verdict)
