@@ -99,7 +99,7 @@ FORMAT_WITH_MACHINE = "killpoint.schedule/4"
 """The format of a file that names a state machine."""
 FORMAT_WITH_VALUES = "killpoint.schedule/5"
 """The format of a file with values that plain JSON would change, or with `wall_clock_start`."""
-BEHAVIOUR = 18
+BEHAVIOUR = 19
 """The version of the simulator's behaviour.  Increase it with every change that gives an existing schedule another run digest."""
 
 _SHARED_LEAD = frozenset(map(str, range(2, 12)))
