@@ -6,11 +6,11 @@ from collections.abc import Collection
 from math import floor
 
 from ...report.failures.story import Story
-from ...report.failures.wrong_answer import find_wrong_answer
 from ...sim.processes import find_process_hosts
 from ...sim.record import Record, is_stall
 from ...sim.recording.trace import TraceEvent
 from ...sim.scenario import Scenario
+from .wrong_answer import find_wrong_answer
 
 __all__ = ["choose_questions"]
 

@@ -17,9 +17,9 @@ from pathlib import PurePath
 from types import FrameType, TracebackType
 from typing import Any, NamedTuple, cast
 
+from ..explore.explain.wrong_answer import find_wrong_answer
 from ..report.diagrams.spacetime_data import evidence_items
 from ..report.failures.story import Story, StoryRow
-from ..report.failures.wrong_answer import find_wrong_answer
 from ..report.formatting import clean, event_text, instant
 from ..sim.base.frames import is_program
 from ..sim.cpython.opcodes import is_suspending

@@ -16,11 +16,11 @@ from killpoint import KeyTheft, Scenario, faults, operation, unique
 from killpoint.cli import main
 from killpoint.explore.explain.failure import explain_failure
 from killpoint.explore.explain.spans import recorder
+from killpoint.explore.explain.wrong_answer import find_wrong_answer
 from killpoint.properties import Linearizable, Register, RevocationEnforced
 from killpoint.report.failures.places import place_lines
 from killpoint.report.failures.requests import shorten_apart
 from killpoint.report.failures.story_html import story_html
-from killpoint.report.failures.wrong_answer import find_wrong_answer
 from killpoint.sim import codec
 from killpoint.sim.schedule import Call, Inject, Schedule
 from killpoint.sim.session import run

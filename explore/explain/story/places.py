@@ -17,7 +17,6 @@ from ....properties.history import Incident
 from ....properties.verdict import WaitFrame
 from ....report.failures.story import CodePlace, SourceLine, Story
 from ....report.failures.tracebacks import read_crash_frames
-from ....report.failures.wrong_answer import find_wrong_answer
 from ....report.formatting import seconds
 from ....sim.base.frames import is_installed, name_package
 from ....sim.faults import Preemption
@@ -32,6 +31,7 @@ from ..spans.choice import choose_trees
 from ..spans.recorder import is_subject
 from ..spans.rows import Formatter
 from ..spans.span import Span
+from ..wrong_answer import find_wrong_answer
 from .excerpt import read_excerpt
 from .facts import FactInquiry, Site
 

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from ...report.diagrams.spacetime_data import evidence_items
+from ...report.segments import carries_data
 from ...sim.record import Record
 from ...sim.recording.trace import TraceEvent
-from ..diagrams.spacetime_data import evidence_items
-from ..segments import carries_data
 
 __all__ = ["find_wrong_answer"]
 
