@@ -6,7 +6,6 @@ from collections import Counter
 from collections.abc import Sequence
 
 from ..formatting import clean, format_count, seconds, short
-from ..wire.text import reveal_value
 from .fitting import WIDTH, wrap_line
 from .story import RequestRow, Story
 
@@ -25,11 +24,16 @@ _SHORTEST = 24
 def shorten_apart(text: str, others: Sequence[str], limit: int) -> str:
     """Cut a masked text to `limit` characters.  If it would then look like another text, keep its start and their first difference."""
     same = max((_count_common(text, other) for other in others if other != text), default=0)
-    if len(text) <= limit or same < limit * 3 // 4:
+    return _keep_position(text, same, limit)
+
+
+def _keep_position(text: str, position: int, limit: int) -> str:
+    """Cut a text so that it keeps its start and the character at `position`."""
+    if len(text) <= limit or position < limit * 3 // 4:
         return short(text, limit)
     head = text[: limit // 3].rstrip()
-    earliest = max(same - min(_CONTEXT, limit // 3), len(head))
-    start = text.rfind(" ", earliest, same) + 1 or earliest
+    earliest = max(position - min(_CONTEXT, limit // 3), len(head))
+    start = text.rfind(" ", earliest, position) + 1 or earliest
     return short(f"{head}\u2026 {text[start:]}", limit)
 
 
@@ -110,7 +114,9 @@ def _drop_classes(rows: Sequence[RequestRow]) -> dict[str, str]:
 def _shorten(text: str, others: Sequence[str], values: Sequence[str], limit: int) -> str:
     text = clean(text, 4000)
     brief = shorten_apart(text, others, limit)
-    return brief if brief != short(text, limit) else reveal_value(brief, text, values, limit)
+    if brief != short(text, limit) or any(value in brief for value in values[:1]):
+        return brief
+    return _keep_position(text, next((text.index(value) for value in values if value in text), 0), limit)
 
 
 def _shorten_outcome(outcome: str, others: Sequence[str], values: Sequence[str], limit: int) -> str:
