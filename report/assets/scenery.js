@@ -202,7 +202,7 @@ const paintScenery = (run, view, { inPast, grid, shapes, words, room }) => {
   const MARKS = {
     kill: ["kill", "killed"], "power-loss": ["power", "power loss"], restart: ["up", "restart"], crash: ["crash", "crash:"],
     exit: ["exit", "exited"], pause: ["pause", "paused"], resume: ["play", "resumed"], suspend: ["pause", "statement suspended"],
-    "connection-reset": ["bolt", "reset"], "connection-drop": ["bolt", "dropped silently"],
+    "connection-reset": ["bolt", "reset"], "connection-drop": ["bolt", "dropped silently"], rollback: ["power", "old disk restored"],
   };
   const tellMark = (i, kind, shape, word) => {
     if (shape !== "bolt") return `${word} ${run.field(i, kind === "restart" ? "incarnation" : kind === "crash" ? "error" : "peer")}`.trim();

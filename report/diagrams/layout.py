@@ -34,7 +34,9 @@ _ROWS_PER_INSTANT = 30
 _STRETCH = ((200, 15.0), (12_000, 9.0))
 """Pairs of (most events, pixels per square root of a millisecond).  Longer traces get 5 pixels."""
 _SHARES_ROW = frozenset({"observe", "log", "drop", "strike", "cut", "heal", "calm"})
-_LABELLED = frozenset({"invoke", "complete", "kill", "power-loss", "restart", "crash", "pause", "resume", "suspend", *CONNECTION_FAULTS})
+_LABELLED = frozenset(
+    {"invoke", "complete", "kill", "power-loss", "rollback", "restart", "crash", "pause", "resume", "suspend", *CONNECTION_FAULTS}
+)
 
 
 class Lane(msgspec.Struct, frozen=True):

@@ -16,7 +16,7 @@ __all__ = ["spacetime_still"]
 
 MOST_EVENTS = 60
 
-_HOST_FAULTS = frozenset({"kill", "power-loss", "crash", "pause", "resume", "restart", "heal", *CONNECTION_FAULTS})
+_HOST_FAULTS = frozenset({"kill", "power-loss", "rollback", "crash", "pause", "resume", "restart", "heal", *CONNECTION_FAULTS})
 _ALWAYS_SHOWN = _HOST_FAULTS | {"strike", "invoke", "complete"}
 
 

@@ -120,8 +120,14 @@ def _list_forgotten(recording: Recording) -> Iterator[Forgotten]:
     changes: defaultdict[tuple[object, object], list[Change]] = defaultdict(list)
     for change in recording.changes:
         changes[change.host, change.incarnation].append(change)
+    rolled_back: set[str | None] = set()
     for place, restart in enumerate(trace):
+        if restart.kind == "rollback":
+            rolled_back.add(restart.host)
         if restart.kind != "restart":
+            continue
+        if restart.host in rolled_back:  # no program can keep a variable across that restart
+            rolled_back.remove(restart.host)
             continue
         busy = next((event for event in trace[place:] if event.host == restart.host and event.kind in ("send", "deliver")), trace[-1])
         after = changes[restart.host, restart.detail["incarnation"]]
