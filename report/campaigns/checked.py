@@ -43,7 +43,8 @@ def describe_unmet(judged: Mapping[str, Judged], operations: Collection[str], ob
     """Return a sentence for each property with a need that no run met.  The collections hold the names that exist, for suggestions."""
     sentences = []
     for name, each in judged.items():
-        unmet = _drop_implied([need for need in each.needs if not need.met])
+        combinations = each.list_unmet_combinations()
+        unmet = _drop_implied([need for need in each.needs if not need.met and need not in combinations])
         if not unmet:
             continue
         result = "is not tested" if each.count else "judged nothing"

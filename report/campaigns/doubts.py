@@ -329,6 +329,10 @@ def find_unmet_needs(counts: Counts) -> Iterator[Doubt]:
 def _check_properties(counts: Counts) -> Iterator[Doubt]:
     yield from find_unmet_needs(counts)
     for name, judged in counts.judged.items():
+        if combinations := judged.list_unmet_combinations():
+            lacked = ", or ".join(clean(need.what, 120) for need in combinations)
+            message = f"{clean(name, 80)} is only partly tested: no run had {lacked}."
+            yield Doubt("combination-untested", Severity.WARNING, message, "Provide it, or waive this if the system rules it out.", name)
         if judged.count and judged.writes == 0:
             is_certain = counts.schedules >= FEW or counts.writers == []
             severity = Severity.UNKNOWN if is_certain and not judged.is_preset else Severity.WARNING

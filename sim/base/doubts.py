@@ -23,7 +23,7 @@ CODES = (
     *("login-redirect", "ambiguous-redirect", "few-ok", "serial-calls"),
     # Properties
     *("need-unmet", "never-written", "judged-nothing", "undecided", "never-decided", "condition-never-held"),
-    "theft-not-judged",
+    *("theft-not-judged", "combination-untested"),
     # Recovery
     *("recovery-unconfirmed", "no-recovery", "stuck-operation", "invariant-in-recovery", "excused-stall"),
     *("thread-died", "reconnect-storm", "suspected"),
@@ -31,7 +31,7 @@ CODES = (
     *("fault-never-injected", "fault-ineffective", "fault-over-budget", "nemesis-unused", "rule-never-ran", "few-schedules"),
     *("stale-schedule", "passes-unchanged", "crash-not-reached", "no-crashes", "main-unfinished"),
     # Hosts
-    *("host-unreached", "host-exited", "server-unused", "shared-state", "write-tail", "restart-without-fault"),
+    *("host-unreached", "host-exited", "server-unused", "shared-state", "write-tail", "restart-without-fault", "raised-after-fork"),
     # The limits of the simulation
     *("escape", "refused-call", "failed-after-refusal", "unlike-linux", "unseen-files", "unwatched-python", "process-host"),
     *("uvloop-replaced", "hidden-files", "all-files-synced", "guard-off", "import-not-shared"),

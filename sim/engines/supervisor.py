@@ -4,6 +4,7 @@ A failure that a policy covers is an `exit` incident with an `error`, so `NoCras
 active while it ran.  Only undisturbed starts count towards a crash loop.  A lasting loop still shows, as the recovery phase has no faults.
 
 A host that has a twin or an old disk may notice that at any later time, and is right to stop then.  So its failures are exits too.
+An exception there may be a refusal to run or a bug, and only the user can tell, so it is a doubt.
 """
 
 from __future__ import annotations
@@ -47,7 +48,7 @@ class _Host(Protocol):
     role: str
     incarnation: int
     paused: bool
-    is_forked: bool
+    may_stand_down: bool
     stopping: Callable[[], None] | None
 
     @property
@@ -151,7 +152,7 @@ class Supervisor:
     def record_failure(self, machine: _Host, crash: Crash) -> None:
         """Record a failure that ends a process: as an exit if its policy covers it, or else as a crash.  The caller stops the host."""
         world, service = self._world, self._find(machine)
-        if machine.is_forked and crash.error not in (*_TYPOS, *_LIKELY_TYPOS):
+        if machine.may_stand_down and crash.error not in _TYPOS:
             self._record_stand_down(machine, service, crash)
             return
         if service is None:
@@ -186,6 +187,10 @@ class Supervisor:
         """Record the failure of a forked host as an exit that never counts towards a crash loop."""
         world = self._world
         world.errors.counts[Handling.FORKED, f"{machine.name}, with {crash.error}", crash.where] += 1
+        if not self._is_declared(crash):
+            message = f"{machine.name} stopped with {crash.error} at {crash.where}, after a twin or a rollback"
+            remedy = "If that is how it refuses to run, name the exception in `tolerated_errors`.  Otherwise fix it."
+            world.event_log.add_doubt(Doubt("raised-after-fork", Severity.WARNING, message, remedy, f"{crash.error} at {crash.where}"))
         index = world.event_log.incident("exit", machine.name, error=crash.error, message=crash.message, where=crash.where)
         if service is None or not service.policy.on_failure or 0 < service.policy.limit <= service.restarts:
             return
@@ -207,9 +212,12 @@ class Supervisor:
     def _is_tolerated(self, crash: Crash) -> bool:
         return crash.error in [kind if isinstance(kind, str) else kind.__name__ for kind in self._world.errors.tolerated]
 
+    def _is_declared(self, crash: Crash) -> bool:
+        return crash.error in _EXITS or self._is_tolerated(crash)
+
     def _doubt_exception(self, machine: _Host, crash: Crash) -> None:
         """Warn about an exception that ends a stable start, because it never adds up to a crash loop."""
-        if crash.error in _EXITS or self._is_tolerated(crash):
+        if self._is_declared(crash):
             return
         message = f"{machine.name} was restarted after {crash.error} at {crash.where}, although no fault was active"
         remedy = "Fix the exception, or name it in `tolerated_errors`."
