@@ -1,0 +1,113 @@
+"""Each comparison between a plain class and a history, beside a history that differs only in that point."""
+
+from dataclasses import dataclass
+from enum import Enum
+
+import pytest
+from test_plain import BOOK, LOST, LongTaken, Rooms, Taken, judge
+
+from killpoint import any_of, any_value
+from killpoint.properties import SpecificationError
+
+
+class Color(Enum):
+    RED = "red"
+
+
+@dataclass
+class Point:
+    x: int
+    y: int
+
+
+@pytest.mark.parametrize(
+    ("result", "right", "wrong"),
+    [
+        ([1, 2], (1, 2), (2, 1)),
+        ([1, 2], (1, 2), (1, 2, 3)),
+        ({1, 2}, (2, 1), (2, 1, 3)),
+        ({1, 2}, (2, 1), (1, 1)),
+        ([1, 1, 2], (1, 1, 2), (1, 2, 2)),
+        ({"a": 1}, (("a", 1),), (("a", 1), ("b", 2))),
+        ({"a": 1, "b": 2}, (("b", 2), ("a", 1)), (("a", 1), ("b", 3))),
+        ({"a": 1, "b": 2}, (("b", 2), ("a", 1)), (("a", 1), ("c", 2))),
+        ({"a": 1, "b": 2}, (("b", 2), ("a", 1)), (("a", 1), ("a", 1))),
+        (Point(1, 2), (("x", 1), ("y", 2)), (("x", 1), ("y", 3))),
+        (Color.RED, "red", "blue"),
+        (None, None, 0),
+    ],
+)
+def test_every_part_of_a_result_is_compared(result, right, wrong):
+    class Constant:
+        def get(self):
+            return result
+
+    assert [judge(Constant, ("get", None, answer)).status for answer in (right, wrong)] == ["valid", "invalid"]
+
+
+class ClosedError(Exception): ...
+
+
+class Hotel(Rooms):
+    def book(self, room, guest):
+        if room == 13:
+            raise ClosedError
+        if room == 14:
+            raise LongTaken
+        super().book(room, guest)
+
+
+@pytest.mark.parametrize(
+    ("room", "refusal", "status"),
+    [(13, ClosedError, "valid"), (13, Taken, "invalid"), (1, ClosedError, "invalid"), (14, LongTaken, "valid"), (14, Taken, "invalid")],
+)
+def test_a_refusal_must_have_the_class_of_the_models_or_a_subclass(room, refusal, status):
+    assert judge(Hotel, BOOK, ("book", (room, "bob"), refusal)).status == status
+
+
+class Tickets:
+    def __init__(self):
+        self.issued = []
+
+    def issue(self):
+        self.issued.append(any_value(unlike=self.issued))
+        return self.issued[-1]
+
+    def pair(self):
+        ticket = any_value()
+        return ticket, ticket
+
+    def show(self):
+        return self.issued
+
+    def pick(self):
+        return any_of(self.issued)
+
+
+@pytest.mark.parametrize(
+    ("calls", "status"),
+    [
+        ([("issue", None, 7)], "valid"),
+        ([("issue", None, None)], "invalid"),
+        ([("pair", None, (7, 7))], "valid"),
+        ([("pair", None, (7, 8))], "invalid"),
+        ([("issue", None, LOST), ("issue", None, LOST), ("show", None, (7, 8))], "valid"),
+        ([("issue", None, LOST), ("issue", None, LOST), ("show", None, (7, 7))], "invalid"),
+        ([("issue", None, 7), ("issue", None, LOST), ("show", None, (7, 7))], "invalid"),
+        ([("issue", None, LOST), ("show", None, (7,)), ("show", None, (8,))], "invalid"),
+        ([("issue", None, 7), ("issue", None, 8), ("pick", None, 7), ("pick", None, 8)], "valid"),
+        ([("issue", None, 7), ("issue", None, 8), ("pick", None, 9)], "invalid"),
+    ],
+)
+def test_a_value_that_the_server_picks_is_one_value_and_keeps_its_conditions(calls, status):
+    assert judge(Tickets, *calls).status == status
+
+
+def test_a_refusal_that_changes_the_state_is_a_faulty_model():
+    class Careless(Rooms):
+        def book(self, room, guest):
+            self.guests[guest] = None
+            super().book(room, guest)
+
+    with pytest.raises(SpecificationError, match="a refusal has no effect"):
+        judge(Careless, BOOK, ("book", (1, "bob"), Taken))
