@@ -5,6 +5,7 @@ import trio
 
 from killpoint import Call, Drill, Failed, Inject, Scenario, Schedule, Unknown, ends, faults, observes, operation
 from killpoint.explore.drills.evaluate import judged
+from killpoint.properties import NoDuplicates
 from killpoint.sim.session import run
 
 KILL = faults.Kill(target="n1", duration=0.1)
@@ -63,3 +64,15 @@ def test_the_calls_before_and_after_the_fault_decide_their_own_checks(outcomes, 
 )
 def test_a_sign_needs_all_its_parts_after_the_fault(sign, is_seen):
     assert list_failed_checks("ok", "ok", "fail", "ok", sign=sign, expected="degraded") == ([] if is_seen else ["degraded"])
+
+
+@pytest.mark.parametrize(("last", "status"), [((1, 2), "valid"), ((1, 1), "invalid")])
+def test_a_duplicate_in_the_last_answer_fails_its_own_check(last, status):
+    @operation(items=[()])
+    async def echo(self, client, items):
+        return items
+
+    scenario = type("Echo", (Scripted,), {"echo": echo, "properties": [NoDuplicates("echo")]})
+    actions = Call(1.0, "c1", "echo", {"items": (1,)}), Inject(2.5, KILL), Call(3.0, "c1", "echo", {"items": last})
+    checks = judged(Drill("crash", KILL), run(Schedule("Echo", 0, actions), scenario), scenario, command="").checks
+    assert {check.name: check.status for check in checks}["nothing is there twice"] == status
