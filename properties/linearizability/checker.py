@@ -32,13 +32,14 @@ from ..models.revealing import find_revealing
 from ..models.user_model import check_outcome_types, find_unusable_value, guard_specification, is_user_written, validate_call
 from ..specification import Specification, SpecificationError, call_of, unknown_of
 from ..verdict import Evidence, Monitor, Status, Verdict
+from .analysis import LinearizabilityAnalysis
 from .explanation import explain
 from .false_failures import false_failure_hint
 from .likely_orders import GUESSES, find_likely_order
 from .longest_prefix import find_longest_prefix
 from .online import ALIVE, OnlineLinearization, WitnessStatus
 from .plain_check import analyse_plain, check_independence
-from .search import CacheLimit, LinearizationSearch, PartialLinearization
+from .search import CacheLimit, LinearizationSearch
 from .search_progress import SearchProgress, suggest_search_hints
 from .segments import SegmentChecker
 from .specialized import Conflict, conflict, method
@@ -64,33 +65,6 @@ FIRST_LOOK, LONGEST_LOOK = 40_000, 1_000_000
 
 The segment check is repeated each time the search's step count doubles.
 """
-
-
-@dataclass(frozen=True)
-class LinearizabilityAnalysis:
-    """The result of `analyse`.
-
-    Attributes:
-        status: `invalid` if any part is not linearizable.
-        steps: The number of search steps taken.
-        part: The part that was refuted or left undecided.
-        deepest: The longest partial linearization of that part, if one was found.
-        linearizations: One linearization per searched part, if `orders` was requested.
-        reason: Why the result is `unknown`, or a short explanation of an `invalid` one.
-        method: How the history was decided, such as "by zones" or "by search, in 312 steps".
-        specification: The specification to explain `deepest` with, if it differs from the given one (see `Conflict`).
-        stuck: The operation that could not be placed, if the analysis was interrupted before it computed `deepest`.
-    """
-
-    status: Status
-    steps: int
-    part: Hashable = None
-    deepest: PartialLinearization | None = None
-    linearizations: tuple[tuple[Operation, ...], ...] = ()
-    reason: str = ""
-    method: str = ""
-    specification: Specification | None = None
-    stuck: Operation | None = None
 
 
 def parts_of(specification: Specification, operations: Iterable[Operation]) -> dict[Hashable, list[Operation]]:
@@ -299,7 +273,7 @@ def _take_turns(
                 return LinearizabilityAnalysis(Status.UNKNOWN, spent, one.part, search.longest_partial_linearization(), reason=reason)
             if expired is not None and expired():
                 raise Interrupted("not decided before the deadline, which depends on the machine")
-            before, segment_steps = search.steps, stretches.steps
+            before, segment_steps, copy_steps = search.steps, stretches.steps, _count_copy_steps(specification)
             outcome = search.run(turn if budget is None else min(turn, budget - spent))
             if outcome is None and search.steps >= one.check_segments_at and not isinstance(specification, PlainModel):
                 one.check_segments_at *= 2
@@ -308,7 +282,7 @@ def _take_turns(
                     segment_budget = min(segment_budget, budget - spent - (search.steps - before))
                 if stretches.refute_around(search.passed_returns, segment_budget, expired):
                     outcome, progress.stretches = False, stretches
-            spent += search.steps - before + stretches.steps - segment_steps
+            spent += search.steps - before + stretches.steps - segment_steps + _count_copy_steps(specification) - copy_steps
             if outcome is False:
                 progress.refuted = one.part, search
                 return LinearizabilityAnalysis(Status.INVALID, spent, one.part)
@@ -317,6 +291,10 @@ def _take_turns(
         undecided = remaining
         turn = min(2 * turn, LONGEST_TURN)
     return LinearizabilityAnalysis(Status.VALID, spent)
+
+
+def _count_copy_steps(specification: Specification) -> int:
+    return specification.count_copy_steps() if isinstance(specification, PlainModel) else 0
 
 
 @dataclass
@@ -346,7 +324,7 @@ class Linearizable:
     Attributes:
         specification: The sequential model: a `Specification` instance, or a plain class with a method for each operation.
         budget: The most search steps over all parts, or None for no limit.  The verdict is `unknown` at this limit.  Each run of a
-            plain class's method counts as 20 steps.
+            plain class's method counts as 20 steps, plus one for every 8 items in its state.
         functions: Monitor only the operations with these names.  None checks all.
         places: A function that gives the operations' locations in their file, for the evidence.
         per: For a plain class, the argument that names an independent key.  Each key is then checked alone, on its own instance.
@@ -559,6 +537,13 @@ class _OnlineMonitor(BatchMonitor):
             self._witness.invoke(operation_of(invoke, None))
         self._deferred.clear()
 
+    def _replay_witness(self, model: PlainModel) -> bool:
+        """Return True if the witness's orders also fit the values that were shown late."""
+        try:
+            return all(map(model.accepts, self._witness.list_orders()))
+        except TooManyCasesError:
+            return False
+
     def finish(self) -> Verdict:
         """Return the verdict on all operations.  Open operations count as `info`."""
         if self._witness.fate is not ALIVE or not self._invoked:
@@ -568,6 +553,8 @@ class _OnlineMonitor(BatchMonitor):
             self._witness.finish()
         except MODEL_MISMATCH_ERRORS as error:
             raise add_scenario_advice(self._linearizable, error) from None
+        if self._plain is not None and self._plain.shown and not self._replay_witness(self._plain):
+            return super().finish()
         if self._plain is not None and self._plain.per is not None:
             check_independence(self._plain, [operation_of(each, self._completed.get(number)) for number, each in self._invoked.items()])
         return Verdict(self._linearizable.name, Status.VALID, EXPLAINED)

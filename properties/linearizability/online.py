@@ -116,6 +116,10 @@ class OnlineLinearization:
             self.fate = WitnessStatus.LOST if moved else self._parts[part].complete(operation)
         return self.fate
 
+    def list_orders(self) -> list[list[Operation]]:
+        """Return the linearization of each part."""
+        return [part.list_order() for part in self._parts.values()]
+
     def finish(self) -> WitnessStatus:
         """Validate the operations that are still open, which the specification may not have seen yet, and return the status."""
         for order in self._parts.values():
@@ -161,6 +165,11 @@ class _PartLinearization:
         if self.try_place(operation):
             return WitnessStatus.ALIVE
         return self._reorder_suffix(self._earliest_position(operation), [operation])
+
+    def list_order(self) -> list[Operation]:
+        """Return the operations that are placed."""
+        self._flush_latest()
+        return self._order
 
     def try_place(self, operation: Operation) -> bool:
         """Append the operation, or insert a pure one at an earlier point where it fits.  Return False if neither works."""

@@ -8,24 +8,20 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import Any, TypeAlias
 
 from ..history import FAIL, Operation
 from ..models.plain.choices import Attempt
 from ..models.plain.instances import Copier, Fingerprinter
 from ..models.plain.model import Mode, OrderSeenError, PlainModel
 from ..models.plain.runs import Run, Snapshot
-from ..specification import Refusal
 from ..verdict import Status
-from .direct_orders import state_after
+from .analysis import LinearizabilityAnalysis
 from .search import ReplayError
-
-if TYPE_CHECKING:
-    from .checker import LinearizabilityAnalysis
 
 __all__ = ["analyse_plain", "check_independence"]
 
-Analyse: TypeAlias = Callable[[PlainModel, Sequence[Operation], int | None], "LinearizabilityAnalysis"]
+Analyse: TypeAlias = Callable[[PlainModel, Sequence[Operation], int | None], LinearizabilityAnalysis]
 """A check of operations within a budget, which returns the orders that it has found."""
 
 _UNSPLIT = 100_000
@@ -54,8 +50,10 @@ def _confirm(model: PlainModel, operations: Sequence[Operation], budget: int | N
     if analysis is None:
         advice = f"; {model.name} iterates over a dict, so every order of its keys counts: keep the keys that it lists in a set"
         analysis = _try_mode(careful := model.start(Mode.EXACT), operations, budget, analyse)
-        assert analysis is not None
     unconfirmed = "no order of the operations was found, but the violation is not confirmed"
+    if analysis is None:
+        problem = "looks up a value that no reply had shown: keep such values in plain dicts or sets"
+        return LinearizabilityAnalysis(Status.UNKNOWN, 0, reason=f"{unconfirmed}, because {model.name} {problem}")
     if analysis.status is Status.UNKNOWN:
         return replace(analysis, reason=f"{unconfirmed}: {analysis.reason}{advice}")
     if analysis.status is Status.INVALID and careful.omitted:
@@ -64,10 +62,10 @@ def _confirm(model: PlainModel, operations: Sequence[Operation], budget: int | N
 
 
 def _try_mode(model: PlainModel, operations: Sequence[Operation], budget: int | None, analyse: Analyse) -> LinearizabilityAnalysis | None:
-    """Return the analysis in the model's mode, or None if the order of dicts matters and the mode ignores it."""
+    """Return the analysis in the model's mode, or None if a guess of that mode was wrong."""
     try:
         analysis = analyse(model, operations, budget)
-        if any(isinstance(state_after(model, order), Refusal) for order in analysis.linearizations):
+        if not all(map(model.accepts, analysis.linearizations)):
             return None
     except (OrderSeenError, ReplayError):
         return None

@@ -127,6 +127,14 @@ def test_another_refusal_than_the_models_is_a_violation(wrap):
     assert "a drop was refused with Locked" in str(play(scenario, POST, DROP, DROP).failure)
 
 
+def test_a_model_may_have_its_own_class_for_a_refusal():
+    def drop(self, note):
+        raise type("Rejected", (Exception,), {})
+
+    scenario = type("Own", (Board,), {"properties": (Linearizable(type("Strict", (Notes,), {"drop": drop}), functions={"drop"}),)})
+    assert play(scenario, ("drop", {"note": 5})).status is Status.VALID
+
+
 def test_a_final_operation_is_called_for_each_earlier_result():
     class Sweeping(Board):
         @operation(note=earlier("post", field="id"), raises=Gone, final=True)

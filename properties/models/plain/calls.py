@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import inspect
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from pathlib import PurePath
 from typing import NamedTuple, TypeVar
 
@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from ...history import FAIL, Complete, Operation, Value, render
 from ...specification import SpecificationError, UnknownFunctionError
 
-__all__ = ["Declaration", "Methods", "locate"]
+__all__ = ["Declaration", "Methods", "list_subclasses", "locate"]
 
 _Ending = TypeVar("_Ending", Operation, Complete)
 
@@ -42,6 +42,14 @@ def locate(function: object, line: int | None = None) -> str:
     """Return ` (file:line)` for a line of a function, by default its first.  Return an empty string if it has no source."""
     code = getattr(inspect.unwrap(function), "__code__", None) if callable(function) else None
     return "" if code is None else f" ({PurePath(code.co_filename).name}:{line or code.co_firstlineno})"
+
+
+def list_subclasses(kinds: Iterable[type]) -> list[type]:
+    """Return the classes, and then their subclasses at any depth."""
+    found = list(kinds)
+    for kind in found:  # the list grows
+        found += kind.__subclasses__()
+    return found
 
 
 class Methods:
@@ -68,9 +76,10 @@ class Methods:
         """
         if function in self._parameters:
             return self._parameters[function]
-        method = getattr(self._instance, function, None)
+        kind = type(self._instance)
+        method = None if isinstance(getattr(kind, function, None), property) else getattr(self._instance, function, None)
         if not callable(method) or function.startswith("__"):
-            names = [name for name in dir(type(self._instance)) if not name.startswith("_")]
+            names = [name for name in dir(kind) if not name.startswith("_") and callable(getattr(kind, name, None))]
             raise UnknownFunctionError(self._name, function, *(names or ["no method"]))
         where = f"{self._name}.{function}{locate(method)}"
         if inspect.iscoroutinefunction(method) or inspect.isasyncgenfunction(method):
@@ -134,14 +143,12 @@ class Methods:
             allowed = [kind.__name__ for kind in self._declared[function].raises]
         return any(kind.__name__ in allowed for kind in type(error).__mro__)
 
-    def is_same_refusal(self, name: Value, error: BaseException) -> bool:
-        """Return True if the system's exception has the class of the model's, or a subclass of it."""
-        kinds: list[type] = [type(error)]
-        for kind in kinds:  # the list grows
-            if kind.__name__ == name:
-                return True
-            kinds += kind.__subclasses__()
-        return False
+    def is_same_refusal(self, function: str, name: Value, error: BaseException) -> bool:
+        """Return True if the system's exception has the class of the model's, or a subclass of it.  Classes of one name are the same."""
+        declaration = (self._declared or {}).get(function)
+        declared = list_subclasses(declaration.raises if declaration else ())
+        same = [type(error), *(kind for kind in declared if kind.__name__ == type(error).__name__)]
+        return any(kind.__name__ == name for kind in list_subclasses(same))
 
 
 def _read_mapping(argument: Value) -> dict[str, Value] | None:

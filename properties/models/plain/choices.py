@@ -7,13 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 from collections.abc import Set as AbstractSet
-from contextvars import ContextVar
+from contextvars import Context, ContextVar
 from itertools import count
 from typing import Any, NoReturn, TypeAlias, TypeVar
 
 from ...history import Value, render
 from ...specification import SpecificationError
-from ...values.kinds import is_value
 
 __all__ = ["BOUND", "CURRENT", "Attempt", "Bindings", "ExcludedValue", "Placeholder", "ValueNeeded", "any_of", "any_value", "resolve"]
 
@@ -49,8 +48,10 @@ class Attempt:
         created: The values of `any_value`, each with those that it is unlike.
         compared: The pairs of a placeholder and a value that `==` has called different.
         hashed: The placeholders that were used as keys.
+        missed: The keys that a watched container did not have.
         has_sorted: Whether the size of a placeholder was compared.
-        has_seen_order: Whether the method has iterated over a watched dict.
+        has_seen_order: Whether the method has iterated over a watched dict with several keys.
+        has_listed_keys: Whether it has taken all keys of a watched dict, which it may then search unwatched.
     """
 
     def __init__(
@@ -68,8 +69,9 @@ class Attempt:
         self.created: list[tuple[Placeholder, list[Value]]] = []
         self.compared: list[tuple[Placeholder, Value]] = []
         self.hashed: list[Placeholder] = []
+        self.missed: list[Value] = []
         self.smaller = [(resolve(low, bound), resolve(high, bound)) for low, high in smaller]
-        self.has_sorted = self.has_seen_order = False
+        self.has_sorted = self.has_seen_order = self.has_listed_keys = False
 
     def choose(self, width: int) -> int:
         """Return the index of the option to take."""
@@ -101,9 +103,9 @@ class Attempt:
 
     def list_unordered(self, items: Iterable[_Option]) -> list[_Option]:
         """Return the items for a use in which their order does not matter."""
-        has_seen_order = self.has_seen_order
+        before = self.has_seen_order, self.has_listed_keys
         listed = list(items)
-        self.has_seen_order = has_seen_order
+        self.has_seen_order, self.has_listed_keys = before
         return listed
 
 
@@ -119,14 +121,16 @@ class Placeholder:
         self._kp_name = name
 
     def __repr__(self) -> str:
+        if CURRENT.get() is not None:
+            self._kp_demand()
         function, pairs, number = self._kp_name
         arguments = ", ".join(render(value) for _, value in pairs) if isinstance(pairs, tuple) else ""
         return f"<any value {f'{number + 1} ' if number else ''}of {function}({arguments})>"
 
     def __eq__(self, other: object) -> bool:
-        if isinstance(other, Placeholder) and self._kp_name == other._kp_name:
+        if type(other) is Placeholder and self._kp_name == other._kp_name:
             return True
-        if (attempt := CURRENT.get()) is not None and (type(other) is Placeholder or is_value(other)):
+        if (attempt := CURRENT.get()) is not None:
             attempt.compared.append((self, other))
         return False
 
@@ -161,11 +165,12 @@ class Placeholder:
     __add__ = __radd__ = __sub__ = __rsub__ = __mul__ = __rmul__ = __mod__ = __floordiv__ = __truediv__ = __neg__ = _kp_demand
     __int__ = __float__ = __index__ = __len__ = __getitem__ = _kp_demand
 
-    def __str__(self) -> str:
-        return repr(self) if CURRENT.get() is None else self._kp_demand()
+    @property  # type: ignore[misc]
+    def __class__(self) -> type:  # `isinstance` asks for it
+        return Placeholder if CURRENT.get() is None else self._kp_demand()
 
     def __format__(self, _specifier: str) -> str:
-        return str(self)
+        return repr(self)
 
     def __getattr__(self, name: str) -> NoReturn:
         if name.startswith("_") or CURRENT.get() is None:
@@ -210,7 +215,7 @@ def any_of(options: Iterable[_Option]) -> _Option:
     if not listed:
         raise ValueError("any_of() needs at least one option")
     if isinstance(options, AbstractSet):
-        listed.sort(key=render)  # the order of a set depends on the hash seed
+        Context().run(listed.sort, key=render)  # the order of a set depends on the hash seed, and this formatting is not the model's
     return listed[attempt.choose(len(listed))]
 
 

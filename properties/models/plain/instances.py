@@ -9,40 +9,61 @@ from __future__ import annotations
 import copy
 import re
 from collections import Counter, defaultdict, deque
-from collections.abc import Callable, Hashable, Iterator, Mapping
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sized
 from functools import lru_cache
 from itertools import count
 from types import BuiltinFunctionType, FunctionType, ModuleType
 from typing import Any
 
 from ...history import Value
-from ...values.kinds import SCALARS, is_atomic
+from ...specification import SpecificationError
+from ...values.kinds import SCALARS, is_atomic, is_value
 from .choices import BOUND, CURRENT, Bindings, Placeholder, resolve
 
-__all__ = ["REVERSED", "WATCHED", "CollisionError", "Copier", "Fingerprinter"]
+__all__ = ["REVERSED", "WATCHED", "CollisionError", "Copier", "Fingerprinter", "UncopyableError", "is_watched_dict"]
 
 _is_flat = SCALARS.issuperset
 
 _COPY_HOOKS = frozenset({"__slots__", "__getstate__", "__setstate__", "__reduce__", "__reduce_ex__", "__deepcopy__", "__new__"})
 _ORDERED_METHODS = ("__iter__", "__reversed__", "__repr__", "__or__", "__ror__", "keys", "values", "items", "popitem", "copy")
+_LOOKUP_METHODS = ("__contains__", "__getitem__", "__delitem__", "get", "pop", "setdefault", "discard", "remove")
+_INSERT_METHODS = ("__setitem__", "add")
+_DICTS = (dict, defaultdict, Counter)
 
 
 class CollisionError(Exception):
     """Binding a placeholder has made two keys of one container equal."""
 
 
-def _watch(kind: type) -> type:
-    """Return a subclass of a dict type that tells the current attempt when its order is observed."""
+class UncopyableError(SpecificationError):
+    """An object in the model cannot be copied or compared."""
 
-    def wrap(method: Callable[..., object]) -> Callable[..., object]:
-        def call(self: dict[object, object], *arguments: object) -> object:
-            if len(self) > 1 and (attempt := CURRENT.get()) is not None:
-                attempt.has_seen_order = True
+    def __init__(self, value: object, reason: object) -> None:
+        advice = "keep only data in the model, or give the object __getstate__ and __setstate__"
+        super().__init__(f"a {type(value).__name__} in the model cannot be copied ({reason}): {advice}")
+
+
+def _watch(kind: Any) -> type:
+    """Return a subclass of a dict or set type that reports its use to the current attempt."""
+
+    def wrap(name: str) -> Callable[..., object]:
+        method = getattr(kind, name)
+
+        def call(self: Any, /, *arguments: Value) -> object:
+            attempt = CURRENT.get()
+            if attempt is not None and name in _ORDERED_METHODS:
+                attempt.has_seen_order |= len(self) > 1
+                attempt.has_listed_keys |= name != "values"
+            elif attempt is not None and arguments and not kind.__contains__(self, key := arguments[0]):
+                attempt.missed.append(key)
+                if type(key) not in SCALARS and name in _LOOKUP_METHODS:
+                    [*kind.__iter__(self)].count(key)  # a placeholder in the key notes each comparison
             return method(self, *arguments)
 
         return call
 
-    return type(kind.__name__, (kind,), {name: wrap(getattr(kind, name)) for name in _ORDERED_METHODS})
+    names = (*_LOOKUP_METHODS, *_INSERT_METHODS, *(_ORDERED_METHODS if kind in _DICTS else ()))
+    return type(kind.__name__, (kind,), {name: wrap(name) for name in names if hasattr(kind, name)})
 
 
 class _ReversedSet(set[Any]):
@@ -57,13 +78,18 @@ class _ReversedSet(set[Any]):
         return super().pop()
 
 
-WATCHED: Mapping[type, type] = {kind: _watch(kind) for kind in (dict, defaultdict, Counter)}
-"""The replacements that show whether a method depends on the order of a dict."""
+WATCHED: Mapping[type, type] = {kind: _watch(kind) for kind in (*_DICTS, set)}
+"""The replacements that show which keys a method misses, and whether it depends on the order of a dict."""
 
 REVERSED: Mapping[type, type] = {set: _ReversedSet}
 """The replacement that shows whether a method depends on the order of a set."""
 
-_ORIGINALS = {replacement: kind for kind, replacement in {**WATCHED, **REVERSED}.items()}
+_ORIGINALS = {replacement: kind for kind, replacement in (*WATCHED.items(), *REVERSED.items())}
+
+
+def is_watched_dict(container: object) -> bool:
+    """Return True for a dict of a type that `WATCHED` replaces, or its replacement."""
+    return _ORIGINALS.get(type(container), type(container)) in _DICTS
 
 
 @lru_cache(maxsize=1024)
@@ -78,19 +104,32 @@ def _is_simple(kind: type) -> bool:
     return kind.__dictoffset__ != 0 and all(_COPY_HOOKS.isdisjoint(vars(base)) for base in kind.__mro__[:-1])
 
 
+def _list_captured(value: object) -> list[object]:
+    """Return the variables of a closure, or the object of a built-in method."""
+    if isinstance(value, FunctionType):
+        return [cell.cell_contents for cell in value.__closure__ or ()]
+    return [value.__self__] if isinstance(value, BuiltinFunctionType) else []
+
+
 class Copier:
-    """Makes one deep copy, with the values of `bound` in place of placeholders, and with `replacements` for some container types."""
+    """Makes one deep copy, with the values of `bound` in place of placeholders, and with `replacements` for some container types.
+
+    Attributes:
+        items: The number of items in the containers that it has copied.
+    """
 
     def __init__(self, bound: Bindings, replacements: Mapping[type, type]) -> None:
         self._bound = bound
         self._replacements = replacements
         self._memo: dict[Any, Any] = {BOUND: bound}
+        self.items = 0
 
     def copy(self, value: Any) -> Any:
         """Return the copy of an object.
 
         Raises:
             CollisionError: A bound value is already a key of the same container.
+            UncopyableError: The object holds something other than data.
         """
         kind: Any = type(value)
         if kind in SCALARS:
@@ -98,13 +137,15 @@ class Copier:
         if id(value) in self._memo:
             return self._memo[id(value)]
         kind = _ORIGINALS.get(kind, kind)
-        if kind in WATCHED:
+        if kind in _DICTS:
             return self._copy_dict(value, self._replacements.get(kind, kind))
         if kind in (list, set, deque, tuple, frozenset):
             return self._copy_items(value, self._replacements.get(kind, kind))
         if kind is Placeholder:
             return resolve(value, self._bound)
         if _is_shared(kind):
+            if not all(is_value(each) or _is_shared(type(each)) for each in _list_captured(value)):
+                raise UncopyableError(value, "it refers to data that copies would share")
             return value
         if _is_simple(kind):
             new = self._memo[id(value)] = object.__new__(kind)
@@ -112,21 +153,27 @@ class Copier:
             return new
         if kind is count:  # it cannot be copied from Python 3.14 on
             return self._memo.setdefault(id(value), count(*map(int, re.findall(r"[^(, ]+(?=[,)])", repr(value)))))
-        return copy.deepcopy(value, self._memo)
+        self.items += len(value) if isinstance(value, Sized) else 1
+        try:
+            return copy.deepcopy(value, self._memo)
+        except (TypeError, copy.Error) as error:
+            raise UncopyableError(value, error) from error
 
     def _copy_dict(self, value: dict[Any, Any], kind: type) -> Any:
+        self.items += len(value)
         new = self._memo[id(value)] = kind(value.default_factory) if isinstance(value, defaultdict) else kind()
         if _is_flat(map(type, value)) and _is_flat(map(type, value.values())):
             dict.update(new, value)
             return new
         for key, item in value.items():
-            new[key if type(key) in SCALARS else self.copy(key)] = item if type(item) in SCALARS else self.copy(item)
+            dict.__setitem__(new, key if type(key) in SCALARS else self.copy(key), item if type(item) in SCALARS else self.copy(item))
         if len(new) < len(value):
             raise CollisionError
         return new
 
     def _copy_items(self, value: Any, kind: type) -> Any:
         new: Any
+        self.items += len(value)
         items = value if _is_flat(map(type, value)) else map(self.copy, value)
         if kind is tuple or kind is frozenset:
             new = kind(items)
@@ -167,7 +214,7 @@ class Fingerprinter:
             return value  # type: ignore[no-any-return]
         if kind is not tuple and kind is not frozenset:
             if _is_shared(kind):
-                return value.__code__ if kind is FunctionType else value  # type: ignore[no-any-return]
+                return (value.__code__, *filter(is_value, _list_captured(value))) if kind is FunctionType else value
             if id(value) in self._seen:
                 return id, self._seen[id(value)][0]
             self._seen[id(value)] = path, value  # the reference keeps the id from being reused
@@ -175,7 +222,7 @@ class Fingerprinter:
         return kind, self._describe_parts(value, kind, path)
 
     def _describe_parts(self, value: Any, kind: type, path: Hashable) -> Hashable:
-        if kind in WATCHED:
+        if kind in _DICTS:
             self.containers.append(value)
             return self._describe_dict(value, path)
         if kind is set or kind is frozenset:
@@ -209,7 +256,10 @@ class Fingerprinter:
         """Describe an object by what `copy` would take from it.  The dicts inside are not watched, so their order always counts."""
         if isinstance(value, Mapping):
             self.containers.append(value)
-        reduced = value.__reduce_ex__(4)
+        try:
+            reduced = value.__reduce_ex__(4)
+        except TypeError as error:
+            raise UncopyableError(value, error) from error
         if isinstance(reduced, str):
             return reduced
         parts = [list(part) if isinstance(part, Iterator) else part for part in reduced[1:]]

@@ -3,8 +3,10 @@
 A step runs the call's method on a copy of each instance, once for each combination of its choices, and keeps the runs that give the
 recorded answer.  A placeholder in a result is bound to the recorded value, and the method then runs again with that value.
 
-A lookup such as `order in self.orders` cannot tell that a placeholder may equal the argument.  So the step also runs the method with the
-two equal.  If that changes the outcome, both cases are kept, and the other one remembers that the values differ.
+A lookup such as `order in self.orders` cannot tell that a placeholder may equal the key.  So the step also runs the method with the
+two equal.  If that changes the outcome, both cases are kept, and the other one remembers that the values differ.  A quick step tries
+only the arguments.  A careful step also tries the keys that the instance's dicts and sets miss, and every stored value for other
+containers.  `accepts` tries the values that later calls show.
 
 Cost: a copy of the instance and a run of the method for each step, times the choices and the placeholders.  The evidence is that of
 `Linearizable`, with the model's state and answer.
@@ -20,22 +22,28 @@ from math import inf
 from typing import TypeGuard
 
 from ...history import FAIL, OK, Operation, Value
-from ...specification import Call, Refusal, Specification, SpecificationError, State
+from ...specification import Call, Refusal, Specification, SpecificationError, State, call_of
+from ...values.kinds import is_value
 from .calls import Declaration
 from .choices import Bindings, ExcludedValue, Placeholder, ValueNeeded, resolve
-from .instances import CollisionError, Copier, Fingerprinter
+from .instances import CollisionError, Copier, Fingerprinter, is_watched_dict
 from .results import list_leaves, match_result, measure_distance
 from .runs import MOST_RUNS, Request, Run, Runner, Snapshot
 
-__all__ = ["RUN_STEPS", "Mode", "OrderSeenError", "PlainModel", "is_plain_class"]
+__all__ = ["RUN_STEPS", "Mode", "OrderSeenError", "PlainModel", "is_model_line", "is_plain_class"]
 
 RUN_STEPS = 20
 """The search steps that one run of a method costs.  They take about the same time."""
+
+_ITEMS_PER_STEP = 8
+"""The items of a state that a run copies and fingerprints in the time of one search step."""
 
 _MOST_QUICK = 16
 """The number of snapshots at which a quick step stops trying other values for placeholders."""
 
 _SHOWN = 3
+
+_STATE_LABEL, _ANSWER_LABEL = "the model's state at that point: ", "the model's answer: "
 
 
 class Mode(Enum):
@@ -55,6 +63,11 @@ class Mode(Enum):
 
 class OrderSeenError(Exception):
     """A method has iterated over a dict, so a search that ignores the order of dicts proves nothing."""
+
+
+def is_model_line(line: str) -> bool:
+    """Return True for a line of evidence with the model's state or answer."""
+    return line.lstrip().startswith((_STATE_LABEL, _ANSWER_LABEL))
 
 
 def is_plain_class(model: object) -> TypeGuard[type]:
@@ -113,6 +126,7 @@ class PlainModel(Specification):
 
     Attributes:
         omitted: Why an order that the model has refused may be possible, or an empty string.
+        shown: The pairs of a stored placeholder and a value that a later call has bound it to.
     """
 
     def __init__(
@@ -121,6 +135,8 @@ class PlainModel(Specification):
         self.kind, self.per, self.declared, self.mode = kind, per, declared, mode
         self._is_careful = mode in (Mode.CAREFUL, Mode.EXACT)
         self.omitted = ""
+        self.shown: dict[tuple[Placeholder, Value], None] = {}
+        self._suspected: list[tuple[Placeholder, Value]] = []
 
     def __repr__(self) -> str:
         return self.name
@@ -132,6 +148,10 @@ class PlainModel(Specification):
     def count_steps(self) -> int:
         """Return the cost of the runs so far, in search steps."""
         return self.runner.count * RUN_STEPS
+
+    def count_copy_steps(self) -> int:
+        """Return what the size of the states adds to `count_steps`."""
+        return self.runner.copied // _ITEMS_PER_STEP
 
     @cached_property
     def runner(self) -> Runner:
@@ -196,6 +216,22 @@ class PlainModel(Specification):
             following = [*{each.exact_key if keeps_order else each.unordered_key: each for each in following}.values()]
         return Possibilities(following)
 
+    def accepts(self, order: Sequence[Operation]) -> bool:
+        """Replay an order.  If it shows the value of a stored placeholder, repeat it, because the earlier calls must fit that value too."""
+        self.shown = {}
+        try:
+            while True:
+                state = self.initial
+                for operation in order:
+                    state = self.step(state, call_of(operation))
+                    if isinstance(state, Refusal):
+                        return False
+                if len(self.shown) == len(self._suspected):
+                    return True
+                self._suspected = list(self.shown)
+        finally:
+            self._suspected = []
+
     def _follow(self, snapshot: Snapshot, request: Request, call: Call, following: list[Snapshot], refused: list[Run]) -> None:
         """Add the successors of one snapshot to `following`, and the runs that give another answer to `refused`."""
         waiting: list[Iterator[Bindings]] = [iter([{}])]
@@ -210,6 +246,7 @@ class PlainModel(Specification):
                 for run in self._run_bound(snapshot, request, bound):
                     if (kept := self._judge_run(snapshot, request, call, run, waiting)) is not None:
                         following.append(kept)
+                        self.shown.update(dict.fromkeys(pair for pair in bound.items() if pair[0] in snapshot.placeholders))
                     elif not bound or isinstance(run.error, ExcludedValue):
                         refused.append(run)
 
@@ -266,20 +303,19 @@ class PlainModel(Specification):
 
     def _is_same_refusal(self, call: Call, run: Run) -> bool:
         """Compare the exceptions.  A view of a recorded history does not have the name of the system's exception."""
-        return run.error is not None and (call.result is None or self.runner.methods.is_same_refusal(call.result, run.error))
+        return run.error is not None and (call.result is None or self.runner.methods.is_same_refusal(call.function, call.result, run.error))
 
     def _list_suspects(self, snapshot: Snapshot, request: Request, run: Run) -> list[tuple[Placeholder, Value]]:
         """Return the pairs of a placeholder and a value that the run may have wrongly treated as different."""
         attempt, bound = run.attempt, run.attempt.bound
         old = [each for each in snapshot.placeholders if each not in bound]
         arguments = tuple(request.keywords.values())
-        pairs = [(each, value) for each in old for value in (*arguments, *list_leaves(arguments), *bound.values())]
-        pairs += attempt.compared
-        if self._is_careful and attempt.hashed:
-            fingerprinter = Fingerprinter(is_ordered=False)
-            fingerprinter.describe([Copier(bound, {}).copy(snapshot.instance), run.instance])
-            keys = [leaf for container in fingerprinter.containers for leaf in list_leaves(frozenset(container))]
-            pairs += [(each, key) for each in dict.fromkeys(attempt.hashed) for key in keys]
+        missed = [leaf for leaf in list_leaves(tuple(attempt.missed)) if is_value(leaf)]
+        pairs = [(each, value) for each in old for value in (*arguments, *list_leaves(arguments), *missed, *bound.values())]
+        pairs += [(each, value) for each, value in attempt.compared if type(value) is Placeholder or is_value(value)]
+        pairs += [pair for pair in self._suspected if pair[0] in old or any(pair[0] == each for each, _ in attempt.created)]
+        if self._is_careful:
+            pairs += _pair_with_stored(snapshot, run)
         excluded = {each: set(values) for each, values in attempt.created if each not in bound}
         suspects = []
         for each, value in dict.fromkeys(pairs):
@@ -295,7 +331,7 @@ class PlainModel(Specification):
         try:
             other = self.runner.run(snapshot, request, bound, run.attempt.path, {})
             if other.error is not None and not other.is_refusal:
-                return False
+                return isinstance(other.error, ValueNeeded)
             return other.attempt.widths != run.attempt.widths or other.summarize({}) != run.summarize(bound)
         except (CollisionError, IndexError):
             return True
@@ -312,7 +348,7 @@ class PlainModel(Specification):
         runner.limit = runner.count + MOST_RUNS
         runs = [run for snapshot in _list_snapshots(state)[:_SHOWN] for run in runner.run_all(snapshot, request, {}, audits=True)]
         answers = _join_alternatives(run.describe_answer() + run.place for run in runs)
-        lines = [f"the model's state at that point: {state!r}", f"the model's answer: {self.name}.{call.function} {answers}"]
+        lines = [f"{_STATE_LABEL}{state!r}", f"{_ANSWER_LABEL}{self.name}.{call.function} {answers}"]
         results = [run.result for run in runs if run.error is None and call.outcome is OK]
         if any(next(match_result(each, call.result, {}), None) is None and _fits_unordered(each, call.result) for each in results):
             lines.append("(the same items in another order: if any order is right, let the model return a set)")
@@ -326,6 +362,21 @@ def _fits_unordered(expected: object, recorded: Value) -> bool:
 def _list_snapshots(state: State) -> Sequence[Snapshot]:
     assert isinstance(state, Possibilities)
     return state.snapshots
+
+
+def _pair_with_stored(snapshot: Snapshot, run: Run) -> list[tuple[Placeholder, Value]]:
+    """Pair each placeholder that the run may have used in an unwatched lookup with every value in the instance."""
+    attempt = run.attempt
+    fingerprinter = Fingerprinter(is_ordered=False)
+    form = fingerprinter.describe([Copier(attempt.bound, {}).copy(snapshot.instance), run.instance])
+    # Sets count as unwatched, because other sets read their items directly.
+    unwatched = [each for each in fingerprinter.containers if attempt.has_listed_keys or not is_watched_dict(each)]
+    keys = [*attempt.hashed, *(leaf for container in unwatched for leaf in list_leaves(frozenset(container)))]
+    exposed = sorted({key for key in keys if type(key) is Placeholder}, key=repr)
+    if not exposed:
+        return []
+    stored = [leaf for leaf in list_leaves(form) if type(leaf) is Placeholder or is_value(leaf)]
+    return [(each, value) for each in exposed for value in stored]
 
 
 def _contradicts(snapshot: Snapshot, bound: Bindings) -> bool:

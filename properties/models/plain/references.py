@@ -12,6 +12,7 @@ from copy import copy
 from functools import partial
 from types import CodeType, FunctionType, ModuleType
 
+from .calls import list_subclasses
 from .instances import Fingerprinter
 
 __all__ = ["References"]
@@ -51,12 +52,10 @@ class References:
             self._readers[name] = read
 
     def _add_error(self, kind: type) -> None:
-        if kind not in (Exception, BaseException):
-            self.errors.add(kind.__name__)
         if kind.__module__ != "builtins":
-            subclasses: list[type] = kind.__subclasses__()
-            for subclass in subclasses:
-                self._add_error(subclass)
+            self.errors.update(each.__name__ for each in list_subclasses([kind]))
+        elif kind not in (Exception, BaseException):
+            self.errors.add(kind.__name__)
 
     def find_change(self) -> str | None:
         """Return the name of a shared scalar or container that has changed since the last call.  This is cheap, but shallow."""

@@ -13,7 +13,7 @@ import traceback
 from collections import Counter
 from collections.abc import Callable, Hashable, ItemsView, Iterator, KeysView, Mapping, ValuesView
 from functools import cached_property, partial
-from types import FrameType
+from types import FrameType, ModuleType
 from typing import Any, NamedTuple, NoReturn
 
 from ...history import Value, render
@@ -21,7 +21,7 @@ from ...specification import SpecificationError
 from ...values.kinds import SCALARS
 from .calls import Declaration, Methods, locate
 from .choices import CURRENT, Attempt, Bindings, ExcludedValue, Placeholder, ValueNeeded
-from .instances import REVERSED, WATCHED, Copier, Fingerprinter
+from .instances import REVERSED, WATCHED, Copier, Fingerprinter, UncopyableError
 from .references import References
 
 __all__ = ["Request", "Run", "Runner", "Snapshot", "TooManyCasesError"]
@@ -140,7 +140,9 @@ class _CallWatch:
 
 def _is_impure(function: Any) -> bool:
     owner = getattr(function, "__self__", None)
-    return owner is vars(random)["_inst"] or function.__name__ in _IMPURE.get(getattr(owner, "__name__", ""), ())
+    if issubclass(type(owner), random.Random):
+        return True
+    return issubclass(type(owner), type | ModuleType) and function.__name__ in _IMPURE.get(getattr(owner, "__name__", ""), ())
 
 
 def _is_users(frame: FrameType) -> bool:
@@ -168,6 +170,7 @@ class Runner:
     Attributes:
         initial: The snapshot of a new instance.
         count: The number of runs so far.
+        copied: The number of items in the containers that those runs have copied.
         limit: The value of `count` at which a run raises `TooManyCasesError`.
 
     Raises:
@@ -179,7 +182,7 @@ class Runner:
         self._is_careful = is_careful
         self._references = References(kind)
         self._requests: Counter[str] = Counter()
-        self.count = 0
+        self.count = self.copied = 0
         self.limit = MOST_RUNS
         self.initial = self._construct()
         self.methods = Methods(self.initial.instance, declared, self._references.errors)
@@ -197,9 +200,8 @@ class Runner:
             snapshot = Snapshot(Copier({}, {}).copy(instance))
             hash(snapshot.exact_key)
         except Exception as error:
-            advice = "keep only data in it, or give it __getstate__ and __setstate__"
             where = locate(vars(self._kind).get("__init__"))
-            raise SpecificationError(f"an instance of {name}{where} cannot be copied ({error}): {advice}") from error
+            raise SpecificationError(f"an instance of {name}{where} is more than data: {error}") from error
         return snapshot
 
     def run_all(self, snapshot: Snapshot, request: Request, bound: Bindings, *, audits: bool = False) -> list[Run]:
@@ -217,8 +219,8 @@ class Runner:
                 self._reject_shared(snapshot, request, name)
         try:
             outcomes = {run.summarize({}) for run in runs}
-        except TypeError as error:
-            self.reject(snapshot, request, f"stores or returns something that cannot be copied ({error})")
+        except UncopyableError as error:
+            self.reject(snapshot, request, f"stores or returns something other than data: {error}")
         if outcomes != {run.summarize({}) for run in self._run_paths(snapshot, request, bound, REVERSED, None)}:
             if outcomes == {run.summarize({}) for run in self._run_paths(snapshot, request, bound, replacements, None)}:
                 self.reject(snapshot, request, "depends on the order of a set: return the set, sort it, or use any_of()")
@@ -252,7 +254,9 @@ class Runner:
         """
         self.charge(request)
         attempt = Attempt(request[:2], snapshot.placeholders, bound, path, snapshot.smaller, tries_orders=self._is_careful)
-        instance = Copier(bound, replacements).copy(snapshot.instance)
+        copier = Copier(bound, replacements)
+        instance = copier.copy(snapshot.instance)
+        self.copied += copier.items
         self._references.find_change()  # other code may change data whose name the model only uses for an attribute
         run = self.call(instance, request, attempt, watch)
         if (name := self._references.find_change()) is not None:
@@ -276,7 +280,7 @@ class Runner:
         token = CURRENT.set(attempt)
         try:
             result = method(**request.keywords) if watch is None else _call_watched(partial(method, **request.keywords), watch)
-            run.result = result if type(result) in SCALARS else _detach(result)
+            run.result = result if type(result) in SCALARS or type(result) is Placeholder else _detach(result)
         except MemoryError:
             raise
         except (Exception, SystemExit, ValueNeeded, ExcludedValue) as error:  # noqa: BLE001  # user code may raise anything

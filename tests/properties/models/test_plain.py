@@ -5,7 +5,7 @@ import random
 import re
 import time
 import uuid
-from collections import defaultdict, deque
+from collections import OrderedDict, defaultdict, deque
 from dataclasses import dataclass
 from datetime import date
 
@@ -138,6 +138,9 @@ def change_and_refuse(self):
         (add_to_global, "changes TOTAL"),
         (lambda self: uuid.uuid4() and None, r"calls urandom\(\) \(test_plain.py:\d+\)"),
         (lambda self: random.random() and None, r"calls random\(\)"),
+        (lambda self: random.Random().random() and None, r"calls seed\(\)"),
+        (lambda self: setattr(self, "undo", lambda: self.names.clear()), "refers to data that copies would share"),  # noqa: PLW0108
+        (lambda self: setattr(self, "insert", self.names.add), "refers to data that copies would share"),
         (lambda self: time.time() and None, r"calls time\(\)"),
         (lambda self: date.today() and None, r"calls today\(\)"),  # noqa: DTZ011
         (lambda self: self.table["x"], r"raises KeyError \(test_plain.py:\d+\)"),
@@ -263,6 +266,78 @@ def test_an_argument_binds_a_lost_id_and_a_miss_rules_it_out():
     calls = [("open", "x", LOST), ("count", None, 1), ("close", 7, None)]
     assert judge(Tickets, *calls, ("all", None, ((8, "x"),))).status is Status.VALID
     assert judge(Tickets, *calls, ("all", None, ((7, "x"),))).status is Status.INVALID
+
+
+def define_watch_list(container, look_up):
+    class WatchList:
+        def __init__(self):
+            self.open_ids, self.watched = container(), None
+
+        def open(self):
+            ticket = any_value(unlike=self.open_ids)
+            self.open_ids |= {ticket} if container is set else {ticket: True}
+            return ticket
+
+        def watch(self, ticket):
+            self.watched = ticket
+
+        def is_open(self):
+            return look_up(self.open_ids, self.watched)
+
+        def all(self):
+            return set(self.open_ids)
+
+        def count(self):
+            return len(self.open_ids)
+
+    return WatchList
+
+
+@pytest.mark.parametrize(
+    ("container", "look_up", "ticket"),
+    [
+        (dict, lambda ids, watched: watched in ids, 7),
+        (dict, lambda ids, watched: bool(ids.get(watched + 1)), 8),
+        (dict, lambda ids, watched: watched in set(ids), 7),
+        (dict, lambda ids, watched: watched in ids.keys(), 7),  # noqa: SIM118
+        (set, lambda ids, watched: watched + 1 in ids, 8),
+        (set, lambda ids, watched: bool({watched} & ids), 7),
+        (OrderedDict, lambda ids, watched: watched in ids, 7),
+    ],
+)
+def test_a_lost_id_may_equal_a_value_that_the_model_looks_up_later(container, look_up, ticket):
+    model = define_watch_list(container, look_up)
+    calls = [("watch", 7, None), ("open", None, LOST), ("count", None, 1)]
+    assert judge(model, *calls, ("is_open", None, True)).status is Status.VALID
+    assert judge(model, *calls, ("is_open", None, False), ("all", None, (ticket,))).status is Status.INVALID
+
+
+@pytest.mark.parametrize("inspect_id", [lambda ticket: isinstance(ticket, int), lambda ticket: repr(ticket) == "42"])
+def test_the_type_or_text_of_a_lost_id_decides_nothing(inspect_id):
+    model = define_watch_list(dict, lambda ids, _: any(map(inspect_id, ids)))
+    assert judge(model, ("open", None, LOST), ("is_open", None, True)).status is not Status.INVALID
+
+
+def test_an_object_that_cannot_be_copied_is_an_error_in_any_call():
+    class Lazy:
+        def keep(self, number):
+            self.kept = (each for each in ()) if number == 5 else number
+
+    with pytest.raises(SpecificationError, match="a generator in the model cannot be copied"):
+        judge(Lazy, *[("keep", number, None) for number in range(7)])
+
+
+def test_a_property_is_no_operation():
+    with pytest.raises(SpecificationError, match="has no operation 'size'; it has book and guest"):
+        judge(type("Sized", (Rooms,), {"size": property(lambda self: 1 / 0)}), ("size", None, 1))
+
+
+def test_a_large_state_spends_the_budget_sooner():
+    def check(size):
+        model = type("Large", (Rooms,), {"__init__": lambda self: setattr(self, "guests", dict.fromkeys(range(size)))})
+        return Linearizable(model, budget=5000).judge(record(*[("guest", room, None) for room in range(50)]).operations).status
+
+    assert (check(10), check(2000)) == (Status.VALID, Status.UNKNOWN)
 
 
 def test_a_repeated_id_is_a_violation():
