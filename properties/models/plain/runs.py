@@ -39,6 +39,9 @@ _IMPURE = {
 }
 """The built-in functions that read a clock or entropy, by the name of their module or class."""
 
+_LOOP_CLOCKS = {("trio", "current_time"), ("anyio", "current_time"), ("killpoint", "time")}
+"""The packages and names of the functions that read an event loop's clock.  They work in a model, because a client's task checks its call."""
+
 _CHOICE_ADVICE = "use any_value() for a value that the server picks, and any_of() for a free choice"
 
 
@@ -130,12 +133,17 @@ class _CallWatch:
     def __call__(self, frame: FrameType, event: str, function: Any) -> None:
         if event == "return" and _is_users(frame):
             self.returned = _locate_frame(frame, frame.f_lineno)
-        elif event == "c_call" and not self.impure and _is_impure(function):
-            frames = [each for each, _ in traceback.walk_stack(frame)]
-            inside = frames[: next(place for place, each in enumerate(frames) if each.f_globals is globals())]
-            caller = next(filter(_is_users, inside), None)
-            if caller is not None and not any(each.f_globals.get("__name__") == "logging" for each in inside):
-                self.impure = f"{function.__name__}(){_locate_frame(caller, caller.f_lineno)}"
+        elif event == "c_call" and _is_impure(function):
+            self._note_impure(function.__name__, frame)
+        elif event == "call" and (_find_package(frame), frame.f_code.co_name) in _LOOP_CLOCKS:
+            self._note_impure(frame.f_code.co_name, frame.f_back)
+
+    def _note_impure(self, name: str, frame: FrameType | None) -> None:
+        frames = [each for each, _ in traceback.walk_stack(frame)]
+        inside = frames[: next(place for place, each in enumerate(frames) if each.f_globals is globals())]
+        caller = next(filter(_is_users, inside), None)
+        if not self.impure and caller is not None and not any(_find_package(each) == "logging" for each in inside):
+            self.impure = f"{name}(){_locate_frame(caller, caller.f_lineno)}"
 
 
 def _is_impure(function: Any) -> bool:
@@ -145,8 +153,12 @@ def _is_impure(function: Any) -> bool:
     return issubclass(type(owner), type | ModuleType) and function.__name__ in _IMPURE.get(getattr(owner, "__name__", ""), ())
 
 
+def _find_package(frame: FrameType) -> str:
+    return str(frame.f_globals.get("__name__")).partition(".")[0]
+
+
 def _is_users(frame: FrameType) -> bool:
-    package = str(frame.f_globals.get("__name__")).partition(".")[0]
+    package = _find_package(frame)
     return package != "killpoint" and package not in sys.stdlib_module_names and not frame.f_code.co_filename.startswith("<frozen")
 
 
