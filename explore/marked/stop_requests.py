@@ -1,6 +1,6 @@
 """Find out whether a marked test may have told a daemon thread to stop.
 
-A sleeping thread can learn of such a request only from data that has changed since its start.  So the data of each daemon is copied then:
+A sleeping thread usually learns of such a request from data that has changed since its start.  So the data of each daemon is copied then:
 its object, its arguments, its closure and its module.  All but the module is copied again at its first wait, because a request may restore a
 flag that the thread has set itself.  Cost: about a millisecond for each daemon.
 """
