@@ -17,7 +17,10 @@ from .fault import FaultOutcome
 if TYPE_CHECKING:
     from .fault_world import FaultWorld, MachineT
 
-__all__ = ["affords", "affords_damage", "impaired", "strike_hosts"]
+__all__ = ["TOO_MANY_FAULTY", "affords", "affords_damage", "impaired", "strike_hosts"]
+
+TOO_MANY_FAULTY = FaultOutcome("over-budget", detail="more faulty hosts than `max_faulty_hosts` allows")
+"""The outcome of a fault that `affords_damage` refuses."""
 
 
 def impaired(world: FaultWorld[MachineT]) -> frozenset[str]:

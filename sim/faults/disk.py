@@ -17,7 +17,7 @@ import msgspec
 
 from ...properties._support.renamed import keep_old_names
 from ..base.limits import Hosts, Limits
-from ..budget import affords, affords_damage, strike_hosts
+from ..budget import TOO_MANY_FAULTY, affords, affords_damage, strike_hosts
 from ..disk import SECTOR, DiskImage
 from ..disk.errors import DiskEffect
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, log_uniform, target_of
@@ -51,7 +51,7 @@ class _Disk(Fault, frozen=True):
         machines = world.resolve_several(self.target, world.strike_action)
         loses_data = trouble.lies or trouble.fails == "fsync" or trouble.write_offset > 0
         if machines and loses_data and not affords_damage(world, [machine.name for machine in machines]):
-            return FaultOutcome("over-budget")
+            return TOO_MANY_FAULTY
 
         def begin(machine: Machine) -> None:
             machine.lost_durable_data = machine.lost_durable_data or loses_data
@@ -103,7 +103,9 @@ class Scar(Fault, frozen=True):
         machine = world.machines.get(self.target) or world.resolve(self.target)
         if machine is None:
             return FaultOutcome("nothing")
-        if not affords(world, [machine.name]) or not affords_damage(world, [machine.name]):
+        if not affords_damage(world, [machine.name]):
+            return TOO_MANY_FAULTY
+        if not affords(world, [machine.name]):
             return FaultOutcome("over-budget")
         if machine.instance is not None and isinstance(machine.disk, DiskImage):
             damaged = machine.instance.damage(machine.disk, self._kp_damage)

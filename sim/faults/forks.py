@@ -12,7 +12,7 @@ from random import Random
 from typing import TYPE_CHECKING, ClassVar, Self
 
 from ..base.limits import Hosts
-from ..budget import affords, affords_damage, strike_hosts
+from ..budget import TOO_MANY_FAULTY, affords, affords_damage, strike_hosts
 from ..fault import Cast, Fault, FaultError, FaultMix, FaultOutcome, duration_of, target_of
 from ..injecting.targeting import TWIN, name_twin
 from ..net.twins import Pair, Sides
@@ -41,7 +41,7 @@ class _Fork(Fault, frozen=True):
                 raise FaultError(f"the fault {self.kind()} cannot hit {machine.name}: {reason}")
         names = [machine.name for machine in machines]
         if names and not affords_damage(world, names, is_fork=True):
-            return FaultOutcome("over-budget")
+            return TOO_MANY_FAULTY
         if any(machine.role == "outsider" for machine in machines) and not affords(world, world.membership.services):  # see `impaired`
             return FaultOutcome("over-budget")
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, ClassVar, Self
 import msgspec
 
 from ..base.limits import Hosts, Limits
-from ..budget import affords, affords_damage, strike_hosts
+from ..budget import TOO_MANY_FAULTY, affords, affords_damage, strike_hosts
 from ..disk import DiskImage
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, downtime_of, duration_of, log_uniform, target_of
 from .effects import watch_machine
@@ -40,7 +40,7 @@ class _Replaced(Fault, frozen=True):
         # Copy all disks before stopping any machine, because targets may receive each other's disks.
         disks = {machine.name: disk for machine in machines if (disk := self.disk(world, machine)) is not None}
         if disks and not affords_damage(world, list(disks)):
-            return FaultOutcome("over-budget")
+            return TOO_MANY_FAULTY
 
         def replace(machine: Machine) -> str:
             detail = f"{len(machine.disk.files())} files gone, {len(disks[machine.name].files())} there now"
