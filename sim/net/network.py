@@ -262,7 +262,7 @@ class Network:
         """Apply cuts, link faults and noise to a message, and schedule its arrival unless it is lost or held."""
         world, to, now = self._world, target.name, message.sent
         if (self._cuts or self.twins) and self.is_cut(machine.name, to):
-            self._drop(message, "cut")
+            self._drop_at_cut(message)
             return
         noise = world.noise
         troubled = self._troubles.get(self._name_link(machine.name, to)) if self._troubles else None
@@ -348,7 +348,7 @@ class Network:
         """
         message, target = item
         if (self._cuts or self.twins) and not held and self.is_cut(message.sender, message.to):
-            self._drop(message, "cut")
+            self._drop_at_cut(message)
             return
         world = self._world
         if message.form == SEGMENT:
@@ -427,6 +427,11 @@ class Network:
         if self.twins is not None and segment.data:
             self.twins.count_traffic(message)
         target.kernel().arrive(segment)
+
+    def _drop_at_cut(self, message: Delivery) -> None:
+        """Drop a message that has no link, because of a partition or else because a twin is apart."""
+        is_partitioned = self._name_link(message.sender, message.to) in self._cuts
+        self._drop(message, "cut" if is_partitioned else "apart")
 
     def _drop(self, message: Delivery, why: str) -> None:
         world = self._world

@@ -143,6 +143,13 @@ def test_plain_messages_reach_both_copies_unless_they_are_apart(start, apart, or
     assert senders == [original, twin, to_c]
 
 
+@pytest.mark.parametrize(("others", "why"), [((), "apart"), ((faults.Partition("a", duration=5.0),), "cut")])
+def test_a_message_to_the_other_side_is_not_blamed_on_a_partition(others, why):
+    injections = [Inject(0.1, fault) for fault in (Twin("a", ("b",), apart=True, duration=5.0), *others)]
+    record = play(Nodes, *injections, Call(0.2, "c1", "ask", {"to": "a", "body": ("tell", "b", "vote")}), trace=True)
+    assert [event.detail["why"] for event in record.trace if event.kind == "drop"] == [why]
+
+
 def test_overlapping_faults_share_one_twin_and_the_latest_decides(start):
     cluster = start(Nodes, Twin("a", ("c1",), duration=1.0))
     token = cluster.call("ask", "a", "token", client="c1")
@@ -463,3 +470,10 @@ def test_an_impossible_fork_is_refused(start, scenario, fault, error, message):
 def test_the_limit_must_be_a_number_of_hosts():
     with pytest.raises(ScenarioError, match="`max_faulty_hosts` is a number of hosts"):
         Cluster(vary(max_faulty_hosts=0))
+
+
+@pytest.mark.parametrize("second", DAMAGES)
+def test_a_fault_beyond_the_faulty_hosts_names_the_limit(start, second):
+    strike = start(Nodes, Twin("a")).inject(second("b"))
+    assert strike.effect == "over-budget"
+    assert "max_faulty_hosts" in strike.detail
