@@ -52,7 +52,8 @@ class Strike(msgspec.Struct, frozen=True):
         hosts: The affected hosts.
         ended: When the fault ended.  It equals `time` for an instantaneous fault, such as a flipped bit.  It is None if the fault did
             nothing or was still active when the run stopped.
-        effective: False if the fault was injected but changed nothing, such as a partition that held back no message.
+        effective: False if the fault was injected but changed nothing, such as a partition that held back no message.  Check
+            `struck` first, because it is True for a fault that was not injected.
         losses: For a power loss, its effect on the disk of each of `hosts`.
         cancelled: For a cancellation, the task and its await.
         sites: For each host that it killed, the lines at which the program was.  Only the record in a failure's report has them.
