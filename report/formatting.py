@@ -52,7 +52,7 @@ _EFFECTS_AT_LENGTH = {
     "over-budget": "did nothing: over budget, a quorum-safe run may not impair this many hosts",
     "never-reached": "never injected: its injection point was not reached before the faults ended",
 }
-_LOSS_WORDS = {"cut": "partitioned", "dead": "host down", "connection-drop": "connection dropped"}
+_LOSS_WORDS = {"cut": "partitioned", "apart": "linked to the other copy", "dead": "host down", "connection-drop": "connection dropped"}
 
 
 def reword_loss(text: str) -> str:
@@ -163,7 +163,7 @@ def kept_text(detail: Mapping[str, Value]) -> str:
 
 def idle_text(effect: str, detail: str = "", *, at_length: bool = False) -> str:
     """Describe why a fault had no effect: `did nothing: over budget`.  `at_length` adds an explanation."""
-    has_own_reason = effect == "nothing" and bool(detail)
+    has_own_reason = effect in ("nothing", "over-budget") and bool(detail)
     words = (_EFFECTS_AT_LENGTH if at_length and not has_own_reason else _EFFECTS).get(effect, effect)
     return clean(f"{words} ({detail})" if detail else words, 100)
 

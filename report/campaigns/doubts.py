@@ -49,6 +49,7 @@ _SUBJECTS = {
     **dict.fromkeys(("fsync-error", "lost-fsync"), ("disk:fsync", "disk:fsync_directory")),
     **dict.fromkeys(("partition", "delay", "loss", "duplicate", "reorder", "throttle", "hold"), ("send",)),
     "read-error": ("disk:read",),
+    "disk-rollback": ("disk",),
 }
 """The injection points without which a kind of fault can do nothing."""
 
@@ -183,7 +184,10 @@ def _skips_liveness(counts: Counts) -> bool:
 
 def _doubt_fault(counts: Counts, code: str, kind: str, problem: str, *, is_proven: bool) -> Doubt:
     remedy = "Run more schedules, or remove it from `faults`."
-    if code == "fault-ineffective":  # a bug may be the only code that reacts to it
+    if code == "fault-ineffective" and kind == "disk-rollback" and _lacks_subject(counts, kind):
+        problem += ", because no host used its disk"
+        remedy = "Remove it from `faults`.  `faults.kills()` tests a program without files."
+    elif code == "fault-ineffective":  # a bug may be the only code that reacts to it
         remedy = f'Run more schedules.  If a correct system ignores it, keep the fault and add "{code}:{kind}" to `waive`.'
     elif kind == "compromise-key" and counts.idle.get(kind, {}).get("nothing"):
         problem += ", because `compromise` returned no host"
@@ -214,7 +218,10 @@ def _check_budget(counts: Counts, kind: str, injected: int, allowed: int) -> Ite
     times = format_count(refused, "time")
     if not injected:
         message = f"{kind} was always over budget ({times})."
-        yield Doubt("fault-over-budget", Severity.WARNING, message, "Raise `tolerates`, or use the unlimited budget.")
+        remedy = "Raise `tolerates`, or use the unlimited budget."
+        if kind in ("twin", "disk-rollback", "disk-loss"):
+            remedy += "  `max_faulty_hosts` limits it in every run."
+        yield Doubt("fault-over-budget", Severity.WARNING, message, remedy)
     elif _skips_liveness(counts):
         unless = " or changed nothing" if allowed else ""
         message = f"{kind} was always over budget in quorum-safe runs ({times}){unless}, so liveness was not checked under it."

@@ -26,7 +26,7 @@ _NOT_KILL_POINTS = ("send", "deliver", "disk")
 _MEANINGS = {
     "ineffective": "N of M: only N of the injected faults changed something, for example by holding back a message",
     "nothing": "no effect: the host was already down, paused or partitioned, no host had the role, or the fault did not apply",
-    "over-budget": "over budget: a quorum-safe run may not impair this many hosts",
+    "over-budget": "over budget: a quorum-safe run may not impair this many hosts, or max_faulty_hosts was reached",
     "never-reached": "not reached: the injection point was not reached before the faults ended",
     "run-ended": "run ended: a violation ended the run before the fault was due",
     "info": "info: the client did not learn whether the operation took effect",

@@ -23,6 +23,7 @@ __all__ = ["ConnectionRow", "describe_connections", "describe_message", "drop_wa
 _SHORTEST_WAIT = 0.05
 """The seconds after which a request without a reply counts as unanswered."""
 _LOSSES = {
+    "apart": "is cut because the twin is apart",
     "connection-drop": "was dropped silently",
     "connection-reset": "is reset",
     "cut": "is cut by a partition",

@@ -25,6 +25,7 @@ from ....report.formatting import (
 from ....report.segments import is_bare, segment_of
 from ....report.text import action_text, sites_text
 from ....sim.record import is_stall
+from ....sim.recording.outcomes import Strike
 from ....sim.recording.trace import ServerSegment, TraceEvent
 from ....sim.schedule import Inject
 from ..items import count_words
@@ -63,6 +64,9 @@ def propose_faults(context: Context) -> Iterator[Candidate]:
                 row = _make_row(effect, "fault", connection_fault_text(effect), strike.index, is_whole=True)
                 yield Candidate(row, {"fault": FAULT})
             continue
+        if strike.fault == "disk-rollback":
+            yield from _propose_rollback(strike, what, effects, ends)
+            continue
         parts = [what, *(kept_text(effect.detail) for effect in effects if effect.kind == "power-loss")]
         if not strike.losses:
             parts.append(clean(strike.detail, 600))
@@ -77,6 +81,21 @@ def propose_faults(context: Context) -> Iterator[Candidate]:
             row = replace(row, summary=", ".join(filter(None, dict.fromkeys([strike.fault, *parts[1:]]))))
         is_fatal = any(effect.kind in ("kill", "power-loss") for effect in effects)
         yield Candidate(row, {"fault": FAULT, "death": ITEM} if is_fatal else {"fault": FAULT})
+
+
+def _propose_rollback(strike: Strike, what: str, effects: list[TraceEvent], ends: list[TraceEvent]) -> Iterator[Candidate]:
+    """Yield a row for the copy of the disk and one for each restore.  A single row would suggest that the host was down in between."""
+    host = strike.hosts[0] if len(strike.hosts) == 1 else ""
+    row = StoryRow(strike.time, strike.index, host, "fault", text=f"{what}, the disk is copied", events=(strike.index,), is_whole=True)
+    yield Candidate(row, {"fault": FAULT})
+    for restore in effects:
+        if restore.kind != "rollback":
+            continue
+        kills = [effect.index for effect in effects if effect.kind == "kill" and effect.host == restore.host]
+        restarts = [end.index for end in ends if end.cause == restore.index]
+        verb = "restarts with" if restarts else "is down, and gets"
+        row = _make_row(restore, "fault", f"{verb} its disk of {seconds(strike.time)}", *kills, *restarts, is_whole=True)
+        yield Candidate(row, {"fault": FAULT, "death": ITEM})
 
 
 def _find_end(effect: TraceEvent, ends: list[TraceEvent]) -> TraceEvent | None:
