@@ -104,7 +104,7 @@ def _is_simple(kind: type) -> bool:
     return kind.__dictoffset__ != 0 and all(_COPY_HOOKS.isdisjoint(vars(base)) for base in kind.__mro__[:-1])
 
 
-def _list_captured(value: object) -> list[object]:
+def _list_captured(value: object) -> list[Any]:
     """Return the variables of a closure, or the object of a built-in method."""
     if isinstance(value, FunctionType):
         return [cell.cell_contents for cell in value.__closure__ or ()]
