@@ -10,7 +10,6 @@ from killpoint.sim.session import run
 FOLDER = Path(__file__).resolve().parents[2] / "benchmarks" / "production"
 
 
-@pytest.mark.smoke("compacting_raft")
 @pytest.mark.slow
 @pytest.mark.parametrize("system", sorted(path.stem for path in FOLDER.glob("[!_]*.py")))
 def test_each_trigger_fails_with_its_bug_and_passes_without(system: str, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -72,7 +72,6 @@ def test_the_scenarios_of_all_findings_exist():
             assert f"class {name}(" in (ROOT / path).read_text()
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_planted_loss_is_found_and_replayed_and_its_fix_passes(run_command, capsys):
     assert run_command() == 0

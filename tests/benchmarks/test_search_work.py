@@ -40,7 +40,6 @@ def test_a_saved_search_is_not_repeated(tmp_path):
     assert work.run_searches([saved[0].search], tmp_path / "kept.json", 1) == saved
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_work_repeats_up_to_the_cap_and_a_rise_fails_the_command(tmp_path):
     def run(*arguments):

@@ -163,5 +163,5 @@ class FileOperations(RuleBasedStateMachine):
         self.compare(lambda _: [*map(attempt, looks), attempt(os.readlink, path)])
 
 
-TestFileOperations = pytest.mark.medium(seed(1)(FileOperations).TestCase)
+TestFileOperations = pytest.mark.smoke(seed(1)(FileOperations).TestCase)
 TestFileOperations.settings = settings(max_examples=effort(50, 150), stateful_step_count=40, deadline=None, database=None)

@@ -87,7 +87,7 @@ def pair_bugs_with_runtimes():
     """Yield each bug on each runtime.  Only one runtime per bug is a quick or medium test, and the runtimes take turns."""
     runtimes = list(detection_scenarios.RUNTIMES)
     for number, row in enumerate(ROWS):
-        usual = () if number < len(runtimes) else pytest.mark.medium
+        usual = () if number < len(runtimes) else pytest.mark.smoke
         for runtime in runtimes:
             marks = usual if runtime == runtimes[number % len(runtimes)] else pytest.mark.slow
             yield pytest.param(row, runtime, id=f"{row.bug}-{runtime}", marks=marks)

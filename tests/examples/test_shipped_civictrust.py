@@ -35,7 +35,6 @@ def test_a_fixed_failure_stays_fixed(operated, path):
     assert all(call.ok for call in record.history.operations if call.function == "inspect")
 
 
-@pytest.mark.smoke("2")
 @pytest.mark.parametrize("examples", [2, 30])
 def test_a_search_passes(tmp_path, examples):
     command = [sys.executable, "-m", "killpoint", "explore", f"{SCENARIO}:Operated", f"--examples={examples}", "--jobs=1"]
@@ -61,7 +60,6 @@ def assert_only_the_mutant_fails(scenario, mutant, actions, complaint, calm_at=0
     return "\n".join(line.text for line in record.logs)
 
 
-@pytest.mark.smoke
 def test_an_old_node_cannot_undo_a_restore():
     find_scenario(f"{EXAMPLES}/bundled/civictrust_mutants.py:Restored")  # This registers the fault.
     elections = [Inject(at, faults.Kill(target="leader", duration=0.1)) for at in (0.1, 0.6)]

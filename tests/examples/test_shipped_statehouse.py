@@ -26,7 +26,6 @@ def explore(name, examples, folder, file="statehouse_daemon.py"):
     return run_killpoint("explore", f"{FOLDER}/{file}:{name}", f"--examples={examples}", "--jobs=1", f"--out={folder}")
 
 
-@pytest.mark.smoke("Daemon")
 @pytest.mark.parametrize("name", ["Daemon", "Sqlite", "Backups", "SqliteBackups", "Supervised", "Trimmed", "SqliteTrimmed"])
 def test_a_short_search_passes(name, tmp_path):
     code, output = explore(name, 8, tmp_path)
@@ -47,7 +46,6 @@ def test_the_health_check_follows_the_commits(name, tmp_path):
     assert "warning" not in output, output
 
 
-@pytest.mark.smoke("AlwaysServing")
 @pytest.mark.parametrize("name", ["AlwaysServing", "NeverRecovers"])
 def test_a_planted_lie_of_the_health_check_is_found(name, tmp_path):
     code, output = explore(name, 50, tmp_path, "statehouse_health.py")

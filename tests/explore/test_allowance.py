@@ -257,6 +257,7 @@ def test_workers_defer_costly_schedules_and_run_them_last(batches_run, capsys):
     assert batches_run == [(0, 4), (4, 5), (1, 2), (3, 4)]
 
 
+@pytest.mark.smoke
 @pytest.mark.usefixtures("five_schedules")
 @pytest.mark.parametrize(
     "kind", [pytest.param(machine(CostlyHang), marks=pytest.mark.medium), pytest.param(WithInvariant, marks=pytest.mark.slow)]
@@ -358,7 +359,7 @@ def test_an_abandoned_run_is_cleaned_up_and_neither_fails_nor_enters_the_databas
 
 
 @pytest.mark.usefixtures("two_batches")
-@pytest.mark.medium
+@pytest.mark.smoke
 def test_a_check_that_fails_only_in_a_costly_run_is_caught(deferred):
     with pytest.raises(AssertionError, match="planted"):
         run_test(make_machine([], fails_with=True))
@@ -408,7 +409,7 @@ def test_each_run_of_a_batch_has_its_own_allowance(monkeypatch, deferred):
 
 
 @pytest.mark.usefixtures("two_batches")
-@pytest.mark.medium
+@pytest.mark.nightly
 def test_a_costly_run_that_the_users_code_finishes_neither_hides_a_failure_nor_raises(deferred):
     class Finishing(machine(SometimesCostly, nemesis=outlast)):
         def __init__(self):
@@ -481,7 +482,7 @@ def test_a_results_file_gets_its_costly_schedules_last_and_once(batches_run, cap
 
 
 @pytest.mark.usefixtures("five_missing", "catching_up", "batches_run")
-@pytest.mark.medium
+@pytest.mark.smoke
 def test_a_resumed_results_file_gets_the_schedules_that_had_no_turn(monkeypatch, capsys):
     with monkeypatch.context() as patch:
         patch.setattr(explore_results._Collector, "run_deferred", lambda *_arguments: None)

@@ -62,7 +62,6 @@ def plant(tmp_path, monkeypatch):
     return write
 
 
-@pytest.mark.smoke("uuid.uuid4()-Node.name.hex-serve-True")
 @pytest.mark.parametrize(
     ("value", "answer", "program", "is_in_event"),
     [

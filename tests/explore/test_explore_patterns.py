@@ -79,7 +79,7 @@ def test_double_crashes_often_expose_a_recovery_that_does_not_sync() -> None:
     assert sum(failure is not None and failure.name == "Linearizable(Register)" for failure in failures) > len(rounds) / 10
 
 
-@pytest.mark.medium
+@pytest.mark.nightly
 def test_double_crashes_need_both_kills_and_power_losses() -> None:
     outside = faults.FaultMix([("power-loss", lambda random, cast: PowerLoss(target="log"))])
     for mix in (faults.kills(), faults.kills() | outside):

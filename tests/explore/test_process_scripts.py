@@ -83,7 +83,6 @@ def check(printed):
 """
 
 
-@pytest.mark.smoke
 def test_the_work_of_a_thread_s_thread_is_swept(tmp_path):
     result = sweep(tmp_path, THREADS)
     assert (result.returncode, "the model is empty" in result.stdout) == (1, True), result

@@ -236,7 +236,7 @@ def pair_with_engines(names, engines=(*ENGINES, *APPS)):
     for turn, name in enumerate(names):
         for engine in ONLY_ON.get(name, engines):
             is_regular = engine is choose_engine(name, turn) and engine is not Processes
-            yield pytest.param(engine, name, marks=pytest.mark.medium if is_regular else pytest.mark.slow)
+            yield pytest.param(engine, name, marks=pytest.mark.smoke if is_regular else pytest.mark.slow)
 
 
 def serve_first_runs():

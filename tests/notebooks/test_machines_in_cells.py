@@ -168,7 +168,6 @@ def test_a_run_that_depends_on_earlier_runs_is_not_confirmed(cell: Cell) -> None
     assert "the run is NOT identical" in unwrap(cell("machine(Checked, examples=5).TestCase().runTest()"))
 
 
-@pytest.mark.smoke
 def test_the_next_steps_of_a_script_work_in_a_cell(cell: Cell) -> None:
     follow_steps(cell, cell("with Cluster(Checked) as cluster:\n    for _ in range(3): cluster.call('take')"))
 

@@ -130,6 +130,7 @@ def test_a_cleared_suspicion_leaves_no_file_and_no_doubt(monkeypatch, capsys):
     assert not Path(".killpoint/suspected").exists()
 
 
+@pytest.mark.smoke
 def test_a_long_confirmation_is_announced_with_its_file(monkeypatch, capsys):
     monkeypatch.setattr(suspicions, "QUIET", 0.0)
     code, _, doubts, told = explore(capsys, "Dead", "--examples=1")
@@ -139,6 +140,7 @@ def test_a_long_confirmation_is_announced_with_its_file(monkeypatch, capsys):
     assert (code, doubts, list_files()) == (1, [], [])
 
 
+@pytest.mark.smoke
 def test_a_search_with_a_count_defers_a_few_suspects_and_then_confirms_one(monkeypatch, capsys):
     monkeypatch.setattr(suspicions, "FIRST_TURN", 0.0)
     code, result, _, _ = explore(capsys, "Dead", "--examples=50")

@@ -99,6 +99,7 @@ def judge_edges():
                 yield cause, effect, is_true(cause, effect, strikes)
 
 
+@pytest.mark.smoke
 def test_every_cause_edge_is_true():
     edges = list(judge_edges())
     assert [(cause, effect) for cause, effect, holds in edges if not holds] == []

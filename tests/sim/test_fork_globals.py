@@ -58,7 +58,6 @@ def test_a_value_that_an_import_has_filled_is_not_renewed(write, later, imported
     assert [name for name in found if name.startswith("pooled")] == [reloaded]
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_frameworks_of_the_fastapi_example_are_not_reloaded(monkeypatch):
     for package in ("fastapi", "sqlalchemy", "uvicorn"):

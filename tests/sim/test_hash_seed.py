@@ -43,7 +43,6 @@ def folder(tmp_path, monkeypatch):
     sys.modules.pop("hashed_scenario", None)
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_failure_is_found_confirmed_and_replayed_under_the_pinned_seed(folder, capsys):
     command = [sys.executable, "-c", "print(hash('text'))"]

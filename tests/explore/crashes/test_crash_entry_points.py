@@ -21,7 +21,6 @@ PAGE = (Path(__file__).parents[3] / "docs" / "how-to" / "crash-sweep.md").read_t
 UNFINISHED = "import trio\nasync def main():\n    open('f', 'w').close()\n    await trio.sleep(5)\ndef check(): pass\n"
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_explore_finds_a_failure_that_replays_from_another_folder_and_shrinks(
     written: Written, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch

@@ -172,7 +172,6 @@ def test_thefts_are_noticed_between_hand_overs():
     assert any(each.fault == "compromise-key" and each.ended < some[-1].time for some in strikes for each in some)
 
 
-@pytest.mark.smoke("MultiPaxos-unsynced-promise")
 @pytest.mark.slow
 @pytest.mark.parametrize(("scenario", "mutant"), [(Paxos, "unsynced-promise"), (Leaderless, "torn-tail-kept")])
 def test_the_default_search_finds_a_deep_bug_whose_schedule_passes_without_it(scenario, mutant):

@@ -63,7 +63,6 @@ class BriefMemory(OneServer):
         await client.request("n1", ("write", value), timeout=1.0)
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_bug_that_needs_a_late_copy_is_found_and_shrinks_to_a_fault_that_says_how_late():
     # A search needs about 85 schedules on average, so about one seed in ten misses the bug.

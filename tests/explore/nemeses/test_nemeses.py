@@ -36,7 +36,6 @@ def usage(scenario, count=100, **options):
     return Counter(name for number in range(count) for name in generate_named(scenario, 1, number, **options).nemeses)
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_every_built_in_nemesis_is_used_by_default_for_some_scenario_unless_it_is_on_request():
     used = usage(CivicTrust, 300, may_direct=False) + usage(ReplicatedRegister, 300) + usage(Store, 30) + usage(Pooled, 30)
@@ -48,7 +47,7 @@ def test_every_built_in_nemesis_is_used_by_default_for_some_scenario_unless_it_i
     assert {name.replace("-", "_") for name in available()} <= set(nemeses.__all__)
 
 
-@pytest.mark.medium
+@pytest.mark.nightly
 def test_a_selected_main_nemesis_draws_every_schedule_alone():
     assert usage(CivicTrust, 20, nemesis="stale-leader") == {"stale-leader": 20}
 

@@ -165,7 +165,6 @@ def failures(scenario, examples):
     return (record for record in records if record.failure is not None)
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_an_acceptor_that_does_not_promise_when_it_accepts_is_found_and_shrinks_to_a_few_actions():
     small = shrink(AcceptDoesNotPromise, next(failures(AcceptDoesNotPromise, 1500))).schedule

@@ -41,7 +41,6 @@ def test_a_few_schedules_find_the_bug_and_the_correction_survives_the_failing_on
 
 
 @pytest.mark.slow
-@pytest.mark.smoke("RequeuesOnce-acknowledged items are not in")
 @pytest.mark.parametrize(("planted", "symptom"), [(planted, symptom) for _, planted, _, symptom in BUGS[:2]])
 def test_the_default_search_finds_the_bug_and_it_shrinks(planted, symptom):
     assert symptom in str(search(planted, seed=1, examples=200).failure)

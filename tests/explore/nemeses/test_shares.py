@@ -114,6 +114,7 @@ def measure_work(schedule):
     return session.world.event_log.work
 
 
+@pytest.mark.nightly
 def test_the_measured_work_follows_the_shares():
     works = Counter()
     for number in range(UNMEASURED, 100):

@@ -110,6 +110,7 @@ def test_a_schedule_does_not_depend_on_the_earlier_ones():
     assert explore(make_store("a"), 7, first=6)[0].schedule == last.schedule
 
 
+@pytest.mark.smoke
 def test_a_correct_store_passes_the_whole_list_and_the_search_then_moves_on():
     scenario = make_store("a")
     total = len(list_single_faults(scenario, 1))

@@ -145,7 +145,6 @@ def test_a_system_without_leaders_has_no_such_schedules():
     assert [generate(OneServer, 1, number, nemesis=nemeses.stale_leader) for number in range(10)] == before
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_new_leader_that_takes_the_longest_log_is_found_by_what_clients_see():
     records = (run(schedule, LongestLogWins) for schedule in rivalries(LongestLogWins, 20))

@@ -9,7 +9,6 @@ import pytest
 from benchmarks import ROOT
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_switching_off_a_needed_pass_leaves_a_larger_schedule(tmp_path: Path) -> None:
     command = [sys.executable, "-m", "benchmarks.search.shrinker", "--keep", tmp_path, "test-delayed-recovery"]

@@ -180,7 +180,6 @@ class Counting(Scenario):
         return await client.request("n1", "read", timeout=1.0)
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_no_shrinking_candidate_repeats_a_unique_argument(monkeypatch: pytest.MonkeyPatch) -> None:
     tried = 0

@@ -79,7 +79,7 @@ def test_a_glance_takes_a_slow_recovery_for_a_stall():
     assert run(slow, Slow).failure is None
 
 
-@pytest.mark.medium
+@pytest.mark.smoke
 @pytest.mark.parametrize("budget", [3, 6, 9, 60])
 def test_a_misleading_glance_never_decides_the_result(budget):
     shrinker = Shrinker(Slow, stall(Slow, 0.35, 0.75), budget=budget)

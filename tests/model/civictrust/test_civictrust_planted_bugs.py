@@ -12,7 +12,6 @@ from killpoint.model.civictrust.scenario import CivicTrust
 FAULT_RULES = ("kill", "kill_at", "power_loss", "pause", "partition", "compromise_key", "inject", "inject_at", "hand_over")
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("rule", "mutant", "violated"),

@@ -70,7 +70,6 @@ def fail_write(monkeypatch, name):
 
 
 @pytest.mark.slow
-@pytest.mark.smoke
 def test_the_runbook_leaves_the_copy_no_secret_that_admits_or_signs(tmp_path):
     thief, operator = RealCluster(tmp_path / "thief"), RealCluster(tmp_path / "operator")
     with cluster(tmp_path / "machines") as machines:
@@ -115,7 +114,6 @@ def test_the_runbook_leaves_the_copy_no_secret_that_admits_or_signs(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.smoke
 def test_a_checkpoint_from_before_two_rotations_revives_no_key(tmp_path, monkeypatch):
     with cluster(tmp_path / "cluster", "--nodes", 1) as made:
         stolen = read(made.folder / "n1" / NODE, Node)

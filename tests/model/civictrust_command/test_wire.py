@@ -15,7 +15,6 @@ values = st.recursive(scalars, lambda inner: st.lists(inner, max_size=4).map(tup
 seeded = settings(derandomize=True, max_examples=200, deadline=None)
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 @seeded
 @given(values)

@@ -132,7 +132,6 @@ def failures(scenario, count, first=0):
             yield number, record.failure.name
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_journal_satisfies_every_property():
     assert list(failures(Replicated, effort(6, 1_000))) == []

@@ -44,7 +44,6 @@ def test_a_host_that_lost_acknowledged_entries_is_notified():
         assert not any(network.rafts[name].forgotten for name in network.names if name != forgetful)
 
 
-@pytest.mark.smoke("0")
 @pytest.mark.slow
 @pytest.mark.parametrize("part", range(effort(2, 40)))
 def test_three_hosts_are_safe_under_500_schedules_of_loss_duplication_reordering_cuts_and_crashes(part):

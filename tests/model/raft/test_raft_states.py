@@ -9,7 +9,6 @@ from killpoint.model.raft.states import RaftStates
 from killpoint.properties.verdict import Status
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 @pytest.mark.parametrize("bounds", [{}, {"restarts": 1, "reads": 0}, {"elections": 1, "commands": 2}])
 def test_each_invariant_holds_in_every_state(bounds):

@@ -12,7 +12,6 @@ SCRIPT = Path(__file__).with_name("swept_commands.py")
 
 
 @pytest.mark.slow
-@pytest.mark.smoke("short")
 @pytest.mark.parametrize("most", [16, None], ids=["short", "full"])
 def test_the_commands_keep_their_promises_after_a_crash(tmp_path, most):
     killpoint.check_crashes(SCRIPT, most=most, jobs=1, out=tmp_path)

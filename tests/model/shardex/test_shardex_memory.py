@@ -15,7 +15,6 @@ from killpoint.model.shardex.importing import read_postings
 VECTORS = np.random.default_rng(5).standard_normal((24_000, 256), np.float32)
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_building_from_several_files_holds_the_vectors_once(tmp_path, monkeypatch):
     monkeypatch.setattr(placement, "SAMPLE", 1000)

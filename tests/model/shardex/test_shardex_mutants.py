@@ -118,7 +118,6 @@ def test_the_trigger_exposes_the_bug_and_nothing_else(name: str) -> None:
     assert failure.name == found_by
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_verifying_is_right_when_files_are_lost() -> None:
     assert run(Schedule("shardex", seed=1, actions=LOST_SEGMENT), LostFiles).failure is None

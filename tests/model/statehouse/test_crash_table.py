@@ -101,7 +101,6 @@ def test_a_full_disk_can_be_read_and_takes_no_writes(storage: str) -> None:
     assert {number for number, ended in outcomes.items() if ended is Outcome.OK} <= kept(record)
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_exploration_injects_faults_in_every_phase() -> None:
     struck = Counter[tuple[str, str]]()

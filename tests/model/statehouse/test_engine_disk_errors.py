@@ -235,7 +235,6 @@ def compact_twice(host, fails_at, dies_at):
     return reached == ["failed", "died"]
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_compaction_whose_sync_failed_costs_nothing_when_power_is_lost_in_the_next(host_of):
     tried = 0

@@ -81,7 +81,6 @@ def test_commits_between_any_two_steps_of_a_backup_do_no_harm(tmp_path, monkeypa
 
 
 @pytest.mark.slow
-@pytest.mark.smoke("log-10")
 @pytest.mark.parametrize("retained", [0, 10])
 @pytest.mark.parametrize("storage", STORAGES)
 def test_the_command_backs_up_a_daemon_under_writes(tmp_path, storage, retained):

@@ -88,6 +88,7 @@ class Spin(Scenario):
         pass
 
 
+@pytest.mark.medium
 @pytest.mark.parametrize("program", [leaks_a_lock, spins_in_tasks, spins_in_a_callback, spins_in_a_thread, fails_in_its_cleanup])
 def test_the_effects_of_the_interrupt_are_not_reported(program):
     record = run(Schedule("Spin", 0), type("Spin", (Spin,), {"hosts": {"a": program}}))

@@ -24,7 +24,7 @@ MIXES = {
 }
 
 
-@pytest.mark.medium
+@pytest.mark.smoke
 @pytest.mark.usefixtures("without_director")
 def test_every_kind_of_fault_is_injected_in_some_generated_schedule_and_some_do_nothing():
     struck, effects = set(), set()
@@ -39,7 +39,7 @@ def test_every_kind_of_fault_is_injected_in_some_generated_schedule_and_some_do_
     assert number < 60
 
 
-@pytest.mark.medium
+@pytest.mark.smoke
 @pytest.mark.usefixtures("without_director")
 def test_dead_and_paused_hosts_do_nothing_in_generated_runs():
     """The only exception is a host that is paused at a send, which finishes its current step."""
@@ -209,7 +209,7 @@ def test_a_host_that_died_and_came_back_is_not_restarted_by_an_old_kill():
         assert machine.incarnation == 2
 
 
-@pytest.mark.medium
+@pytest.mark.nightly
 def test_generated_schedules_use_only_names_of_the_scenario():
     for number in range(30):
         for action in generate(Register, 3, number).actions:

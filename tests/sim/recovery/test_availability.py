@@ -213,7 +213,7 @@ def test_a_limit_on_work_leaves_a_stall_undecided(monkeypatch, limit):
     assert keep(Stubborn).status is Status.UNKNOWN
 
 
-@pytest.mark.medium
+@pytest.mark.smoke
 def test_a_script_can_ask_for_the_check(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)  # a failing cluster saves its schedule
     with pytest.raises(PropertyFailedError, match="Available"), Cluster(Stubborn) as cluster:  # noqa: PT012
@@ -236,7 +236,6 @@ def test_the_first_lasting_faults_are_the_decisive_ones(seed):
     assert (outage.target, lasting.target, lasting.duration) == ("n3", "n2", 0.0)
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_default_schedules_find_the_stall_and_pass_the_correction():
     numbers = range(6, 300, 8)
@@ -256,7 +255,7 @@ def test_lasting_faults_obey_the_limits_of_the_mix(longest, is_met):
     assert run(schedule, Limited).judged["Available"].needs[0].met is is_met
 
 
-@pytest.mark.medium
+@pytest.mark.smoke
 def test_a_cluster_machine_finds_a_deaf_leader_in_the_same_run_as_a_search(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)  # the machine saves its failure
 
