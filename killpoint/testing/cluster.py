@@ -476,8 +476,8 @@ class Cluster:
             boundary: The injection point to wait for.
 
         Returns:
-            The effect of the fault, or None while it waits for its boundary or if the run is over.  `effective` covers only this
-            instant, so it is False for a new partition or twin.  `finish().record.strikes` has the final value.
+            The effect of the fault, or None while it waits for its boundary or if the run is over.  Its `effective` is not decided
+            yet: read that from `finish().record.strikes`.
         """
         if isinstance(boundary, Trigger):
             boundary = self._kp_fill_trigger(boundary)
@@ -485,8 +485,7 @@ class Cluster:
         self._kp_validate(action)
         number = self._kp_session.applied
         self._kp_apply(action)
-        strikes = [strike for strike in self._kp_session.strikes if strike.action == number]
-        return self._kp_session.world.fault_ends.annotate(strikes)[-1] if strikes else None
+        return next((strike for strike in reversed(self._kp_session.strikes) if strike.action == number), None)
 
     def apply(self, action: Action) -> None:
         """Advance to the time of an action, and apply it as a schedule does.  A busy client's call is skipped.

@@ -54,11 +54,13 @@ def test_a_story_shows_the_copy_and_the_restore_around_the_calls_between_them(cl
 
 
 @pytest.mark.parametrize("fault", [faults.Twin("desk", ("c1",), duration=1.0), faults.DiskRollback("desk", duration=1.0)])
-def test_a_fork_is_not_yet_effective_when_it_is_injected(cluster, fault):
-    assert not cluster.inject(fault).effective
-    cluster.call("take", client="c1")
-    cluster.advance(1.0)
-    assert cluster.finish().record.strikes[0].effective
+@pytest.mark.parametrize("is_used", [False, True])
+def test_the_finished_run_shows_whether_a_fork_was_effective(cluster, fault, is_used):
+    cluster.inject(fault)
+    if is_used:
+        cluster.call("take", client="c1")
+    cluster.advance(1.1)
+    assert cluster.finish().record.strikes[0].effective == is_used
 
 
 def test_a_second_twin_is_not_blamed_on_the_quorum(cluster):
