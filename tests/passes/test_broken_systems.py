@@ -16,7 +16,7 @@ from killpoint import Cluster, ClusterMachine, Failed, Unknown, machine, sample
 from killpoint.cli import main
 from killpoint.explore.support.options import ExploreOptions, use
 
-pytestmark = pytest.mark.medium
+pytestmark = pytest.mark.smoke
 
 SETTINGS = settings(database=None, deadline=None, phases=[Phase.generate], stateful_step_count=50)
 COVER = [
