@@ -17,6 +17,7 @@ from .explore.catalog import reference_to
 from .explore.generate import check_nemesis
 from .explore.nemeses.base import NemesisLike
 from .sim.scenario import Scenario, ScenarioError
+from .sim.scenario.operations import require_sources
 from .sim.scenario.validation import first_scenario_problem
 from .sim.schedule import Schedule
 from .testing.schedule_strategy import GeneratedSchedules
@@ -44,6 +45,7 @@ def schedules(
     problem = first_scenario_problem(scenario.mutant(mutant))
     if problem is not None:
         raise ScenarioError(problem)
+    require_sources(scenario.mutant(mutant).operations())
     check_nemesis(scenario, nemesis if isinstance(nemesis, str) else None, mutant=mutant)
     reference = reference_to(scenario)
     return GeneratedSchedules(scenario, mutant, budget, nemesis, lambda generated, **_: generated.schedule.replace(scenario=reference))

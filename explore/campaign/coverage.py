@@ -42,7 +42,8 @@ def make_empty_tally(scenario: type[Scenario], mutant: str | None = None, nemesi
     tally = Tally()
     # The name of an entry in a fault mix may differ from the kind of its faults, so draw one fault to find out.
     kinds = [draw_from_mix(kind, Random(0), scenario.cast()).kind() for kind in scenario.faults]
-    functions = [spec.name for spec in scenario.mutant(mutant).operations().values() if spec.weight > 0 or spec.final]
+    operations = scenario.mutant(mutant).operations().values()
+    functions = [spec.name for spec in operations if spec.weight > 0 or spec.final or spec.lacks_sources]
     aims = {"role": scenario.roles, "phase": scenario.phases, "kill point": scenario.killpoints}
     named = [f"{what} {name}" for what, names in aims.items() for name in names]
     serves_clients = scenario._kp_private_hooks().serves_clients and scenario.mutant(mutant)._kp_draws_calls()

@@ -30,6 +30,7 @@ from ...sim.activation.patching import rebind_imported_names
 from ...sim.record import Record
 from ...sim.recovery import AllowanceSpent, Suspicion, confirm_suspicions, grant_allowance, pause_allowance, report_suspicion
 from ...sim.scenario import Scenario
+from ...sim.scenario.operations import require_sources
 from ...sim.schedule import Schedule
 from ...sim.session import run
 from ..generate import calibrate, generate_named
@@ -68,9 +69,10 @@ def search(
     takes a number and grants that allowance instead, as `Suspicions.watch` does.
 
     Raises:
-        ScenarioError: The first run shows that an app cannot serve clients.
+        ScenarioError: An argument has no source, or the first run shows that an app cannot serve clients.
         RunAbandoned: A run was interrupted.  Like a `KeyboardInterrupt`, this carries the schedule for `find_unfinished`.
     """
+    require_sources(scenario.mutant(mutant).operations())
     rerun = execute or partial(run, scenario=scenario)
     # Runs collect garbage at fixed points.  Freezing spares those collections a scan of everything that was imported.
     rebind_imported_names()  # before freezing hides the modules' objects from `gc`

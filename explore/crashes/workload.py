@@ -18,6 +18,7 @@ from ...sim.noise import keyed_integer
 from ...sim.scenario import CLIENTS, OperationSpec, Scenario, any_key
 from ...sim.scenario.intent import read_start
 from ...sim.scenario.keys import list_chosen_keys
+from ...sim.scenario.operations import require_sources
 from ...sim.schedule import QUORUM_SAFE, UNLIMITED, UPTIME, Call, Noise, Schedule
 from ...sim.session import Session
 from ..crash_points.points import Point
@@ -84,6 +85,7 @@ def workload(
         ScenarioError: The scenario has no such mutant.
     """
     kind = scenario.mutant(mutant)
+    require_sources(kind.operations())
     specs = [spec for spec in kind.operations().values() if spec.weight > 0]
     # A system that cannot tolerate these crashes need not make progress, but it must still keep its data safe.
     safe = kind.survives() >= (len(kind.hosts) if together else 1)

@@ -23,6 +23,7 @@ from ...sim.faults.message_noise import restrict_noise
 from ...sim.noise import keyed_integer
 from ...sim.scenario import CLIENTS, HOSTS, OperationSpec, Scenario
 from ...sim.scenario.intent import read_start
+from ...sim.scenario.operations import require_sources
 from ...sim.schedule import UPTIME, Action, Boundary, Call, Inject, Noise, Schedule
 from ...sim.session import Session
 from ..inspection.arguments import draw_value
@@ -64,6 +65,7 @@ def _choose_operations(drill: Drill, scenario: type[Scenario]) -> list[Operation
     for name in drill.load:
         if name not in known:
             raise DrillError(f"the drill {drill.name!r} calls the unknown operation {name!r}; {scenario.label()} has {', '.join(known)}")
+    require_sources({name: known[name] for name in drill.load or known})
     found = [known[name] for name in drill.load] or [spec for spec in known.values() if spec.weight > 0]
     if not found:
         raise DrillError(f"{scenario.label()} has no operation with a weight above 0: add one, or name operations in the drill's `load`")

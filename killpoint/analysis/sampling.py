@@ -17,6 +17,7 @@ from ..explore.generate import check_nemesis
 from ..explore.nemeses.base import NemesisLike
 from ..report.formatting import clean
 from ..sim.scenario import Scenario, ScenarioError
+from ..sim.scenario.operations import require_sources
 from ..sim.scenario.validation import first_scenario_problem
 from ..sim.schedule import QUORUM_SAFE, UNLIMITED
 from .execution import can_fork, execute
@@ -108,6 +109,7 @@ def _resolve(scenario: type[Scenario] | str, mutant: str | None) -> tuple[type[S
         raise TypeError(f"sample takes a Scenario class or its name, not {kind!r}")
     if (problem := first_scenario_problem(kind.mutant(mutant))) is not None:
         raise ScenarioError(problem)
+    require_sources(kind.mutant(mutant).operations())
     return kind, scenario if isinstance(scenario, str) else reference_to(kind)
 
 

@@ -28,6 +28,7 @@ from ..sim import codec
 from ..sim.base.doubts import list_waived
 from ..sim.record import Record
 from ..sim.scenario import Scenario
+from ..sim.scenario.operations import require_sources
 from ..sim.schedule import Schedule, find_last_time
 from ..sim.session import run as run_simulated
 from ..sim.workload.call_targets import ClientSendTrace
@@ -83,6 +84,7 @@ def _select_schedule(options: Namespace) -> tuple[type[Scenario], Schedule]:
         found = scenario_of(reference, path)
         return found, codec.read(path, found).schedule.replace(scenario=reference)
     scenario = load_valid_scenario(options.scenario, options.mutant)
+    require_sources(scenario.mutant(options.mutant).operations())
     check_nemesis(scenario, options.nemesis, mutant=options.mutant)
     seed, number = options.seed or 0, options.number or 0
     schedule = generate(scenario, seed, number, mutant=options.mutant, budget=options.budget, nemesis=options.nemesis)

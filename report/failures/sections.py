@@ -9,6 +9,7 @@ import msgspec
 
 from ...properties.history import Incident
 from ...properties.invariants.safety import describe_crash, describe_output
+from ...properties.models.plain.model import is_model_line
 from ...properties.verdict import Status, Verdict
 from ...sim.base.error_replies import ErrorReply
 from ...sim.record import LogLine, Record
@@ -55,7 +56,9 @@ def fit_violation(record: Record, room: int) -> list[str]:
     if _has_stacks(record):
         rows = fit_stacks(evidence, room, [line.startswith(_FRAME) for line in evidence])
     else:
-        rows = fit_evidence(evidence, room, find_decisive_line(evidence, failure, record.history))
+        model_rows = [row for line in evidence if is_model_line(line) for row in abridge_line(line)]
+        evidence = [line for line in evidence if not is_model_line(line)]
+        rows = fit_evidence(evidence, max(room - len(model_rows), 1), find_decisive_line(evidence, failure, record.history)) + model_rows
     for line in reversed(_list_outcomes(failure)):
         if not any(row.strip().startswith(line.strip()[:_SAME]) for row in rows):
             rows[:0] = abridge_line(line)

@@ -15,7 +15,7 @@ from ..base.user_errors import format_location
 from .arguments import UNDRAWN
 from .errors import ScenarioError
 
-__all__ = ["Effect", "OperationSpec", "collect_operations", "operation"]
+__all__ = ["Effect", "OperationSpec", "collect_operations", "operation", "require_sources"]
 
 
 class Effect(StrEnum):
@@ -40,6 +40,8 @@ class OperationSpec(msgspec.Struct, frozen=True):
     may_block: bool = False
     must_end: bool = False
     raises: tuple[type[Exception], ...] = ()
+    lacks_sources: bool = False
+    """Whether the weight is 0 only because an argument has no source."""
 
 
 _Method = TypeVar("_Method", bound=Callable[..., Any])
@@ -62,7 +64,7 @@ def operation(
     Args:
         timeout: The time limit in virtual seconds.  An operation that exceeds it has the outcome `info`.
         weight: How often the operation is drawn, relative to the others.  The default is 1, or 0 for a `final` operation.  With 0,
-            only rules and scripts call it, and its arguments need no sources.
+            only rules and scripts call it.  That also holds if an argument has no source, but a search then demands `weight=0`.
         final: Call the operation after all faults have ended, for example to read the final state.  It is called for each combination of
             its listed arguments, and again after an unknown outcome.  A read that takes `any_key` is called for each written key.
         **arguments: How to draw each argument: a Hypothesis strategy, `unique`, `unique.text()`, `any_key`, `earlier(...)`, or a
@@ -83,9 +85,12 @@ def operation(
         sources = dict(arguments)
         declared = _pop_effect(method, sources), _pop_flag(method, sources, "may_block"), _pop_flag(method, sources, "must_end")
         raises = _pop_raises(method, sources)
-        if share == 0 and not final:
+        if not weight and not final:
             sources = _add_undrawn(method, sources)
-        method.__killpoint_operation__ = (timeout, share, final, sources, (*declared, raises))  # type: ignore[attr-defined]
+        lacks_sources = weight is None and any(source is UNDRAWN for source in sources.values())
+        if lacks_sources:
+            share = 0.0
+        method.__killpoint_operation__ = (timeout, share, final, sources, (*declared, raises, lacks_sources))  # type: ignore[attr-defined]
         return method
 
     return mark
@@ -143,6 +148,15 @@ def _add_undrawn(method: Callable[..., Any], sources: dict[str, object]) -> dict
     if sources.keys() >= set(required):
         return sources
     return {each.name: UNDRAWN for each in parameters if each.name in required or each.name in sources} | sources
+
+
+def require_sources(operations: Mapping[str, OperationSpec]) -> None:
+    """Raise `ScenarioError` if a search without rules would leave out an operation only because it cannot draw its arguments."""
+    for spec in operations.values():
+        if spec.lacks_sources:
+            missing = next(name for name, source in spec.arguments.items() if source is UNDRAWN)
+            problem = f"operation {spec.name} takes {missing!r}, but @operation does not say how to draw it"
+            raise ScenarioError(f"{problem}{format_location(defined_at(spec.function))}; to search without this operation, add weight=0")
 
 
 def collect_operations(scenario: type, root: type) -> dict[str, OperationSpec]:

@@ -1,6 +1,7 @@
 """A scenario with a plain model: declared refusals, `earlier`, operations without sources, and the final listing."""
 
 import pytest
+import trio
 from hypothesis import settings
 from hypothesis.stateful import rule, run_state_machine_as_test
 
@@ -21,8 +22,10 @@ from killpoint import (
     operation,
     unique,
 )
+from killpoint.explore.campaign.loop import search
 from killpoint.explore.shrink import shrink
 from killpoint.properties import Compose, Linearizable, Progress, Status
+from killpoint.report.failures.sections import fit_violation
 from killpoint.sim.session import run
 
 
@@ -135,6 +138,19 @@ def test_a_model_may_have_its_own_class_for_a_refusal():
     assert play(scenario, ("drop", {"note": 5})).status is Status.VALID
 
 
+def test_a_short_report_of_a_long_run_keeps_the_models_state_and_answer():
+    report = "\n".join(fit_violation(play(WrongRefusal, *[POST] * 15, DROP, DROP), room=6))
+    assert "cannot be placed" in report
+    assert "the model's state at that point: Notes(texts={100: 1," in report
+    assert "the model's answer: Notes.drop raises Gone (test_plain_models.py:" in report
+
+
+def test_a_model_cannot_read_the_clock_of_the_event_loop():
+    timed = type("Timed", (Notes,), {"listing": lambda self: trio.current_time() and {}})
+    with pytest.raises(Exception, match=r"Timed.listing\(\) calls current_time\(\) \(test_plain_models.py:\d+\)"):
+        play(type("Expiring", (Board,), {"properties": (Linearizable(timed),)}))
+
+
 def test_a_final_operation_is_called_for_each_earlier_result():
     class Sweeping(Board):
         @operation(note=earlier("post", field="id"), raises=Gone, final=True)
@@ -180,9 +196,15 @@ def test_a_saved_reference_replays(tmp_path):
 
 
 class ByRules(Board):
-    @operation(weight=0, raises=Rejected)
+    @operation(raises=Rejected)
     async def drop(self, client, note):
         await Board.drop(self, client, note)
+
+
+def test_a_search_does_not_skip_an_operation_without_sources():
+    with pytest.raises(ScenarioError, match=r"drop takes 'note', but @operation does not say how to draw it .*add weight=0"):
+        search(ByRules, seed=1, examples=1)
+    assert search(type("Told", (Board,), {"drop": operation(weight=0)(lambda self, client, note: None)}), seed=1, examples=0) is None
 
 
 def test_a_script_catches_a_refusal_by_its_class_or_as_failed():

@@ -43,7 +43,7 @@ async def surprised(self: Scenario, client: Client) -> None:
     """Takes no replica."""
 
 
-@operation()
+@operation(weight=1)
 async def unfed(self: Scenario, client: Client, value: int) -> None:
     """Take an argument that `@operation` does not draw."""
 
