@@ -2,7 +2,7 @@
 
 - A client works for its open call.  Any other task works for the last message that it took, or else for the start of its host.
 - A task that takes an answer works for the cause of its request again.
-- New tasks and threads inherit the cause.  An item of a queue has the cause of its producer.
+- New tasks and threads inherit the cause.  An item of a queue has the cause of its producer, unless it comes from a pool.
 - A read from a socket takes the write of its last byte.  So do the asyncio tasks that the reading callback starts or wakes.
 
 The tracer reports the calls of a few functions of the simulator and the standard library.  Nothing is patched, so a search pays nothing.
@@ -80,6 +80,10 @@ class Causes:
         self._unanswered: defaultdict[str, list[Span]] = defaultdict(list)
         self._datagrams: dict[tuple[str | None, bytes], Span] = {}
         self._items: defaultdict[tuple[int, int], deque[Span]] = defaultdict(deque)
+        self._fetched: set[tuple[int, Span]] = set()
+        """Each cause that a queue has passed to a task, with that queue."""
+        self._sending: list[Any] = []
+        """The form and the request number of the message that the network is about to send."""
         self._streams = Streams()
         self._last_read: Any = None
         self._readers: dict[int, Any] = {}
@@ -121,7 +125,7 @@ class Causes:
         return self._starts[host]
 
     def note_event(self, event: TraceEvent) -> None:
-        """Record the start of a host, the start and the end of a call, or a delivery."""
+        """Record the start of a host, the start and the end of a call, a message or a delivery."""
         host = str(event.host)
         if event.kind in ("start", "restart"):
             self._starts[host] = self._add_cause(Span("start", host, event.time, event.index, event=event))
@@ -133,6 +137,9 @@ class Causes:
             self._calls[event.cause].ending = event
             if self._open_calls.get(host) is self._calls[event.cause]:
                 del self._open_calls[host]
+        elif event.kind == "send" and self._sending:
+            self._note_send(event, *self._sending)
+            self._sending = []
         elif event.kind == "deliver" and event.cause in self.messages:
             self._note_delivery(event, self.messages[event.cause])
 
@@ -186,10 +193,11 @@ class Causes:
         return message
 
     def _on_send(self, frame: FrameType) -> None:
-        machine, receiver, form, number = self._read(frame, "machine", "to", "form", "request")
-        if receiver not in self._tracer.world.machines:
-            return
-        cause = self._find_sending_cause(machine.name)
+        self._sending = self._read(frame, "form", "request")  # the network may still refuse the message
+
+    def _note_send(self, event: TraceEvent, form: int, number: int) -> None:
+        sender, receiver = str(event.host), str(event.detail["to"])
+        cause = self._find_sending_cause(sender)
         answers = None
         if form == REPLY:
             answers = self._requests.get((receiver, number))
@@ -197,14 +205,14 @@ class Causes:
             answers = cause
         if answers is not None and answers.answer is not None:  # the request was duplicated, and its sender takes the first reply
             answers = None
-        message = self._add_message(machine.name, receiver, cause, answers)
-        self._add_send(message)
+        message = self._add_message(sender, receiver, cause, answers)
+        message.index = event.index
+        self._add_send(message, event.index)
         if form == REQUEST:
-            self._requests[machine.name, number] = message
+            self._requests[sender, number] = message
             message.expects_answer = True
 
-    def _add_send(self, message: Span) -> None:
-        index = self._tracer.world.event_log.index + 1
+    def _add_send(self, message: Span, index: int) -> None:
         message.sends.append(index)
         self.messages[index] = message
 
@@ -237,15 +245,17 @@ class Causes:
 
     def _on_segment(self, frame: FrameType) -> None:
         machine, target, segment = self._read(frame, "machine", "target", "segment")
+        index = self._tracer.world.event_log.index + 1
+        self._sending = []
         if segment.kind == "datagram":
             cause = self._find_sending_cause(machine.name)
-            self._add_send(self._add_message(machine.name, target.name, cause, cause if is_answer_to(cause, target.name) else None))
+            self._add_send(self._add_message(machine.name, target.name, cause, cause if is_answer_to(cause, target.name) else None), index)
         elif segment.kind == "data":
             # Noise may have merged several writes.
             ends = segment.sequence + len(segment.data), segment.sequence + 1
             for message in dict.fromkeys(self._streams.find_written(segment.origin, end) for end in ends):
                 if message is not None:
-                    self._add_send(message)
+                    self._add_send(message, index)
 
     # -- taking -----------------------------------------------------------------------------------
 
@@ -322,11 +332,22 @@ class Causes:
     def _on_get(self, frame: FrameType, item: object) -> None:
         if frame.f_back is not None and frame.f_back.f_code in self._getters:  # the caller returns the same item
             return
-        key = self._identify_queue(frame), id(item)
-        if key in self._items:
-            self._work_for(self._items[key].popleft())
-            if not self._items[key]:
-                del self._items[key]
+        address = self._identify_queue(frame)
+        producers = self._items.get((address, id(item)))
+        if not producers:
+            return
+        producer = producers.popleft()
+        if not producers:
+            del self._items[address, id(item)]
+        if not self._is_borrowing(address, producer):
+            self._fetched.add((address, producer))
+            self._work_for(producer)
+
+    def _is_borrowing(self, address: int, producer: Span) -> bool:
+        """Return True if a task that still owes an answer takes an older item from another queue, such as a pool of connections."""
+        current = self.find_current()
+        is_open = current.expects_answer and current.answer is None
+        return is_open and producer.index < current.index and (address, current) not in self._fetched
 
     def _identify_queue(self, frame: FrameType) -> int:
         [end] = self._read(frame, "fifo" if "fifo" in frame.f_code.co_varnames else "self")
