@@ -7,7 +7,7 @@ from ...report.segments import carries_data
 from ...sim.record import Record
 from ...sim.recording.trace import TraceEvent
 
-__all__ = ["find_wrong_answer"]
+__all__ = ["find_wrong_answer", "locate_wrong_answer"]
 
 
 def find_wrong_answer(record: Record) -> TraceEvent | None:
@@ -33,3 +33,13 @@ def find_wrong_answer(record: Record) -> TraceEvent | None:
         if other.kind == "deliver" and other.host == event.host and carries_data(other):
             return since.get(other.cause or 0)
     return None
+
+
+def locate_wrong_answer(record: Record) -> tuple[str, float] | None:
+    """Return the host that gave the wrong answer, and the time at which the last message from its receiver had reached it."""
+    answer = find_wrong_answer(record)
+    if answer is None:
+        return None
+    link = answer.host, answer.detail["to"]
+    earlier = (event for event in record.trace or () if event.kind == "deliver" and event.index < answer.index)
+    return str(answer.host), max((event.time for event in earlier if (event.host, event.detail["sender"]) == link), default=0.0)

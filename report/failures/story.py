@@ -219,6 +219,8 @@ class Story(Struct, frozen=True):
     request_notes: tuple[str, ...] = ()
     begins_with_places: bool = False
     """Whether the places come before the requests, as for a crash or a stall."""
+    wrong_answer: tuple[str, float] | None = None
+    """The host that gave the wrong answer, and the time at which it got the request."""
 
     def count_main_rows(self) -> int:
         """Return the most rows of a short report.  They take the room that a short "Where to look" leaves."""

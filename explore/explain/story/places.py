@@ -31,7 +31,7 @@ from ..spans.choice import choose_trees
 from ..spans.recorder import is_subject
 from ..spans.rows import Formatter
 from ..spans.span import Span
-from ..wrong_answer import find_wrong_answer
+from ..wrong_answer import find_wrong_answer, locate_wrong_answer
 from .excerpt import read_excerpt
 from .facts import FactInquiry, Site
 
@@ -51,7 +51,6 @@ _ORDER = (
     "write",
     "timeout",
     "caller",
-    "handler",
 )
 """The kinds of fact of a crash or a stall."""
 _PLACES, _PLACES_AFTER_REQUESTS = 4, 2
@@ -111,6 +110,7 @@ def examine_code(record: Record, scenario: type[Scenario], end: float, stop: Cal
         other_functions=tuple(name for name in inquiry.list_own_functions(judged) if name not in named)[:_OTHER_FUNCTIONS],
         request_notes=tuple(formatter.list_notes()),
         begins_with_places=begins_with_places,
+        wrong_answer=locate_wrong_answer(judged),
     )
     return story, traced
 
@@ -184,7 +184,7 @@ class _Examiner:
     # -- facts ------------------------------------------------------------------------------------
 
     def list_exception_facts(self) -> Iterator[Fact]:
-        """Yield the functions that a new exception has left, and the handlers that it reached."""
+        """Yield the functions that a new exception has left, the handlers of a cancellation, and the cleanups that were cut short."""
         cancellations = {(host, strike.time) for strike in self._record.strikes if strike.cancelled for host in strike.hosts}
         for flight in self._inquiry.list_kinds(self._record):
             if issubclass(flight.kind, Failed | Unknown | BaseExceptionGroup):  # these only pass an outcome on
@@ -208,8 +208,6 @@ class _Examiner:
                 if handler.action == CUT_SHORT and handler.source is not None:
                     sites = self._locate(row.host, handler.source, has_raised=True)
                     yield Fact("cleanup", f"{row.kind} cut its cleanup short at {when}", row.host, sites)
-            if flight.end.source is not None and flight.is_caught and not flight.is_expected():
-                yield Fact("handler", f"caught {row.kind} at {when}", row.host, self._locate(row.host, flight.end.source))
 
     def list_stall_facts(self) -> Iterator[Fact]:
         """Yield the stacks of a stall.  The first one that waits for a resource, or else for anything but a task, is where the call waits."""
