@@ -65,7 +65,7 @@ _HEIGHT = 24
 """The lines of a short report besides its schedule and "Where to look"."""
 _LOOK_ENDS = 66
 """The line by which "Where to look" should end."""
-_ROOMS = {"places": 34, "violation": 14, "raised": 7, "story": 16, "races": 20, "output": 6, "files": 12, "causes": 12, "notes": 10}
+_ROOMS = {"places": 25, "violation": 14, "raised": 7, "story": 16, "races": 20, "output": 6, "files": 12, "causes": 12, "notes": 10}
 """The most lines of each section that may be cut.  The schedule is not among them."""
 _CUTS = (
     {"output": 3, "files": 5, "raised": 5, "violation": 10, "notes": 6, "races": 12, "story": MAIN_ROWS + 2},
@@ -138,7 +138,7 @@ class FailureReport(msgspec.Struct, frozen=True):
         above = len(parts.get("violation", ())) + len(parts["schedule"])
         if "places" in parts and above + len(parts["places"]) > _LOOK_ENDS:
             parts["places"] = sections["places"](_LOOK_ENDS - above)
-        height = _HEIGHT + len(parts["schedule"]) + max(len(parts.get("places", ())), _ROOMS["places"] // 3)
+        height = _HEIGHT + len(parts["schedule"]) + max(len(parts.get("places", ())), _ROOMS["places"] // 2)
         for name, least in chain.from_iterable(cuts.items() for cuts in _CUTS):
             room = min(len(parts.get(name, ())), _ROOMS[name])
             while room > least and sum(map(len, parts.values())) > height:

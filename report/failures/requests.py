@@ -83,8 +83,7 @@ def _format_rows(rows: Sequence[RequestRow], values: Sequence[str], most: int | 
     for row in rows:
         indent = f"    {seconds(row.time):>{times}}  {'  ' * min(row.depth, _DEEPEST)}"
         start = f"{indent}{name_hosts(row)}  "
-        times_each = row.count // (1 + len(row.others))
-        end = f" ({times_each} times)" if times_each > 1 else ""
+        end = f" ({row.count} {'in all' if row.others else 'times'})" if row.count > 1 + len(row.others) else ""
         room = max(WIDTH - len(start + end) - 1, 2 * _SHORTEST)
         text = _shorten(row.text, texts, values, max(room - len(row.outcome), room // 2))
         outcome = _shorten_outcome(row.outcome, outcomes, values, room - len(text))

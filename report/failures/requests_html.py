@@ -61,7 +61,8 @@ def _format_request(row: RequestRow, period: tuple[float, float], inner: str, *,
     body = f"<p>{_escape(row.remark)}</p>" if row.remark else ""
     if row.functions:
         steps = _nest(row.steps, 0, len(row.steps), lambda place, below: _format_step(row.steps[place], below))
-        body += f'<details class="steps"><summary>{_escape(", ".join(row.functions))}</summary>{steps}</details>'
+        host = f"on {row.host}: " if row.others else ""  # the other hosts may have had other values
+        body += f'<details class="steps"><summary>{_escape(host + ", ".join(row.functions))}</summary>{steps}</details>'
     if not body and not inner:
         return f'<div class="request"><div class="leaf">{heading}</div></div>'
     return f'<details class="request"{" open" * is_open}><summary>{heading}</summary>{body}{inner}</details>'

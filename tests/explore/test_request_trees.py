@@ -1,12 +1,15 @@
 """A report follows each request across tasks, threads, queues, sockets and hosts."""
 
 import asyncio
+import importlib
 import json
 import queue
 import socket
+import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 
 import pytest
 import trio
@@ -412,3 +415,131 @@ def test_a_request_whose_steps_exceed_the_limit_says_so(monkeypatch):
     story = explain(Journal).story
     assert story.requests[-1].outcome == "-> None"
     assert "some requests lack their functions" in story.request_notes[0]
+
+
+def pooled_connection(host):
+    def handle(message):
+        connection = pool.get()
+        result = serve(message.body)
+        pool.put(connection)
+        message.reply(result)
+
+    pool = queue.LifoQueue()
+    pool.put(object())
+    while True:
+        threading.Thread(target=handle, args=(host.receive(),)).start()
+
+
+def test_a_connection_from_a_pool_does_not_bring_the_request_of_its_last_user():
+    story = explain(with_host(pooled_connection)).story
+    assert list_functions(story, "7001") & {"forget", "look_up"} == {"forget"}
+    assert list_functions(story, "get") & {"forget", "look_up"} == {"look_up"}
+
+
+def test_an_inbox_passes_on_an_older_cause_while_a_request_is_open():
+    async def actor(host):
+        async def tick():
+            await trio.sleep(0.2)
+            await sender.send(None)
+
+        async def work():
+            async for message in receiver:
+                if message is None:
+                    look_up()
+                elif message.body == "get":
+                    message.reply(None)
+                else:
+                    nursery.start_soon(answer_late, message)
+
+        async def answer_late(message):
+            await trio.sleep(0.2)
+            message.reply(forget(message.body))
+
+        sender, receiver = trio.open_memory_channel(5)
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(work)
+            nursery.start_soon(tick)
+            while True:
+                await sender.send(await host.receive())
+
+    assert list_functions(explain(with_host(actor)).story, "7001") & {"forget", "look_up"} == {"forget"}
+
+
+def test_a_call_that_ends_after_the_violation_is_not_said_to_hang():
+    async def slow(host):
+        async def handle(message):
+            await trio.sleep(0.4 if message.body == 7002 else 0)
+            message.reply(None)
+
+        async with trio.open_nursery() as nursery:
+            while True:
+                nursery.start_soon(handle, await host.receive())
+
+    story = explain(with_host(slow), WRITE_AND_READ[0], Call(0.4, "c1", "write", {"value": 7002}), WRITE_AND_READ[1]).story
+    rows = [row for row in story.requests if "7002" in row.text]
+    assert [row.outcome for row in rows] == ["has not ended yet", "no answer yet"]
+    assert "did not end" not in repr(rows)
+
+
+def test_joined_rows_do_not_spread_the_requests_of_one_host_over_all():
+    async def repeating(host):
+        while True:
+            message = await host.receive()
+            for name in ("r1", "r1", "r1", "r2") if message.body != "get" else ():
+                await host.request(name, message.body, timeout=1)
+            message.reply(None)
+
+    story = explain(type("Repeating", (Box,), {"hosts": {**Replicated.hosts, "db": repeating}})).story
+    assert "r1, r2  7001 -> 'stored 7001' (4 in all)" in "\n".join(place_lines(story))
+    assert "on r1: replica, forget" in story_html(story)
+
+
+def test_a_refused_reply_is_not_the_answer():
+    async def retrying(host):
+        while True:
+            message = await host.receive()
+            with suppress(TypeError):
+                host.send(message.sender, ["mutable"])
+            message.reply(None)
+
+    rows = play(with_host(retrying)).ask("trace", "read")
+    assert [row["step"].strip() for row in rows if row["kind"] in ("request", "answer")] == ["from c2: 'get'", "answers c2 None"]
+
+
+def test_the_questions_of_an_untraced_run_begin_at_the_wrong_answer():
+    report = explain_failure(run(Schedule("test", 1, WRITE_AND_READ), Journal), Journal)
+    assert report.questions[-1] == ("calls", "--host", "db", "--since", "0.501")
+
+
+def test_a_question_names_the_twin():
+    report = explain(with_host(journal, tolerates=1), Inject(0.05, faults.Twin("db", peers=("c1",))), *WRITE_AND_READ)
+    assert [question[2] for question in report.questions if question[0] == "calls"] == ["db", "db-twin"]
+
+
+def test_a_question_lets_a_host_import_a_submodule_called_stdout(tmp_path, monkeypatch):
+    (tmp_path / "log_targets").mkdir()
+    (tmp_path / "log_targets" / "stdout.py").write_text("LEVEL = 3")
+    monkeypatch.syspath_prepend(tmp_path)
+
+    def load_level(_host):
+        try:
+            return importlib.import_module("log_targets.stdout").LEVEL
+        finally:
+            sys.modules.pop("log_targets.stdout", None)
+            sys.modules.pop("log_targets", None)
+
+    played = play(
+        type("Logging", (Scenario,), {"hosts": {"db": load_level}, "run_for": 0.1}), Inject(0.05, faults.Pause("db", duration=0.01))
+    )
+    assert "-> 3" in str(played.ask("trace", host="db"))
+    assert not played.ask("errors")
+
+
+def test_a_call_that_crashes_its_client_shows_the_exception():
+    class Auditing(Journal):
+        @operation()
+        async def read(self, client):
+            raise AssertionError(await client.request("db", "get", timeout=1))
+
+    [read] = [row for row in explain(Auditing).story.requests if row.text == "read()"]
+    assert read.outcome == "raised AssertionError(None)"

@@ -77,8 +77,8 @@ def test_a_replay_is_short_and_v_has_the_rest(tmp_path, capsys):
     short = capsys.readouterr().out
     assert main(["replay", str(path), "-v"]) == 1
     full = capsys.readouterr().out
-    assert len(short.partition("\nStory, from")[0].splitlines()) <= 70  # this schedule is not shrunk, and keeps 25 actions
-    assert len(short.splitlines()) <= 90 < len(full.splitlines())
+    # This schedule is not shrunk, and keeps 25 actions.  Its many requests fill all of their lines, which adds 12.
+    assert len(short.splitlines()) <= 40 + 25 + 12 < len(full.splitlines())
     assert max(len(line) for line in short.splitlines() if not line.startswith("Ask:")) <= WIDTH
     assert set(list_rows(short)) < set(list_rows(full))
     assert re.search(r"value None -> 1014 \[test_short_reports.py:\d+", short)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from math import inf
 from pathlib import PurePath
 
 from ....properties.rendering import render
@@ -77,6 +78,9 @@ class Formatter:
         self._operations = {operation.invoked: operation for operation in record.history.operations}
         self._untraced: dict[str, None] = {}
         self._is_partial = self._is_inferred = False
+        is_whole = inquiry.end == inf and not inquiry.is_cut
+        self._unfinished = "did not end" if is_whole else "has not ended yet"
+        self._unanswered = "no answer" if is_whole else "no answer yet"
 
     def list_notes(self) -> list[str]:
         """Return what the rows so far lack."""
@@ -109,11 +113,13 @@ class Formatter:
         self._is_partial |= span.is_partial
         if span.kind == "call":
             call = self._operations[span.index]
-            row.text, row.operation, row.outcome = call_text(call.function, call.argument), call.id, "did not end"
+            row.text, row.operation, row.outcome = call_text(call.function, call.argument), call.id, self._unfinished
             if span.ending is not None:
                 row.ended = span.ending.time
                 failure = f"{span.ending.detail['outcome']}: {span.ending.detail.get('error')}"
                 row.outcome = f"-> {render(call.result) if call.ok else failure}"
+            elif span.children and span.children[0].seen is not None and span.children[0].seen.raised:
+                row.outcome = self._describe_step(span.children[0]).outcome
         elif span.kind == "start":
             row.text = "starts" if span.event is None else f"{span.event.kind}s"
         else:
@@ -135,7 +141,7 @@ class Formatter:
         deaths = [step.ending for step in request.walk() if step.ending is not None and not step.is_continued]
         if deaths:
             return f"no answer before the {deaths[0].kind} at {seconds(deaths[0].time)}"
-        return "no answer" if request.expects_answer else ""
+        return self._unanswered if request.expects_answer else ""
 
     def _describe_step(self, span: Span) -> TraceRow:
         row = TraceRow(span.time, span.host, 0, span.kind, "")
@@ -171,7 +177,7 @@ class Formatter:
         if span.ending is not None:
             row.outcome = f"ended by the {span.ending.kind} at {seconds(span.ending.time)}"
         elif call.outcome == "unfinished":
-            row.outcome = "did not end"
+            row.outcome = self._unfinished
         elif call.outcome == "raised" or seen.result is not None:
             row.outcome = f"{'raised' if seen.raised else '->'} {call.result}"
 

@@ -74,7 +74,7 @@ def build_story(record: Record, scenario: type[Scenario], stop: Callable[[], boo
     story = replace(
         found, rows=told.rows, facts=told.facts, notes=told.notes, events=told.events, values=told.values, asserted=told.asserted
     )
-    if found.places and traced is not None and traced.digest != record.digest:
+    if (found.places or found.requests) and traced is not None and traced.digest != record.digest:
         story = replace(story, notes=(*story.notes, _OTHER_PLACES.format(describe_mismatch(traced))))
     return story
 
