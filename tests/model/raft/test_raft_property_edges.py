@@ -68,3 +68,10 @@ def test_only_a_named_fault_before_the_loss_excuses_it(fault, place, status):
     events = told(("n1", {"term": 5}), ("n1", 2, {"term": 1}))
     events.insert(place, Incident(place, 0.1, "strike", None, {"fault": fault}))
     assert verdict_of(PersistentState(not_after=frozenset({"bit-rot"})), events).status == status
+
+
+def test_a_monitor_keeps_a_violation_after_a_fault_that_would_have_excused_it():
+    monitor = PersistentState(not_after=frozenset({"bit-rot"})).start()
+    for event in (*told(("n1", {"term": 5}), ("n1", 2, {"term": 1})), Incident(2, 0.2, "strike", None, {"fault": "bit-rot"})):
+        monitor.feed(event)
+    assert monitor.finish().status == "invalid"
