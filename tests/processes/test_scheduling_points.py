@@ -251,6 +251,7 @@ def test_a_kill_during_a_delay_shrinks_to_a_kill_at_the_change(script):
     assert schedule.actions[0].boundary.event == "disk:write"
 
 
+@pytest.mark.smoke
 def test_the_child_at_a_scheduling_point_dies_before_it(script):
     source = """
         import os, time
