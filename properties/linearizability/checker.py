@@ -17,20 +17,22 @@ depends on the machine.  A verdict that was cut short by a deadline states that.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from copy import copy
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Self
 
 from .._support.interruption import CheckScope, Interrupted, keep_violation
 from .._support.time_format import Places
 from ..batch_monitor import MODEL_MISMATCH_ERRORS, BatchMonitor, add_scenario_advice
 from ..history import Complete, Event, Invoke, Operation, Outcome, operation_of, render
+from ..models.plain.calls import Declaration
 from ..models.plain.model import RUN_STEPS, Mode, PlainModel, is_plain_class
 from ..models.plain.runs import TooManyCasesError
 from ..models.revealing import find_revealing
 from ..models.user_model import check_outcome_types, find_unusable_value, guard_specification, is_user_written, validate_call
-from ..specification import Specification, SpecificationError, call_of, unknown_of
+from ..specification import Specification, SpecificationError, UnknownFunctionError, call_of, unknown_of
 from ..verdict import Evidence, Monitor, Status, Verdict
 from .analysis import LinearizabilityAnalysis
 from .explanation import explain
@@ -445,6 +447,37 @@ class Linearizable:
             lines += (hint,)
         evidence = Evidence("cannot-be-placed", lines, explanation.operations, explanation.events)
         return Verdict(self.name, Status.INVALID, explanation.reason, evidence)
+
+    def _kp_bind(self, operations: Mapping[str, tuple[tuple[str, ...], tuple[type[Exception], ...]]]) -> Self:
+        """Return a copy whose plain model knows the arguments and refusals of a scenario's operations.  Without one, return `self`."""
+        model = self.specification
+        if not isinstance(model, PlainModel):
+            return self
+        declared = {name: Declaration(*fields) for name, fields in operations.items()}
+        bound = copy(self)  # a subclass may have another constructor
+        object.__setattr__(bound, "specification", PlainModel(model.kind, model.per, declared))
+        return bound
+
+    def _kp_list_misfits(self) -> Iterator[str]:
+        """Yield a message for each declared operation that does not fit the plain model."""
+        model = self.specification
+        if not isinstance(model, PlainModel) or model.declared is None:
+            return
+        for name, (arguments, _) in model.declared.items():
+            if self.functions is not None and name not in self.functions:
+                continue
+            try:
+                model.runner.methods.inspect(name)
+                model.require_key(name, arguments)
+            except UnknownFunctionError:
+                stub = f"def {name}({', '.join(['self', *arguments])})"
+                yield f"the model {model.name} has no method for the operation {name}: add `{stub}`, or list the others in functions="
+            except SpecificationError as error:
+                yield str(error)
+
+    def _kp_has_user_model_for(self, operation: str) -> bool:
+        is_checked = self.functions is None or operation in self.functions
+        return is_checked and is_user_written(guard_specification(self.specification))
 
     def _kp_analyse(
         self, operations: Sequence[Operation], budget: int | None, expired: Callable[[], bool] | None, *, fast: bool

@@ -53,7 +53,7 @@ def _list_guesses(specification: Specification, operations: Sequence[Operation])
     lost = [operation for operation in operations if operation.pending]
     if len(lost) <= FEW_LOST:
         return
-    uses = Counter(leaf for operation in operations for leaf in set(list_leaves(operation.argument)))
+    uses = Counter(leaf for operation in operations for leaf in dict.fromkeys(list_leaves(operation.argument)))
     owners = {leaf: operation for operation in lost for leaf in list_leaves(operation.argument) if uses[leaf] == 1 and leaf is not None}
     marked = {operation.id for operation in owners.values()}
     shown = _time_shown_calls(operations, owners)

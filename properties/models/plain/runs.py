@@ -7,12 +7,12 @@ each method are audited, then a sample, and all runs that confirm a violation.
 
 from __future__ import annotations
 
-import random
 import sys
 import traceback
 from collections import Counter
 from collections.abc import Callable, Hashable, ItemsView, Iterator, KeysView, Mapping, ValuesView
 from functools import cached_property, partial
+from random import Random
 from types import FrameType, ModuleType
 from typing import Any, NamedTuple, NoReturn
 
@@ -148,7 +148,7 @@ class _CallWatch:
 
 def _is_impure(function: Any) -> bool:
     owner = getattr(function, "__self__", None)
-    if issubclass(type(owner), random.Random):
+    if issubclass(type(owner), Random):
         return True
     return issubclass(type(owner), type | ModuleType) and function.__name__ in _IMPURE.get(getattr(owner, "__name__", ""), ())
 
