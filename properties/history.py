@@ -53,6 +53,7 @@ __all__ = [
     "call_text",
     "clients_of",
     "equal_with_types",
+    "is_refusal",
     "normalize_event",
 ]
 
@@ -433,6 +434,11 @@ def operation_of(invoke: Invoke, complete: Complete | None) -> Operation:
     outcome, result, error = complete.outcome, complete.result, complete.error
     completed = None if outcome is INFO else complete.index
     return Operation(number, process, function, argument, outcome, result, error, invoke.index, completed, invoke.time, complete.time)
+
+
+def is_refusal(ending: Complete | Operation) -> bool:
+    """Return True if a simulated or real call ended with an exception of its `raises`, whose name is then its result."""
+    return ending.outcome is FAIL and ending.error is not None and ending.result == ending.error.partition(":")[0]
 
 
 _RENAMED = re.compile(r"(.+)[./]\d+")

@@ -29,7 +29,7 @@ from functools import partial
 from typing import NamedTuple, Protocol, Self, TypeAlias
 
 from ._support.phrases import join_with_and
-from .history import FAIL, INFO, Complete, HistoryError, Operation, Outcome, Value, render
+from .history import INFO, HistoryError, Operation, Outcome, Value, render
 
 __all__ = [
     "ArgumentError",
@@ -40,7 +40,6 @@ __all__ = [
     "State",
     "UnknownFunctionError",
     "call_of",
-    "is_refusal",
     "overridden",
     "unknown_of",
 ]
@@ -82,11 +81,6 @@ def call_of(operation: Operation) -> Call:
 def unknown_of(operation: Operation) -> Call:
     """Return an operation's call with its outcome set to `info`.  This is used to validate only the function and the argument."""
     return Call(operation.function, operation.argument, None, Outcome.INFO)
-
-
-def is_refusal(ending: Complete | Operation) -> bool:
-    """Return True if a simulated or real call ended with an exception of its `raises`, whose name is then its result."""
-    return ending.outcome is FAIL and ending.error is not None and ending.result == ending.error.partition(":")[0]
 
 
 class Refusal:

@@ -7,8 +7,7 @@ from functools import partial
 
 import trio
 
-from ..properties.history import Complete, Invoke, Outcome, Value
-from ..properties.specification import is_refusal
+from ..properties.history import Complete, Invoke, Outcome, Value, is_refusal
 from ..sim.http.client import HttpCalls, Login
 from ..sim.recording.payload import encode_recorded
 from ..sim.recording.results import freeze_result

@@ -27,8 +27,7 @@ from ..explore.storage.schedule_files import SaveAttempt
 from ..explore.support.options import current
 from ..properties._support.phrases import escape_unprintable
 from ..properties.graph import GrowingGraph, HistoryGraph
-from ..properties.history import Complete, History, Invoke, Outcome, Value
-from ..properties.specification import is_refusal
+from ..properties.history import Complete, History, Invoke, Outcome, Value, is_refusal
 from ..properties.verdict import Status
 from ..report.text import strike_text
 from ..run import Run

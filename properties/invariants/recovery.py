@@ -10,9 +10,8 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import ClassVar
 
-from ..history import Complete, Event, Incident, Invoke, Operation, Outcome, Value, operation_of, render
+from ..history import Complete, Event, Incident, Invoke, Operation, Outcome, Value, is_refusal, operation_of, render
 from ..judged import Judged, Need
-from ..specification import is_refusal
 from ..verdict import Evidence, Monitor, Status, Verdict, flatten_items
 from .fault_context import FaultContext
 from .selectors import (

@@ -11,11 +11,11 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from .._support.time_format import Places, format_intervals
-from ..history import Operation, Outcome, render
+from ..history import Operation, Outcome, is_refusal, render
 from ..models.counter import Counter
 from ..models.queues import Container, FifoQueue, PriorityQueue, Stack
 from ..models.unordered_queue import UnorderedQueue
-from ..specification import Impossible, Refusal, Specification, SpecificationError, call_of, is_refusal, unknown_of
+from ..specification import Impossible, Refusal, Specification, SpecificationError, call_of, unknown_of
 from .search import PartialLinearization
 from .specialized.register import INVOKED_LATER, NEVER_WRITTEN
 from .specialized.result import returned

@@ -8,8 +8,7 @@ from functools import cached_property, partial
 from math import ceil, inf
 from typing import NamedTuple, Protocol
 
-from ...properties.history import FAIL, INFO, OK, Complete, Event, Invoke, Outcome, Value, render
-from ...properties.specification import is_refusal
+from ...properties.history import FAIL, INFO, OK, Complete, Event, Invoke, Outcome, Value, is_refusal, render
 from ...properties.values.parts import identify
 from ..base.error_replies import ErrorReply
 from ..base.run_options import FULL, RunOptions

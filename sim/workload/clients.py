@@ -7,8 +7,7 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import NamedTuple
 
-from ...properties.history import FAIL, INFO, OK, Complete, Invoke, Outcome, Value
-from ...properties.specification import is_refusal
+from ...properties.history import FAIL, INFO, OK, Complete, Invoke, Outcome, Value, is_refusal
 from ..base.error_replies import ErrorReply
 from ..base.frames import defined_at
 from ..engines.engine import Waiter
