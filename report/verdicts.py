@@ -28,7 +28,7 @@ def verdict_lines(verdict: Verdict, history: History | None = None) -> list[str]
     details = [clean(line, 2000) for line in verdict.evidence.lines]
     wanted = frozenset(verdict.evidence.operations)
     named = [operation for operation in history.operations if operation.id in wanted] if history is not None else []
-    unlisted = [one for one in named if not any(line.startswith((_format_call(one), f"T{one.id} (")) for line in details)]
+    unlisted = [one for one in named if not any(line.startswith((*_list_spellings(one), f"T{one.id} (")) for line in details)]
     return [*lines, *indent_lines(operation_lines(unlisted, history.operations if history is not None else ())), *indent_lines(details)]
 
 
@@ -37,7 +37,7 @@ def find_decisive_line(lines: Sequence[str], verdict: Verdict, history: History)
     if verdict.evidence is None or verdict.evidence.kind != "cannot-be-placed":
         return None
     decisive = verdict.evidence.operations[-1:]
-    calls = tuple(_format_call(one) for one in history.operations if one.id in decisive)
+    calls = tuple(call for one in history.operations if one.id in decisive for call in _list_spellings(one))
     if not any(line.startswith(calls) for line in verdict.evidence.lines):
         return None  # a row that `verdict_lines` adds explains nothing
     return max((place for place, line in enumerate(lines) if line.lstrip().startswith(calls)), default=None)
@@ -58,6 +58,11 @@ def operation_lines(operations: Sequence[Operation], history: Sequence[Operation
 
 def _format_call(operation: Operation) -> str:
     return clean(f"{operation.process} {call_text(operation.function, operation.argument)}", 100)
+
+
+def _list_spellings(operation: Operation) -> tuple[str, str]:
+    """Return the texts with which a checker may begin the row of an operation: `c1 put('k', 1)` and `c1 put(('k', 1))`."""
+    return _format_call(operation), clean(f"{operation.process} {operation.function}({render(operation.argument)})", 100)
 
 
 def _format_outcome(operation: Operation, *, finds: bool) -> str:

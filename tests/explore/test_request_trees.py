@@ -20,7 +20,7 @@ from killpoint.cli import main
 from killpoint.explore.explain.failure import explain_failure
 from killpoint.explore.explain.spans import recorder
 from killpoint.explore.explain.wrong_answer import find_wrong_answer
-from killpoint.properties import Linearizable, Register, RevocationEnforced
+from killpoint.properties import KeyValue, Linearizable, Register, RevocationEnforced
 from killpoint.report.failures.places import place_lines
 from killpoint.report.failures.requests import shorten_apart
 from killpoint.report.failures.story_html import story_html
@@ -543,3 +543,20 @@ def test_a_call_that_crashes_its_client_shows_the_exception():
 
     [read] = [row for row in explain(Auditing).story.requests if row.text == "read()"]
     assert read.outcome == "raised AssertionError(None)"
+
+
+def test_the_evidence_has_a_call_with_two_arguments_once():
+    class Table(Scenario):
+        hosts = dict.fromkeys(["db"], journal)
+        properties = (Linearizable(KeyValue()),)
+
+        @operation(key=["k"], value=unique)
+        async def put(self, client, key, value):
+            await client.request("db", (key, value), timeout=1)
+
+        @operation(key=["k"])
+        async def get(self, client, key):
+            return await client.request("db", key, timeout=1)
+
+    lines = explain(Table, Call(0.1, "c1", "put", {"key": "k", "value": 1}), Call(0.5, "c2", "get", {"key": "k"})).lines(None)
+    assert sum(line.startswith("    c1 put(") for line in lines) == 1
