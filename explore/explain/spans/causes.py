@@ -16,6 +16,7 @@ import queue
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections import defaultdict, deque
 from collections.abc import Callable
+from concurrent.futures.thread import _WorkItem
 from contextlib import suppress
 from contextvars import ContextVar
 from functools import partial
@@ -71,6 +72,7 @@ class Causes:
         # Tasks and callbacks copy their context, and so inherit the variable.  It holds a number, because a context may outlive the run.
         self._current: ContextVar[int | None] = ContextVar("cause", default=None)
         self._threads: dict[int, Span] = {}
+        self._jobs: dict[int, Span] = {}
         self._callbacks: dict[int, Span] = {}
         """The cause of the data that the running callback of each thread's event loop has read."""
         self._starts: dict[str, Span] = {}
@@ -101,6 +103,9 @@ class Causes:
             TcpConnection.receive: partial(self._await_result, self._on_read),
             DatagramSocket.receive_message: partial(self._await_result, self._on_datagram),
             SimThread.__init__: self._on_new_thread,
+            # From Python 3.12 on, a pool's thread takes jobs with `SimpleQueue.get_nowait`, which has no frame.
+            _WorkItem.__init__: self._on_new_job,
+            _WorkItem.run: self._on_job,
             asyncio.Handle._run: self._on_callback,
             loop["_call_soon"]: self._on_call_soon,
             call_soon: self._on_call_soon,
@@ -323,6 +328,15 @@ class Causes:
         self._threads.pop(address, None)
         if self._tracer.is_live():
             self._threads[address] = self.find_current()
+
+    def _on_new_job(self, frame: FrameType) -> None:
+        if self._tracer.is_live():
+            self._jobs[id(*self._read(frame, "self"))] = self.find_current()
+
+    def _on_job(self, frame: FrameType) -> None:
+        cause = self._jobs.pop(id(*self._read(frame, "self")), None)
+        if cause is not None:
+            self._work_for(cause)
 
     def _on_put(self, frame: FrameType) -> None:
         if self._tracer.is_live():
