@@ -11,7 +11,7 @@ import sys
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from types import FrameType
 
-__all__ = ["EMPTY", "read_slot", "read_variables", "write_back_locals"]
+__all__ = ["EMPTY", "is_borrowed", "read_slot", "read_variables", "write_back_locals"]
 
 
 EMPTY = object()
@@ -45,6 +45,14 @@ def read_slot(frame: FrameType, slot: int) -> object:
         return EMPTY
     word.value &= ~_TAGS
     return ctypes.py_object.from_buffer(word).value
+
+
+def is_borrowed(frame: FrameType, slot: int) -> bool:
+    """Return True if the reference count of the object in a slot leaves that slot out, as it may for an argument from Python 3.14 on."""
+    if read_slot(frame, slot) is EMPTY:
+        return False
+    data = _word_at(id(frame) + _DATA).value
+    return bool(_word_at(data + _SLOTS + slot * _WORD).value & _TAGS)
 
 
 def read_variables(frame: FrameType) -> list[object]:

@@ -9,7 +9,7 @@ from types import CellType, CodeType, FrameType, GetSetDescriptorType, MemberDes
 from typing import Any, NamedTuple
 
 from ....properties._secrets.masking import note_hidden
-from ....sim.cpython.operands import EMPTY, read_slot, write_back_locals
+from ....sim.cpython.operands import EMPTY, is_borrowed, read_slot, write_back_locals
 from ....sim.processes.guest.killpoint_hiding import Hiding, find_hiding
 from ..recording import get_bases, get_module, get_namespace, get_type_name
 from .standard_types import read_content
@@ -136,7 +136,8 @@ class Scope:
 
     def is_shared(self, frame: FrameType, name: str) -> bool:
         """Return True if something other than the local variable refers to its value."""
-        return sys.getrefcount(read_slot(frame, self._slots[name])) > 2
+        slot = self._slots[name]
+        return sys.getrefcount(read_slot(frame, slot)) > 2 or is_borrowed(frame, slot)
 
     def find(self, frame: FrameType, path: Path) -> Place:
         """Return the variable of a path.  Its value is `EMPTY` if it is unset or computed."""
