@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 import os
+from itertools import islice
 
 from ..properties._secrets.masking import note_settings, note_text
 from ..properties.history import safe_repr
 from ..sim.record import Record
 from ..sim.recording.trace import TracedSegment
-from .value_secrets import note_value_secrets
+from .value_secrets import list_parts, note_value_secrets
 
 __all__ = ["note_run_secrets"]
 
 _EVENTS, _LENGTH = 1000, 4096
 """The events and log lines that are searched at each end of a run, and the characters of each value.  Both bound the cost."""
 _KEY_LINES = 200
+_PARTS = 50
 
 
 def note_run_secrets(record: Record) -> None:
@@ -31,6 +33,9 @@ def note_run_secrets(record: Record) -> None:
         for name, value in event.detail.items():
             note_value_secrets(value, name)
             note_text(safe_repr(value)[:_LENGTH])
+            for part in islice(list_parts(value), _PARTS):
+                if type(part.value) is str and "=" in part.value:  # in a `repr`, the quote before `token=...` hides that name
+                    note_text(part.value[:_LENGTH])
     for line in [*record.logs[:_EVENTS], *record.logs[_EVENTS:][-_EVENTS:]]:
         note_text(line.text[:_LENGTH])
     _note_printed_keys(record)

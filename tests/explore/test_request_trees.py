@@ -560,3 +560,13 @@ def test_the_evidence_has_a_call_with_two_arguments_once():
 
     lines = explain(Table, Call(0.1, "c1", "put", {"key": "k", "value": 1}), Call(0.5, "c2", "get", {"key": "k"})).lines(None)
     assert sum(line.startswith("    c1 put(") for line in lines) == 1
+
+
+def test_a_secret_at_the_start_of_a_string_in_a_message_is_masked():
+    async def issuing(host):
+        while True:
+            (await host.receive()).reply(("issued", f"token={'70GGfn39dK72iT'[::-1]}"))
+
+    rows = repr(explain(with_host(issuing)).story.requests)
+    assert "token=***" in rows
+    assert "Kd93nfGG07" not in rows
