@@ -7,6 +7,9 @@ each method are audited, then a sample, and all runs that confirm a violation.
 
 from __future__ import annotations
 
+import dis
+import gc
+import inspect
 import sys
 import traceback
 from collections import Counter
@@ -31,13 +34,18 @@ FIRST_AUDITS, AUDIT_INTERVAL = 3, 128
 MOST_RUNS = 20_000
 """The most runs of a method for one step of the model.  They take about a second."""
 
+_CLOCKS = ("time", "monotonic", "perf_counter", "process_time", "thread_time", "clock_gettime")
+
 _IMPURE = {
-    "time": ("time", "time_ns", "monotonic", "monotonic_ns", "perf_counter", "perf_counter_ns", "process_time", "clock_gettime"),
+    "time": (*_CLOCKS, *(f"{name}_ns" for name in _CLOCKS)),
     "datetime": ("now", "utcnow", "today"),
     "date": ("today",),
-    "posix": ("urandom", "getrandom"),
+    "posix": ("urandom", "getrandom", "times"),
 }
 """The built-in functions that read a clock or entropy, by the name of their module or class."""
+
+_DEFAULT_CLOCKS = {"strftime": 1, "localtime": 0, "gmtime": 0, "ctime": 0, "asctime": 0}
+"""The functions of `time` that read the clock if they get no time, with the number of arguments of such a call."""
 
 _LOOP_CLOCKS = {("trio", "current_time"), ("anyio", "current_time"), ("killpoint", "time")}
 """The packages and names of the functions that read an event loop's clock.  They work in a model, because a client's task checks its call."""
@@ -133,7 +141,7 @@ class _CallWatch:
     def __call__(self, frame: FrameType, event: str, function: Any) -> None:
         if event == "return" and _is_users(frame):
             self.returned = _locate_frame(frame, frame.f_lineno)
-        elif event == "c_call" and _is_impure(function):
+        elif event == "c_call" and _is_impure(function, frame):
             self._note_impure(function.__name__, frame)
         elif event == "call" and (_find_package(frame), frame.f_code.co_name) in _LOOP_CLOCKS:
             self._note_impure(frame.f_code.co_name, frame.f_back)
@@ -142,15 +150,37 @@ class _CallWatch:
         frames = [each for each, _ in traceback.walk_stack(frame)]
         inside = frames[: next(place for place, each in enumerate(frames) if each.f_globals is globals())]
         caller = next(filter(_is_users, inside), None)
-        if not self.impure and caller is not None and not any(_find_package(each) == "logging" for each in inside):
+        if self.impure or caller is None:
+            return
+        if not any(_find_package(each) == "logging" or _is_signal_handler(each) for each in inside):
             self.impure = f"{name}(){_locate_frame(caller, caller.f_lineno)}"
 
 
-def _is_impure(function: Any) -> bool:
+def _is_signal_handler(frame: FrameType) -> bool:
+    """Return True if a function has received the frame that it interrupts, as the handler of a check's own timer does."""
+    arguments = inspect.getargvalues(frame)
+    values = [arguments.locals.get(name) for name in arguments.args]
+    if arguments.varargs is not None and isinstance(rest := arguments.locals.get(arguments.varargs), tuple):
+        values += rest
+    return any(value is frame.f_back for value in values)
+
+
+def _count_arguments(frame: FrameType) -> int | None:
+    """Return the number of arguments of the call that a frame is making, or None if it unpacks them or has keywords."""
+    opcode, count = frame.f_code.co_code[frame.f_lasti : frame.f_lasti + 2]
+    return count if dis.opname[opcode] == "CALL" else None
+
+
+def _is_impure(function: Any, caller: FrameType) -> bool:
     owner = getattr(function, "__self__", None)
     if issubclass(type(owner), Random):
         return True
-    return issubclass(type(owner), type | ModuleType) and function.__name__ in _IMPURE.get(getattr(owner, "__name__", ""), ())
+    if not issubclass(type(owner), type | ModuleType):
+        return False
+    owner_name = getattr(owner, "__name__", "")
+    if owner_name == "time" and function.__name__ in _DEFAULT_CLOCKS:
+        return _count_arguments(caller) == _DEFAULT_CLOCKS[function.__name__]
+    return function.__name__ in _IMPURE.get(owner_name, ())
 
 
 def _find_package(frame: FrameType) -> str:
@@ -324,11 +354,16 @@ class Runner:
 def _call_watched(function: Callable[[], Any], watch: _CallWatch) -> Any:
     if sys.getprofile() is not None:  # a profiler in C cannot be restored, and the repeated run still finds most faults
         return function()
+    was_collecting = gc.isenabled()
+    if was_collecting:
+        gc.disable()  # the finalizers of other code's garbage would count as the model's calls
     sys.setprofile(watch)
     try:
         return function()
     finally:
         sys.setprofile(None)
+        if was_collecting:
+            gc.enable()
 
 
 def _detach(result: object) -> object:
