@@ -375,9 +375,10 @@ class Linearizable:
         if isinstance(given, type):
             raise SpecificationError(f"Linearizable({given.__name__}): it needs a specification, not its class: {given.__name__}()")
         if not callable(getattr(given, "step", None)):
-            raise SpecificationError(
-                f"Linearizable({render(given)}): it needs a specification with a `step` method, such as Register(), or a plain class"
-            )
+            problem = "it needs a specification with a `step` method, such as Register(), or a plain class"
+            if type(given).__module__ != "builtins" and is_plain_class(type(given)):
+                problem += f": pass the class {type(given).__name__}, without parentheses"
+            raise SpecificationError(f"Linearizable({render(given)}): {problem}")
         if self.per is not None:
             raise SpecificationError("`per` is for a plain class: give a Specification a method `partition` instead")
 
@@ -417,6 +418,9 @@ class Linearizable:
         if analysis.status is Status.VALID:
             if not operations:
                 return Verdict(self.name, Status.VALID, "there are no operations to explain")
+            if name := self._kp_find_lost_refusal(operations):
+                problem = f"{name} was not checked as a refusal, because it was recorded as an unknown outcome"
+                return Verdict(self.name, Status.UNKNOWN, f"{problem}: record it as a failure, as with attempt.fail(error)")
             how = f" (decided {analysis.method})" if analysis.method else ""
             return Verdict(self.name, Status.VALID, f"{EXPLAINED}{how}{self._kp_describe_unchecked(operations)}")
         if analysis.status is Status.UNKNOWN:
@@ -486,14 +490,19 @@ class Linearizable:
             return analyse_plain(self.specification, operations, budget, partial(analyse, expired=expired, orders=True))
         return analyse(self.specification, operations, budget, expired, fast=fast)
 
+    def _kp_find_lost_refusal(self, endings: Iterable[Operation | Complete]) -> str | None:
+        """Return the name of an exception of the plain model that a recorded history has as an unknown outcome, or None."""
+        model = self.specification
+        if not isinstance(model, PlainModel) or model.declared is not None:
+            return None
+        names = (model.runner.methods.find_error(one.error or "") for one in endings if one.outcome is Outcome.INFO)
+        return next((name for name in names if name not in (None, "TimeoutError")), None)
+
     def _kp_describe_unchecked(self, operations: Sequence[Operation]) -> str:
         """Name an error of a recorded history that may be a refusal, but was not checked as one."""
         model = self.specification
         if not isinstance(model, PlainModel) or model.declared is not None:
             return ""
-        for one in operations:
-            if one.pending and (name := model.runner.methods.find_error(one.error or "")):
-                return f"; {name} was not checked as a refusal, because it was recorded as an unknown outcome: record it as a failure"
         errors = [one.error for one in operations if one.outcome is Outcome.FAIL and not model.evidence_of_failure(one)]
         return f"; failures such as {render(errors[0])} were not checked, because {model.name} names no such exception" if errors else ""
 
@@ -579,7 +588,7 @@ class _OnlineMonitor(BatchMonitor):
 
     def finish(self) -> Verdict:
         """Return the verdict on all operations.  Open operations count as `info`."""
-        if self._witness.fate is not ALIVE or not self._invoked:
+        if self._witness.fate is not ALIVE or not self._invoked or self._linearizable._kp_find_lost_refusal(self._completed.values()):
             return super().finish()
         try:
             self._flush_invocations()

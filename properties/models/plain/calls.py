@@ -102,14 +102,14 @@ class Methods:
 
     def name_arguments(self, function: str, argument: Value) -> dict[str, Value]:
         """Return all arguments of a call by name.  Raise `SpecificationError` if they do not fit the method."""
-        names, required, _ = self.inspect(function)
+        names, required, takes_any = self.inspect(function)
         if self._declared is not None and function in self._declared:
             names = self._declared[function].arguments
             if len(names) < 2:
                 return dict.fromkeys(names, argument)
         elif (named := _read_mapping(argument)) and named.keys() >= set(required) and not named.keys().isdisjoint(names):
             return named
-        elif argument is None and not required:
+        elif (argument is None and not required) or not (names or takes_any):  # a reader takes the result of `add` for its argument
             return {}
         elif len(names) == 1 or (names and len(required) < 2 and type(argument) is not tuple):
             return {names[0]: argument}
@@ -131,9 +131,9 @@ class Methods:
             return ending
         return replace(ending, result=self.find_error(ending.error or (ending.result if isinstance(ending.result, str) else "")))
 
-    def find_error(self, text: str) -> str | None:
+    def find_error(self, text: object) -> str | None:
         """Return the name of the model's exception with which a recorded error begins, or None."""
-        found = _ERROR_NAME.match(text)
+        found = _ERROR_NAME.match(str(text))
         return found[1] if found and found[1] in self._errors else None
 
     def is_refusal(self, function: str, error: BaseException) -> bool:

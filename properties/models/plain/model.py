@@ -266,12 +266,16 @@ class PlainModel(Specification):
             if isinstance(run.error, Exception | SystemExit) and not run.is_refusal:
                 problem = f"{run.describe_answer()}{run.place}{f': {run.error!s:.200}' if str(run.error) else ''}"
                 if not bound and self.mode is not Mode.VIEW:
-                    advice = "If the system may refuse in this way, add the exception to the operation's raises="
-                    if self.declared is None:
-                        advice = "If the system may refuse in this way, raise the exception by its name in the model"
-                    self.runner.reject(snapshot, request, f"{problem}.  {advice}", "")
+                    self.runner.reject(snapshot, request, f"{problem}.  {self._advise_on(run.error)}", "")
                 self.omitted = f"{self.name}.{request.function} {problem}"
         return runs
+
+    def _advise_on(self, error: BaseException) -> str:
+        """Return the advice for an exception of a method that is not a refusal."""
+        declare = "raise it by its name in the model" if self.declared is None else "add it to the operation's raises="
+        if type(error).__module__ == "builtins":
+            return f"Handle this case in the model, and answer as the system should.  If the system refuses with this exception, {declare}"
+        return f"If the system may refuse with this exception, {declare}"
 
     def _judge_run(self, snapshot: Snapshot, request: Request, call: Call, run: Run, waiting: list[Iterator[Bindings]]) -> Snapshot | None:
         """Return the snapshot after a run that gives the call's answer.  Add the other bindings to try to `waiting`."""

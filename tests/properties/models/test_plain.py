@@ -1,8 +1,10 @@
 """A plain class as the model of a recorded history: binding, results, faulty models, lost calls and the report."""
 
+import gc
 import itertools
 import random
 import re
+import signal
 import time
 import uuid
 from collections import OrderedDict, defaultdict, deque
@@ -90,11 +92,59 @@ def test_a_failure_that_the_model_does_not_name_is_reported_as_unchecked():
     assert "'ConnectionRefusedError: no' were not checked" in verdict.reason
 
 
-def test_a_refusal_that_was_recorded_as_unknown_is_reported_as_unchecked():
+def test_a_refusal_that_was_recorded_as_unknown_makes_the_verdict_unknown():
     log = killpoint.Recorder()
     with pytest.raises(Taken), log.call("c1", "book", (1, "ann")):
         raise Taken
-    assert "Taken was not checked as a refusal" in Linearizable(Rooms).judge(log.history().operations).reason
+    for verdict in (Linearizable(Rooms).judge(log.history().operations), verdict_of(Linearizable(Rooms), log.history())):
+        assert verdict.status is Status.UNKNOWN
+        assert "Taken was not checked as a refusal" in verdict.reason
+
+
+def test_a_method_without_parameters_ignores_the_argument_that_a_reader_has_filled_in():
+    class Ids:
+        def add(self):
+            return 1
+
+    assert [judge(Ids, ("add", number, number)).status for number in (1, 2)] == ["valid", "invalid"]
+
+
+def test_an_instance_in_place_of_the_class_is_an_error_that_says_so():
+    with pytest.raises(SpecificationError, match="pass the class Rooms, without parentheses"):
+        Linearizable(Rooms())
+
+
+@pytest.mark.parametrize("handler", [lambda _number, _frame: time.monotonic(), lambda *_: time.monotonic()])
+def test_a_signal_handler_that_interrupts_the_model_may_read_a_clock(handler):
+    class Interrupted:
+        def act(self):
+            signal.raise_signal(signal.SIGINT)
+
+    before = signal.signal(signal.SIGINT, handler)
+    try:
+        assert judge(Interrupted, ("act", None, None)).status is Status.VALID
+    finally:
+        signal.signal(signal.SIGINT, before)
+
+
+def test_a_collection_that_interrupts_the_model_may_read_a_clock():
+    class Allocating:
+        def act(self):
+            return len([[] for _ in range(5000)])
+
+    gc.callbacks.append(lambda *_: time.monotonic())
+    try:
+        assert judge(Allocating, ("act", None, 5000)).status is Status.VALID
+    finally:
+        gc.callbacks.pop()
+
+
+def test_formatting_a_given_time_reads_no_clock():
+    class Calendar:
+        def year(self, seconds):
+            return time.strftime("%Y", time.gmtime(seconds))
+
+    assert judge(Calendar, ("year", 0, "1970")).status is Status.VALID
 
 
 def test_the_report_shows_the_state_the_answer_and_its_line():
@@ -142,8 +192,11 @@ def change_and_refuse(self):
         (lambda self: setattr(self, "undo", lambda: self.names.clear()), "refers to data that copies would share"),  # noqa: PLW0108
         (lambda self: setattr(self, "insert", self.names.add), "refers to data that copies would share"),
         (lambda self: time.time() and None, r"calls time\(\)"),
+        (lambda self: time.strftime("%Y") and None, r"calls strftime\(\)"),
+        (lambda self: time.localtime() and None, r"calls localtime\(\)"),
+        (lambda self: time.process_time_ns() and None, r"calls process_time_ns\(\)"),
         (lambda self: date.today() and None, r"calls today\(\)"),  # noqa: DTZ011
-        (lambda self: self.table["x"], r"raises KeyError \(test_plain.py:\d+\)"),
+        (lambda self: self.table["x"], r"raises KeyError \(test_plain.py:\d+\).*Handle this case in the model"),
         (change_and_refuse, r"changes the state and then raises Taken \(test_plain.py:\d+\)"),
         (lambda self: list(self.names), "depends on the order of a set"),
     ],
