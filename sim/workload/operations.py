@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from typing import Any
@@ -30,6 +31,7 @@ _UNCERTAIN = (Unknown, TimeoutError, trio.TooSlowError)
 _CONNECTION_ERRORS = (*NETWORK_ERRORS, "gaierror", "IncompleteRead", "OperationalError", "InterfaceError", "RpcError")
 """The exceptions with which clients report a lost connection, including those of database drivers and gRPC."""
 _OUTCOME_ADVICE = "if a fault can cause this, catch it in the operation and raise `Unknown`, or `Failed` if the call had no effect"
+_REFUSAL_ADVICE = "if the system may refuse a call with {name}, add it to the operation's `raises=`"
 
 
 @asynccontextmanager
@@ -148,13 +150,15 @@ def _note_timeout(error: BaseException) -> None:
 
 
 def _advise_outcome(escaped: Exception) -> None:
-    """Attach advice to a connection error that escapes an operation, or to a library's wrapper of one."""
+    """Attach advice to an exception that escapes an operation, if it is a connection error, a wrapper of one, or possibly a refusal."""
     error = unwrap_group(escaped)
     candidates = [error, error.__cause__]
     if type(error).__module__ != "builtins":  # a built-in exception in an `except` block is a bug of that block
         candidates.append(error.__context__)
     if any(is_among(candidate, _CONNECTION_ERRORS) for candidate in candidates if candidate is not None):
         vars(error).setdefault(ADVICE, _OUTCOME_ADVICE)
+    elif type(error).__module__.partition(".")[0] not in (*sys.stdlib_module_names, "killpoint", "trio"):
+        vars(error).setdefault(ADVICE, _REFUSAL_ADVICE.format(name=type(error).__name__))
 
 
 def _classify(error: Exception) -> Ended:

@@ -31,3 +31,17 @@ def test_only_a_connection_error_gets_the_advice_to_name_an_outcome(kind, is_adv
     evidence = search(Service, seed=0, examples=1).failure.evidence
     assert evidence.kind == f"crash:{kind.__name__}"
     assert ("raise `Unknown`, or `Failed`" in "".join(evidence.lines)) is is_advised
+
+
+def test_an_error_of_the_users_own_class_gets_the_advice_to_declare_it():
+    class SoldOutError(Exception): ...
+
+    class Service(Scenario):
+        hosts = {"server": idle}  # noqa: RUF012
+
+        @operation()
+        async def buy(self, _client):
+            raise SoldOutError
+
+    evidence = search(Service, seed=0, examples=1).failure.evidence
+    assert "add it to the operation's `raises=`" in "".join(evidence.lines)
