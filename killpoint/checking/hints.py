@@ -14,7 +14,7 @@ from itertools import chain
 import msgspec
 
 from ..properties._support.interruption import Interrupted
-from ..properties.history import Operation, Outcome, Value, clients_of, render
+from ..properties.history import Operation, Outcome, Value, call_text, clients_of, render
 from ..properties.isolation import Isolation
 from ..properties.linearizability.checker import Linearizable
 from ..properties.linearizability.specialized.multi_register import find_unwritten_reads
@@ -238,7 +238,7 @@ def append_hint(verdict: Verdict, advice: str) -> Verdict:
 
 
 def _describe_call(operation: Operation) -> str:
-    return f"{operation.function}({render(operation.argument)}) of {operation.who}"
+    return f"{call_text(operation.function, operation.argument)} of {operation.who}"
 
 
 def _find_writer(value: tuple[Value, ...], operations: Sequence[Operation]) -> Operation | None:

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from .._support.time_format import Places, format_intervals
-from ..history import Operation, Outcome, is_refusal, render
+from ..history import Operation, Outcome, call_text, is_refusal, render
 from ..models.counter import Counter
 from ..models.queues import Container, FifoQueue, PriorityQueue, Stack
 from ..models.unordered_queue import UnorderedQueue
@@ -214,7 +214,7 @@ def _explain_candidate(specification: Specification, deepest: PartialLinearizati
 
 
 def _format_call(operation: Operation) -> str:
-    return f"{operation.function}({'' if operation.argument is None else render(operation.argument)})"
+    return call_text(operation.function, operation.argument)
 
 
 def _format_table(rows: list[tuple[Operation, str]], result_filter: _ResultFilter, places: Places | None) -> list[str]:

@@ -44,7 +44,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ...history import Operation, Outcome, Value, render
+from ...history import Operation, Outcome, Value, call_text, render
 from ...models.registers import CasRegister
 from .register import INVOKED_LATER, NEVER_WRITTEN, Zone, Zones, overlap
 from .result import NEVER, NONE, Conflict, returned
@@ -138,7 +138,7 @@ def _expected_and_new(swap: Operation) -> tuple[Value, Value]:
 
 def _name_swaps(swaps: Sequence[Operation]) -> str:
     """Name some cas operations for a message.  The evidence table may not show all of them."""
-    named = [f"cas({render(swap.argument)}) of {swap.who}" for swap in swaps[:MAX_NAMED]]
+    named = [f"{call_text('cas', swap.argument)} of {swap.who}" for swap in swaps[:MAX_NAMED]]
     named += [f"{len(swaps) - MAX_NAMED} more"] if len(swaps) > MAX_NAMED else []
     return " and ".join(filter(None, (", ".join(named[:-1]), named[-1])))
 
@@ -321,7 +321,7 @@ class _ValueChains:
         if len(between) == 1 and late is between[0]:
             why = f"{render(value)} was read before its {late.function} {INVOKED_LATER}"
         else:
-            what = f"read of {render(values[place])}" if late.function == "read" else f"{late.function}({render(late.argument)})"
+            what = f"read of {render(values[place])}" if late.function == "read" else call_text(late.function, late.argument)
             why = f"{render(value)} came after {render(values[place])}, but was there before {late.who}'s {what} {INVOKED_LATER}"
         return self._build_conflict([*between, late, early], why, initial)
 

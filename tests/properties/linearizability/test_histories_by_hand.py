@@ -150,7 +150,7 @@ def test_the_evidence_for_keyed_queues_shows_the_keys() -> None:
     verdict = check(sequential(*((function, ("k", argument), ("k", result)) for function, argument, result in rows)), "fifo-queue")
     assert verdict.status is Status.INVALID
     assert verdict.evidence is not None
-    assert "dequeue(('k', None))" in "\n".join(verdict.evidence.lines)
+    assert "dequeue('k', None)" in "\n".join(verdict.evidence.lines)
 
 
 @pytest.mark.parametrize("guarantee", ["read-your-writes", "monotonic-reads", "causal"])

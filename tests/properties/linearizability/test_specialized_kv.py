@@ -225,4 +225,4 @@ def test_a_short_history_is_shown_with_all_writes() -> None:
     verdict = Linearizable(KeyValue()).judge(history(put("a"), append("b"), get("ac")))
     assert verdict.evidence is not None
     assert verdict.evidence.operations == (0, 1, 2)
-    assert "key 'k' holds 'ab', not 'ac'; append(('k', 'b')) of p1 had returned before it began" in verdict.evidence.lines[2]
+    assert "key 'k' holds 'ab', not 'ac'; append('k', 'b') of p1 had returned before it began" in verdict.evidence.lines[2]

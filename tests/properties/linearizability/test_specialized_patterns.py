@@ -171,7 +171,7 @@ PLANTED: dict[str, tuple[Specification, list[Row], str]] = {
     "chain: replaced twice": (
         CasRegister(),
         [write(1, 0, 1), cas(1, 2, 2, 5), cas(1, 3, 3, 6)],
-        "cas((1, 2)) of p1 and cas((1, 3)) of p2 replaced 1, which was written only once",
+        "cas(1, 2) of p1 and cas(1, 3) of p2 replaced 1, which was written only once",
     ),
     "chain: stale read": (
         CasRegister(),
@@ -182,19 +182,19 @@ PLANTED: dict[str, tuple[Specification, list[Row], str]] = {
     "chain: in the wrong order": (
         CasRegister(),
         [cas(1, 2, 0, 1), cas(None, 1, 2, 3)],
-        "2 came after 1, but was there before p1's cas((None, 1)) was invoked",
+        "2 came after 1, but was there before p1's cas(None, 1) was invoked",
     ),
     "chain: a circle": (
         CasRegister(),
         [cas(1, 2, 0, 3), cas(2, 1, 1, 4)],
-        "cas((2, 1)) of p1 and cas((1, 2)) of p0 would have to come before each other",
+        "cas(2, 1) of p1 and cas(1, 2) of p0 would have to come before each other",
     ),
-    "chain: itself": (CasRegister(), [cas(1, 1, 0, 3)], "only cas((1, 1)) of p0, which expects it, wrote 1"),
+    "chain: itself": (CasRegister(), [cas(1, 1, 0, 3)], "only cas(1, 1) of p0, which expects it, wrote 1"),
     "chain: replaced twice, and never written": (CasRegister(), [cas(1, 2, 0, 3), cas(1, 3, 1, 4)], "nobody wrote 1"),
     "chain: the beginning replaced twice": (
         CasRegister(),
         [cas(None, 2, 0, 3), cas(None, 3, 1, 4)],
-        "cas((None, 2)) of p0 and cas((None, 3)) of p1 replaced None, which was there in the beginning only",
+        "cas(None, 2) of p0 and cas(None, 3) of p1 replaced None, which was there in the beginning only",
     ),
     "chain: crashed, and seen too late": (
         CasRegister(),

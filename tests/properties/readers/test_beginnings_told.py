@@ -11,7 +11,7 @@ from killpoint.properties import Status
 RECORDED_WRONG = {
     "a timeout as a failure": ("register", "(write(1) of process 0 ended `fail`, so it surely did not happen; record a timeout as `info`)"),
     "a value before it was written": ("register", "(write(2) of process 0 began only later)"),
-    "the same of one key": ("kv", "(put(('x', 2)) of process 0 began only later)"),
+    "the same of one key": ("kv", "(put('x', 2) of process 0 began only later)"),
     "an element before it was added": ("grow-set", "(add(2) of process 0 began only later)"),
     "a message before it was sent": ("fifo-queue", "(enqueue(2) of process 0 began only later)"),
 }

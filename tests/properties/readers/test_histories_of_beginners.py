@@ -221,4 +221,4 @@ def test_the_initial_value_may_be_a_pair(tmp_path: Path) -> None:
     assert judged("register", ("read", None, [1, 2]), ("write", [1, 2], None), path=path) == "invalid"
     evidence = check(path, "register", 10.0).evidence
     assert evidence is not None
-    assert "(write((1, 2)) of process 0 began only later)" in evidence.lines
+    assert "(write(1, 2) of process 0 began only later)" in evidence.lines
