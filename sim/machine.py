@@ -303,6 +303,10 @@ class Machine:
         self._set_engine(self._threads)
         return True
 
+    def has_ready_threads(self) -> bool:
+        """Return True if a thread of the program waits only for its turn."""
+        return isinstance(self.engine, ThreadEngine) and self.engine.has_ready_threads()
+
     def is_normal_end(self, error: BaseException | None) -> bool:
         """Return True if a program that ended with `error` returned, or exited cleanly after a fault's SIGTERM."""
         return error is None or (self.stopping is not None and is_clean_exit(error))

@@ -24,7 +24,6 @@ from ..engines import debugging
 from ..engines.spins import describe_loops
 from ..engines.watchdog import THREAD_YIELDS, Alarm, NeverYieldsError, watchdog
 from ..interpose import current as running
-from ..threaded.engine import ThreadEngine
 from ..trio_engine.batches import TaskTrap
 from ..trio_engine.global_state import driving
 from .capture import HostLogs, HostOutput, HostWarnings
@@ -158,8 +157,8 @@ class Drive:
         world = self._world
         if world.stopped:
             return
-        engine, loops = world.machines[alarm.machine.name].engine, describe_loops(alarm.places)
-        if isinstance(engine, ThreadEngine) and engine.has_ready_threads():  # on CPython they would have run, and might have ended the loop
+        loops = describe_loops(alarm.places)
+        if alarm.had_ready_threads:  # on CPython they would have run, and might have ended the loop
             problem = f"a thread of {alarm.machine.name} kept the others from running for {watchdog.limit:g} s of real time"
             reason = f"{problem}, {loops or f'at {alarm.where}'}.  If it waits for one of them, let that loop sleep"
             world.event_log.give_up(Verdict(THREAD_YIELDS, Status.UNKNOWN, reason))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import dis
 import inspect
 import sys
+from functools import lru_cache
 from types import CodeType
 from typing import NamedTuple
 
@@ -20,6 +21,7 @@ __all__ = [
     "is_unwinding",
     "is_yield",
     "list_code_parts",
+    "repeats_line",
 ]
 
 _SILENT = frozenset(
@@ -152,3 +154,10 @@ def _compute_depths(code: CodeType, listed: list[dis.Instruction]) -> dict[int, 
 def list_code_parts(code: CodeType) -> tuple[object, ...]:
     """Return the values that identify a code object in any process of this interpreter."""
     return code.co_filename, code.co_firstlineno, code.co_code, code.co_consts, code.co_names, code.co_varnames
+
+
+@lru_cache(maxsize=256)
+def repeats_line(code: CodeType, source: int, target: int) -> bool:
+    """Return True for a backward jump within a line.  Iterators are left out, because events would slow every comprehension down."""
+    lines = {line for start, end, line in code.co_lines() if start <= source < end or start <= target < end}
+    return target <= source and len(lines) == 1 and code.co_code[target] != dis.opmap["FOR_ITER"]

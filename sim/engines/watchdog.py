@@ -48,6 +48,8 @@ class Alarm(NamedTuple):
     machine: EngineHost
     where: str
     places: list[tuple[str, int, str]]
+    had_ready_threads: bool
+    """Read before the interrupt, which wakes the threads that wait for the interrupted one."""
 
 
 def call_and_interrupt(call: Callable[[], None]) -> None:
@@ -115,7 +117,7 @@ class _Watch:
             return False
         self.stuck += seconds
         if self.stuck >= limit:
-            self.alarm = self.alarm or Alarm(machine, _user_location(self.thread), _list_places(self.thread))
+            self.alarm = self.alarm or Alarm(machine, _user_location(self.thread), _list_places(self.thread), machine.has_ready_threads())
         return self.stuck >= limit
 
 

@@ -8,12 +8,14 @@ starter's stack.  A loop **spins** if an iteration leaves the `Variables` of its
 from __future__ import annotations
 
 from collections.abc import Sequence
+from math import inf
 from types import CodeType, FrameType
 from typing import TYPE_CHECKING
 
 from ..base.decisions import PreemptionScope
 from ..cpython.switch_points import InnerPoint
 from ..engines.stacks import list_running_frames
+from ..engines.watchdog import THREAD_YIELDS
 from .code_files import CodeFile, can_suspend, classify
 from .line_events import FrameState, LineEvents, call_as_program, enter_with_events
 from .variables import Variables
@@ -70,13 +72,19 @@ class LoopWatch:
         if thread.ticket != self._ticket and has_looped:  # other threads have run, and the changes may be theirs
             return
         engine = thread.engine
-        may_switch = has_looped and not engine.halted and len(engine.threads) > 1 and can_suspend(frame, in_loops=True)
+        may_switch = has_looped and not engine.halted and _has_partner(thread) and can_suspend(frame, in_loops=True)
         if may_switch and is_unchanged:
-            call_as_program(frame, thread.spin, _POLLS)
+            call_as_program(frame, thread.spin, _POLLS, THREAD_YIELDS)
             return
         thread.loop_watch = None
         if may_switch and any(other.carrier is None for other in engine.runnable):  # the loop may count its attempts
             call_as_program(frame, thread.yield_to_others)
+
+
+def _has_partner(thread: SimThread) -> bool:
+    """Return True if another thread could end a loop of `thread`.  One that joins it without a timeout cannot."""
+    stuck = [other for other in thread.joiners if other.deadline == inf]
+    return any(other is not thread and other not in stuck for other in thread.engine.threads)
 
 
 def _read_stack() -> Variables:

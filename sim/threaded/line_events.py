@@ -6,17 +6,16 @@ per thread, so `_Tracer` takes its place while a simulated thread runs, and forw
 
 from __future__ import annotations
 
-import dis
 import inspect
 import os
 import sys
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections.abc import Callable, Iterable
-from functools import lru_cache
 from types import CodeType, FrameType, FunctionType, MethodType
 from typing import TYPE_CHECKING, Any, ClassVar, Protocol
 
 from ..base.origins import on_new_project
+from ..cpython.bytecode import repeats_line
 from ..cpython.operands import write_back_locals
 from ..cpython.tracing import callback_depth
 from ..engines.watchdog import watchdog
@@ -229,7 +228,7 @@ def _on_monitored_line(_code: CodeType, line: int) -> None:
 
 def _on_monitored_jump(code: CodeType, source: int, target: int) -> object:
     """Show the loop watch an iteration within one line, for which only `sys.settrace` has a line event."""
-    if not _repeats_line(code, source, target):
+    if not repeats_line(code, source, target):
         return _monitoring.DISABLE
     thread, frame = here.thread, sys._getframe(1)
     if thread is None or thread.loop_watch is None or not isinstance(monitor := thread.lines, _Monitor):
@@ -238,13 +237,6 @@ def _on_monitored_jump(code: CodeType, source: int, target: int) -> object:
         state.previous_line = frame.f_lineno
         thread.loop_watch.on_line(thread, frame, state, frame.f_lineno)
     return None
-
-
-@lru_cache(maxsize=256)
-def _repeats_line(code: CodeType, source: int, target: int) -> bool:
-    """Return True for a backward jump within a line.  Iterators are left out, because events would slow every comprehension down."""
-    lines = {line for start, end, line in code.co_lines() if start <= source < end or start <= target < end}
-    return target <= source and len(lines) == 1 and code.co_code[target] != dis.opmap["FOR_ITER"]
 
 
 def _on_monitored_instruction(_code: CodeType, offset: int) -> None:

@@ -43,8 +43,8 @@ class Spin:
         """Begin the next round of polls."""
         self._resumed = _read_cpu()
 
-    def check(self, engine: ThreadEngine, rounds: int) -> None:
-        """End a round of polls, and give the run up after `_LEAST_ROUNDS` and its limit of CPU time."""
+    def check(self, engine: ThreadEngine, rounds: int, verdict: str) -> None:
+        """End a round of polls, and give the run up with the name `verdict` after `_LEAST_ROUNDS` and its limit of CPU time."""
         self._seconds += _read_cpu() - self._resumed
         if rounds == _LEAST_ROUNDS - 1:  # at a fixed round, because the copy keeps objects alive
             self._variables = _read_variables(engine)
@@ -68,7 +68,7 @@ class Spin:
         places = [(entry.frame.f_code.co_filename, entry.line, entry.frame.f_code.co_name) for entry in entries]
         problem = f"{engine.machine.name} polled for over {self._limit:g} s of real time without waiting, {describe_loops(places)}"
         reason = f"{problem}.  Let that loop sleep or end, or raise KILLPOINT_WATCHDOG"
-        engine.world.give_up(HOST_WAITS, reason)
+        engine.world.give_up(verdict, reason)
 
 
 def _read_variables(engine: ThreadEngine) -> Variables:

@@ -16,7 +16,7 @@ from ..engines.deadlines import describe_deadline
 from ..engines.engine import Watch, Watched
 from .context import here
 from .deadlocks import check_new_wait
-from .spinning import Spin
+from .spinning import HOST_WAITS, Spin
 
 if TYPE_CHECKING:
     from .carriers import Carrier
@@ -254,13 +254,13 @@ class SimThread:
         if len(self.engine.threads) > 1:
             self.spin(_CHECK)
 
-    def spin(self, polls: float = 1) -> None:
-        """Count polls that found nothing, and let time pass after many."""
+    def spin(self, polls: float = 1, verdict: str = HOST_WAITS) -> None:
+        """Count polls that found nothing, and let time pass after many.  `verdict` names the result if they never end."""
         self.spins += polls
         rounds = self.spin_rounds
         if self.spins >= (_SPINS if rounds < _PATIENT_ROUNDS else _LATE_SPINS) or (self.unwinds and polls >= 1):
             if rounds and self._spin is not None:
-                self._spin.check(self.engine, rounds)
+                self._spin.check(self.engine, rounds, verdict)
             self.pause_until(self.deadline_after(_SPIN_SECONDS))
             self.spin_rounds = rounds + 1
             if rounds and self._spin is not None:

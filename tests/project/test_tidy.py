@@ -277,6 +277,7 @@ OUTSIDE = {
     "uuid": "entropy",
 }
 ALLOWED = {
+    ("sim/interpose/threaded/polls.py", "threading"): "replaces methods of its classes, and starts no thread",
     ("sim/interpose/process/lifetimes.py", "threading"): "inspects simulated threads, and starts none",
     ("sim/interpose/network/tls_dates.py", "datetime"): "compares dates, and reads no clock",
     ("explore/campaign/clock_readings.py", "time"): "recognizes a reading of the real clock, for a doubt",

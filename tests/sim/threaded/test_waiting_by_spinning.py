@@ -194,6 +194,24 @@ def test_another_trace_function_still_gets_its_lines():
     assert events[-1] == "return"
 
 
+@pytest.mark.medium
+def test_an_endless_loop_beside_a_sleeping_thread_keeps_a_search_from_passing(monkeypatch):
+    def work(done):
+        while not done:
+            pass
+
+    def program(_host):
+        threading.Thread(target=work, args=([],)).start()
+        time.sleep(1000)
+
+    monkeypatch.setattr(watchdog, "limit", 0.1)
+    monkeypatch.setattr("killpoint.sim.threaded.spinning._LEAST_ROUNDS", 10)
+    tally = Tally()
+    for each in (play(lambda _host: None), play(program)):
+        tally.add(each)
+    assert [doubt.severity for doubt in tally.decide().doubts if "while not done" in doubt.message] == [Severity.UNKNOWN]
+
+
 def test_a_loop_that_keeps_a_ready_thread_from_running_is_unknown(monkeypatch):
     def program(_host):
         event, done = threading.Event(), []
