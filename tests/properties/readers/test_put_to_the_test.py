@@ -99,7 +99,7 @@ TAKEN = ("write", 7, "ok", 7)
 def test_a_swap_that_may_have_been_refused_names_the_option_to_set(form: str, tmp_path: Path) -> None:
     """The cas returned its new value, which could also be a count of zero changed rows."""
     calls: tuple[Call, ...] = (TAKEN, ("cas", [7, 0], "ok", 0), ("read", None, "ok", 0))
-    with pytest.raises(ReadError, match=r"line \d+: cas\(\(7, 0\)\) -> 0 .* set the option cas-returns=changed .* or cas-returns=new"):
+    with pytest.raises(ReadError, match=r"line \d+: cas\(7, 0\) -> 0 .* set the option cas-returns=changed .* or cas-returns=new"):
         judged(tmp_path, "cas-register", *calls, form=form)
     assert judged(tmp_path, "cas-register", *calls, form=form, options={"cas-returns": "new"}).status is Status.VALID
     assert judged(tmp_path, "cas-register", *calls, form=form, options={"cas-returns": "changed"}).status is Status.INVALID
