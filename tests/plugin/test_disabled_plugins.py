@@ -51,7 +51,6 @@ def test_marked(text):
 """
 
 
-@pytest.mark.smoke("unrelated", "simulated")
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("source", "pairs", "kept"),

@@ -128,7 +128,7 @@ def test_an_old_name_beside_the_entry_point_registers_the_plugin_once(pytester):
     assert result.stdout.str().count("--killpoint-seed=") == 1
 
 
-@pytest.mark.medium
+@pytest.mark.nightly
 def test_a_second_import_simulates_like_the_first_and_adds_no_finder(pytester):
     assert pytester.run(sys.executable, "-c", IMPORT_TWICE).ret == 0
 

@@ -151,7 +151,7 @@ def test_fixtures_are_fresh_in_each_run_and_time_is_virtual(run_tests):
     result.stdout.fnmatch_lines(["*test_plain: 3 runs", "warning ?no-overlap?: *test_output: It starts no thread and no event loop*"])
 
 
-@pytest.mark.medium
+@pytest.mark.smoke
 def test_each_kind_of_failure_fails_a_marked_test(run_tests):
     result = run_tests(
         """
@@ -439,7 +439,7 @@ def test_sleeps_of_whole_milliseconds_add_up_exactly_in_the_usual_order(run_test
     run_tests(source).assert_outcomes(passed=1)
 
 
-@pytest.mark.medium
+@pytest.mark.smoke
 def test_a_quiet_session_says_what_a_pass_has_not_checked(run_tests):
     source = """
     from concurrent.futures import ThreadPoolExecutor

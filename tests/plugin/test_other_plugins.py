@@ -247,7 +247,6 @@ def test_a_timeout_that_a_finalizer_swallows_repeats_until_the_test_ends(project
     assert "alarm in 0.0 seconds" in result.stdout.str()
 
 
-@pytest.mark.smoke
 def test_only_a_default_search_gets_more_time_and_coverage_gets_one_job(project):
     source = """
     import signal

@@ -28,7 +28,6 @@ raise KeyError
 """
 
 
-@pytest.mark.smoke(".killpoint")
 @pytest.mark.parametrize("out", [".killpoint", "tests/found"])
 def test_neither_a_new_output_folder_nor_a_local_copy_of_a_package_changes_the_replay(tmp_path, out):
     files = {"site/shop.py": f"PROGRAM = {SEND_ADDRESSES!r}", "checkout/shop.py": "PROGRAM = ''", "checkout/tests/broken.py": SCENARIO}

@@ -65,7 +65,6 @@ def run_in_threads(function, *arguments):
         return sorted(pool.map(function, arguments))
 
 
-@pytest.mark.smoke
 @pytest.mark.usefixtures("needs_postgres")
 def test_the_lost_update_of_the_manual_is_reported_with_its_statements_and_replayed(run_tests):
     pytest.importorskip("psycopg")

@@ -25,7 +25,6 @@ def run_killpoint(*arguments):
     return done.returncode, done.stdout + done.stderr
 
 
-@pytest.mark.smoke("redis-redis_job_queue.py:EagerJobQueue-Durable(submit) fails")
 @pytest.mark.usefixtures("needs_redis")
 @pytest.mark.parametrize(
     ("package", "scenario", "failure"),

@@ -115,7 +115,7 @@ def test_earlier_runs_in_the_process_do_not_matter(expected):
         assert digests() == expected
 
 
-@pytest.mark.medium
+@pytest.mark.smoke
 def test_the_order_of_runs():
     schedules = [generate(CivicTrust, 5, number) for number in range(5)]
     forwards = [run(schedule, CivicTrust).digest for schedule in schedules]
@@ -124,7 +124,7 @@ def test_the_order_of_runs():
     assert len(set(forwards)) == 5
 
 
-@pytest.mark.medium
+@pytest.mark.nightly
 def test_the_driving_context_does_not_matter(expected):
     found = []
 

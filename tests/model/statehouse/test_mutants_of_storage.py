@@ -103,7 +103,7 @@ TRIGGERS = {
 }
 
 
-COSTLY = {"damage-taken-for-torn-tail"}
+COSTLY = {"damage-taken-for-torn-tail", "newest-segment-not-missed"}
 
 
 @pytest.mark.medium

@@ -69,7 +69,6 @@ def test_the_conversion_keeps_other_files(tmp_path, name):
     assert (tmp_path / "events" / name).read_text() == "mine"
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_crash_at_any_disk_operation_of_the_conversion_costs_nothing():
     def crash(operation, keep):

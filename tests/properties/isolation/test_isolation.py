@@ -320,7 +320,6 @@ def test_long_histories_are_decided(workload: str) -> None:
     assert Isolation(workload=workload).judge(long_history(20_000, workload, 0)).status is Status.VALID
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_long_histories_full_of_anomalies_are_decided() -> None:
     analysis = analyse(long_history(20_000, "list-append", 60))

@@ -338,7 +338,6 @@ def test_a_valid_run_is_never_interrupted() -> None:
     assert monitor.finish().status is Status.VALID
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_hindsight_makes_pending_issues_cheap() -> None:
     """Sixteen issues that timed out have 16! orders, and the final audit allows only one."""

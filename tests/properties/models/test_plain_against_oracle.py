@@ -150,7 +150,7 @@ def draw_history(kind, random):
     return History(events)
 
 
-@pytest.mark.medium
+@pytest.mark.smoke
 @pytest.mark.parametrize("name", MODELS)
 def test_a_plain_class_gets_the_verdict_of_brute_force(name):
     seen = Counter()

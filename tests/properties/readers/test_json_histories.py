@@ -134,7 +134,6 @@ def test_killpoint_fields_are_recognized_when_escaped() -> None:
     assert operation.result == 7
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_lines_are_read_the_same_many_at_once_and_one_by_one(monkeypatch: pytest.MonkeyPatch) -> None:
     """Half of the 1,000 files contain an irregularity.  Errors must agree too, including their line."""
