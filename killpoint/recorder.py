@@ -45,15 +45,18 @@ class Attempt:
         self.result: object = None
         self.failure: str | None = None
 
-    def fail(self, why: str = "failed") -> None:
+    def fail(self, why: str | BaseException | type[BaseException] = "failed") -> None:
         """Record that the operation did not take effect and never will, even if the block then raises.
 
         Do not call this after a timeout, whose outcome is unknown.
 
         Args:
-            why: The error to store in the history.
+            why: The error to store in the history.  An exception is stored as its class's name and its message.
         """
-        self.failure = why
+        if isinstance(why, BaseException):
+            self.failure = _describe_error(why)
+        else:
+            self.failure = why.__name__ if isinstance(why, type) else why
 
 
 class Recorder:
@@ -112,7 +115,7 @@ class Recorder:
             result = _to_value(attempt.result, self._kp_keeps_types) if attempt.failure is None else None
             outcome = Outcome.OK
         except Exception as unknown:
-            error = f"{type(unknown).__name__}: {unknown}".removesuffix(": ").encode(errors="backslashreplace").decode()
+            error = _describe_error(unknown)
             raise
         finally:
             outcome = outcome if attempt.failure is None else Outcome.FAIL
@@ -137,6 +140,10 @@ class Recorder:
 
     def _kp_now(self) -> tuple[int, float]:
         return len(self._kp_events), time.monotonic() - self._kp_began
+
+
+def _describe_error(error: BaseException) -> str:
+    return f"{type(error).__name__}: {error}".removesuffix(": ").encode(errors="backslashreplace").decode()
 
 
 def _to_value(thing: object, keep_types: bool) -> Value:

@@ -6,8 +6,8 @@ from enum import Enum
 import pytest
 from test_plain import BOOK, LOST, LongTaken, Rooms, Taken, judge
 
-from killpoint import any_of, any_value
-from killpoint.properties import SpecificationError
+from killpoint import Recorder, any_of, any_value
+from killpoint.properties import Linearizable, SpecificationError
 
 
 class Color(Enum):
@@ -111,3 +111,11 @@ def test_a_refusal_that_changes_the_state_is_a_faulty_model():
 
     with pytest.raises(SpecificationError, match="a refusal has no effect"):
         judge(Careless, BOOK, ("book", (1, "bob"), Taken))
+
+
+@pytest.mark.parametrize("error", [Taken("room 1"), Taken])
+def test_an_exception_given_to_fail_is_checked_as_a_refusal(error):
+    log = Recorder()
+    with log.call("c1", "book", (1, "ann")) as attempt:
+        attempt.fail(error)
+    assert Linearizable(Rooms).judge(log.history().operations).status == "invalid"
