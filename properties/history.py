@@ -222,7 +222,7 @@ def call_text(function: str, argument: Value) -> str:
     """Format a call: `write(5)`, `cas(1, 2)`, `read()`."""
     shown = "" if argument is None else render(argument)
     if type(argument) is tuple and len(argument) > 1:
-        shown = ", ".join(render(item) for item in argument)
+        shown = shown.removeprefix("(").removesuffix(")")  # `render` shortens a long tuple
     return f"{function}({shown})"
 
 

@@ -60,9 +60,10 @@ def _format_call(operation: Operation) -> str:
     return clean(f"{operation.process} {call_text(operation.function, operation.argument)}", 100)
 
 
-def _list_spellings(operation: Operation) -> tuple[str, str]:
+def _list_spellings(operation: Operation) -> tuple[str, ...]:
     """Return the texts with which a checker may begin the row of an operation: `c1 put('k', 1)` and `c1 put(('k', 1))`."""
-    return _format_call(operation), clean(f"{operation.process} {operation.function}({render(operation.argument)})", 100)
+    calls = call_text(operation.function, operation.argument), f"{operation.function}({render(operation.argument)})"
+    return tuple(clean(f"{operation.process} {call}", 2000) for call in calls)
 
 
 def _format_outcome(operation: Operation, *, finds: bool) -> str:

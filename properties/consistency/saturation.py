@@ -19,7 +19,7 @@ from collections.abc import Callable, Hashable, Sequence
 from heapq import heappop, heappush
 from itertools import pairwise
 
-from ..history import Operation, Value, render
+from ..history import Operation, Value, call_text, render
 from ..isolation.arbitration import INITIAL_WRITER, Arbitration, Edge, find_shortest_path
 from .accesses import Access, RegisterAccesses
 from .interleavings import Awaiting, Required
@@ -264,5 +264,4 @@ class Saturation:
 
 def _describe_access(access: Access) -> str:
     one = access.operation
-    argument = "" if one.argument is None else render(one.argument)
-    return f"{one.process} {one.function}({argument})" + ("" if access.writes else f" -> {render(one.result)}")
+    return f"{one.process} {call_text(one.function, one.argument)}" + ("" if access.writes else f" -> {render(one.result)}")

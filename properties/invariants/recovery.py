@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import ClassVar
 
-from ..history import Complete, Event, Incident, Invoke, Operation, Outcome, Value, is_refusal, operation_of, render
+from ..history import Complete, Event, Incident, Invoke, Operation, Outcome, Value, call_text, is_refusal, operation_of
 from ..judged import Judged, Need
 from ..verdict import Evidence, Monitor, Status, Verdict, flatten_items
 from .fault_context import FaultContext
@@ -286,9 +286,9 @@ class _ProgressMonitor:
     def _invalid_verdict(self, operation: Operation, event: int) -> Verdict:
         """Build the verdict for an unsuccessful operation, with the outages and host reports since its invocation."""
         function, ended = operation.function, operation.completed_at
-        argument = "" if operation.argument is None else render(operation.argument)
+        call = call_text(function, operation.argument)
         until = "on" if ended is None else f"to {ended:.3f} s"
-        line = f"{operation.process} {function}({argument}), from {operation.invoked_at:.3f} s {until}, after faults had ended"
+        line = f"{operation.process} {call}, from {operation.invoked_at:.3f} s {until}, after faults had ended"
         lines = (line, *self._fault_context.describe_hosts(operation.invoked))
         how = "it never ended" if ended is None else "it failed" if operation.outcome is Outcome.FAIL else "its outcome is unknown"
         why = f" ({operation.error})" if operation.error else ""

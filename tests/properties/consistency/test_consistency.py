@@ -187,8 +187,8 @@ def test_the_explanation_when_no_order_exists() -> None:
     verdict = SequentiallyConsistent(KEYED).judge(DEKKER)
     assert verdict.evidence is not None
     assert verdict.evidence.lines[-1] == "So each of them would have to come before itself, in any order that respects the processes."
-    assert "a write(('x', 1)), and then a read(('y', None)) -> ('y', None)" in verdict.evidence.lines
-    assert "b write(('y', 1)) overwrote what a read(('y', None)) -> ('y', None) saw" in verdict.evidence.lines
+    assert "a write('x', 1), and then a read('y', None) -> ('y', None)" in verdict.evidence.lines
+    assert "b write('y', 1) overwrote what a read('y', None) -> ('y', None) saw" in verdict.evidence.lines
 
 
 def test_the_explanation_quotes_the_specifications_refusal() -> None:
