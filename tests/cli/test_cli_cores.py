@@ -59,7 +59,6 @@ def without_times(output: str) -> str:
     return re.sub(r'"(wall|shrinking)_seconds": [\d.]+', "", output)
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_moving_to_workers_changes_no_count(killpoint: Killpoint, handovers: list[int]) -> None:
     alone = killpoint("explore", ONE_SERVER, "--examples", 30, "--json", "--jobs", 1)

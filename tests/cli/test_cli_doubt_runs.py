@@ -134,7 +134,6 @@ def test_a_secret_of_the_environment_is_not_saved(killpoint, monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.smoke
 def test_machines_and_marked_tests_print_commands_that_repeat_their_doubts():
     Path("test_shop.py").write_text(TESTS)
     ended = execute("pytest", "--killpoint-examples=3", "--killpoint-seed=1")

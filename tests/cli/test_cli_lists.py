@@ -319,7 +319,6 @@ def test_one_mutant_is_one_planted_bug(killpoint: Killpoint) -> None:
     assert "has 1 planted bug; try it with killpoint explore planting.py:Planted --mutant NAME" in told
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_determinism_of_an_honest_scenario_is_exit_code_0(killpoint: Killpoint) -> None:
     ended = killpoint("determinism", "replicated_register.py:ReplicatedRegister", "--seeds", 5)

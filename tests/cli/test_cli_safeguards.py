@@ -128,7 +128,6 @@ def list_outcomes(output):
     return {(entry["file"], entry["kind"], entry["outcome"]) for entry in json.loads(output)["safeguards"]}
 
 
-@pytest.mark.smoke
 def test_a_scenario_without_power_losses_is_told_to_add_them(project):
     output = run("scenario.py:Weak", "--examples", "10", "--strict", code=2)
     assert 'storage.py:7  sync  await disk.fsync("log")  (10 runs)\n    -> No power loss struck' in output

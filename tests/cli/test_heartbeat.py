@@ -115,7 +115,6 @@ def test_a_slow_campaign_reports_its_bottleneck() -> None:
     assert why_slow(20, 10.0, {}) == "", "nobody looked"
 
 
-@pytest.mark.smoke("1")
 @pytest.mark.slow
 @pytest.mark.parametrize("jobs", [1, 2])
 def test_exploring_a_slow_system_says_what_makes_it_slow(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch, jobs: int) -> None:

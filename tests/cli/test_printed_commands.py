@@ -60,6 +60,7 @@ def execute(command: str, folder: Path) -> str:
     return ended.stdout
 
 
+@pytest.mark.nightly
 def test_commands_find_the_modules_that_pytest_found(folder: Path) -> None:
     project = folder / "my project"
     files = {
@@ -89,6 +90,7 @@ def test_the_command_of_a_campaign_keeps_the_options_that_decide_its_schedules(k
     assert killpoint(*shlex.split(command)).code == 1
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("command", ["explore", "crashes"])
 def test_a_command_reports_a_failure_on_a_full_disk(command: str, killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse(*_: object) -> None:

@@ -22,7 +22,6 @@ TRANSCRIPTS = [block for block in blocks("console") if block.startswith("$ ")]
 FAILURES = {"threads": r"^E +assert 1 == 2", "tasks": r"^E +assert not True", "hang": "NoCrash fails: the program of test can never return"}
 
 
-@pytest.mark.smoke("threads")
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("source", "transcript", "failure"), list(zip(blocks("python"), TRANSCRIPTS, FAILURES.values(), strict=True)), ids=list(FAILURES)

@@ -81,7 +81,6 @@ def make_cluster_machine(scenario):
     return type("Steps", (ClusterMachine,), {"scenario": scenario})
 
 
-@pytest.mark.smoke("make_cluster_machine")
 @pytest.mark.slow
 @pytest.mark.parametrize("make", [make_cluster_machine, machine])
 def test_a_state_machine_fails_only_if_overlapping_calls_are_a_bug(site, make):

@@ -44,6 +44,7 @@ def find_failure(kind, examples, *phases):
     return None
 
 
+@pytest.mark.smoke
 @pytest.mark.parametrize("seed", SEEDS)
 def test_the_shrunk_file_fails_with_the_bug_and_passes_without_it(build, seed):
     module, module.BUG = build(seed, has_faults=True)

@@ -70,16 +70,19 @@ def search(system):
     run_state_machine_as_test(Writer, settings=settings(max_examples=20, database=None, phases=[Phase.generate]))
 
 
+@pytest.mark.nightly
 def test_a_held_request_of_a_rule_lands_after_later_calls():
     with pytest.raises(PropertyFailedError, match=r"(?s)Linearizable.*delay .* reaches send"):
         search(Retrying)
 
 
+@pytest.mark.nightly
 def test_only_the_hold_finds_that(monkeypatch):
     monkeypatch.setattr(cluster_strategies, "draw_blind_hold", lambda _ctx: None)
     search(Retrying)
 
 
+@pytest.mark.nightly
 def test_a_store_that_ignores_the_late_copy_passes():
     search(Remembering)
 

@@ -101,6 +101,7 @@ def short_shrinking(monkeypatch):
     monkeypatch.setattr("killpoint.explore.shrink.shrinker.BUDGET", 200)
 
 
+@pytest.mark.smoke
 def test_a_failed_check_is_shrunk_and_survives_a_new_rule_but_is_unknown_without_its_machine():
     report, path = fail(Growing)
     assert "confirmed in a fresh process" in report
@@ -120,6 +121,7 @@ def test_a_failed_check_is_shrunk_and_survives_a_new_rule_but_is_unknown_without
     assert killpoint.load(path).comparison == "unknown"
 
 
+@pytest.mark.nightly
 def test_a_printed_run_says_why_it_is_unknown():
     _, path = fail(Growing)
     path.write_text(path.read_text().replace(":Growing", ":Gone"))
@@ -128,6 +130,7 @@ def test_a_printed_run_says_why_it_is_unknown():
     assert unknown.reason.rstrip(".") in str(run)
 
 
+@pytest.mark.nightly
 def test_the_command_explore_names_the_saved_failure_of_a_machine_that_it_cannot_judge(capsys, monkeypatch):
     _, path = fail(Growing)
     path.write_text(path.read_text().replace(":Growing", ":Gone"))
@@ -197,7 +200,6 @@ def test_an_assertion_in_teardown_is_replayed(recovers):
     assert killpoint.load(fail(Late, [Phase.generate])[1]).comparison == "same failure"
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_command_replays_a_machine_that_needs_a_fixture(monkeypatch):
     monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parent), prepend=":")

@@ -109,7 +109,6 @@ def list_faults(*schedules):
     return [action for schedule in schedules for action in schedule.actions if isinstance(action, Inject)]
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_hand_over_finds_a_crash_during_recovery_and_is_shrunk_and_saved_as_ordinary_actions(records):
     class Planted(Steps):
@@ -243,7 +242,7 @@ def list_kinds(records):
     return {action.fault.kind() for action in list_faults(*(record.schedule for record in records))}
 
 
-@pytest.mark.medium
+@pytest.mark.nightly
 def test_background_faults_and_held_messages_join_the_mix_and_the_summary_names_their_switch(records):
     class Disturbed(ClusterMachine):
         scenario = Correct
@@ -255,7 +254,7 @@ def test_background_faults_and_held_messages_join_the_mix_and_the_summary_names_
     assert "hold" in notes["background"]
 
 
-@pytest.mark.medium
+@pytest.mark.nightly
 @pytest.mark.parametrize(
     "body", [{"inject_background": None}, {"scenario": type("Chosen", (Correct,), {"nemesis": nemeses.poisson})}], ids=["rule", "nemesis"]
 )

@@ -54,6 +54,7 @@ def test_most_runs_are_those_of_a_search_with_the_same_seed(kind, records):
     assert [record.digest for number, record in enumerate(records) if number not in (0, 6)] == digests
 
 
+@pytest.mark.smoke
 def test_rules_come_between_the_actions_and_unique_values_keep_rising(records):
     interleaved = []
 

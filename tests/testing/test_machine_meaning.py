@@ -205,6 +205,7 @@ class Remembering(Short):
             assert day in self.cluster.call("put", 1), "forgotten"
 
 
+@pytest.mark.smoke
 def test_the_printed_program_and_the_blob_repeat_the_failure():
     report = fail(Remembering, print_blob=True, max_examples=100, stateful_step_count=30)
     program = textwrap.dedent(re.search(r"Program:\n(.*state.teardown\(\))", report, re.DOTALL)[1])

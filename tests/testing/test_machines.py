@@ -76,7 +76,7 @@ class InterruptedTestError(BaseException):
     pass
 
 
-@pytest.mark.medium
+@pytest.mark.smoke
 def test_a_violation_is_saved_before_it_is_shrunk_and_the_next_test_replays_it():
     def interrupt(line):
         assert "while it is being shrunk" in line
@@ -90,7 +90,7 @@ def test_a_violation_is_saved_before_it_is_shrunk_and_the_next_test_replays_it()
     assert not path.exists()
 
 
-@pytest.mark.medium
+@pytest.mark.nightly
 def test_shrinking_a_free_run_stops_at_the_default_limit_and_the_first_file_is_removed(monkeypatch):
     class Free(StaleSteps):
         follow_schedule = None
@@ -118,7 +118,6 @@ def test_the_failure_of_an_invariant_is_announced_once():
 # -- distinct runs ----------------------------------------------------------------------------------
 
 
-@pytest.mark.smoke("numbered")
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", [machine(Correct), Watched, Steps], ids=["numbered", "own invariant", "cluster machine"])
 def test_at_least_95_percent_of_the_examples_are_distinct_runs(kind, monkeypatch):
@@ -289,7 +288,7 @@ def test_a_property_that_names_a_missing_operation_is_refused(prop):
     machine(type("Superset", (Correct,), {"properties": [Linearizable(Register(), functions=("write", "read", "cas"))]}))
 
 
-@pytest.mark.medium
+@pytest.mark.smoke
 def test_a_violated_property_is_shrunk_by_killpoint_in_a_subclass_too():
     class Reading(machine(StaleReads)):
         @rule()
@@ -332,7 +331,7 @@ def test_cluster_machine_shrinks_a_free_run_and_saves_its_schedule():
     assert failure(Planted, seed=2, examples=1).record.digest == failed.record.digest, "the saved schedule runs first"
 
 
-@pytest.mark.medium
+@pytest.mark.smoke
 def test_bundles_preconditions_and_initializers_work_beside_the_standard_rules():
     seen = set()
 
@@ -387,7 +386,7 @@ def test_hypothesis_can_run_a_machine_by_itself():
         run_state_machine_as_test(seed(1)(machine(StaleReads)), settings=own(phases=[Phase.generate], deadline=None))
 
 
-@pytest.mark.medium
+@pytest.mark.nightly
 def test_a_machine_that_targets_gets_its_scores_into_the_statistics():
     class Targeting(Steps):
         def teardown(self):
