@@ -51,7 +51,8 @@ def load_user_model(reference: str) -> Specification:
             have = f"its specifications: {', '.join(own)}" if own else f"nothing in it derives from {_BASE}"
             raise UnknownModelError(f"{place} has nothing called {name!r}; {have}")
         found = getattr(found, part)
-    if is_plain_class(found) and not hasattr(found, "step"):
+    has_members = any(not member.startswith("_") for member in dir(found))
+    if is_plain_class(found) and has_members and not hasattr(found, "step"):
         return PlainModel(found)
     if isinstance(found, Linearizable):
         return unwrap_model(found)
