@@ -98,6 +98,11 @@ def _is_shared(kind: type) -> bool:
     return kind in (object, range) or is_atomic(kind) or issubclass(kind, type | FunctionType | BuiltinFunctionType | ModuleType)
 
 
+def _can_share(value: object) -> bool:
+    kind: type = type(value)
+    return is_value(value) or _is_shared(kind)
+
+
 @lru_cache(maxsize=1024)
 def _is_simple(kind: type) -> bool:
     """Return True if `__dict__` is the whole state of an instance."""
@@ -144,7 +149,7 @@ class Copier:
         if kind is Placeholder:
             return resolve(value, self._bound)
         if _is_shared(kind):
-            if not all(is_value(each) or _is_shared(type(each)) for each in _list_captured(value)):
+            if not all(map(_can_share, _list_captured(value))):
                 raise UncopyableError(value, "it refers to data that copies would share")
             return value
         if _is_simple(kind):
