@@ -72,6 +72,7 @@ def find_colliding(kind):
     return select_colliding(names) - set(inspect.get_annotations(RuleBasedStateMachine))  # Hypothesis stores these in subclasses
 
 
+@pytest.mark.smoke
 def test_no_base_class_has_a_private_name_without_the_prefix():
     found = {kind.__name__: find_colliding(kind) for kind in list_extended()}
     assert {"Scenario", "Cluster", "BaseMachine", "Fault", "Property", "Monitor", "Specification", "StateSpace", "Bank"} <= set(found)
