@@ -49,6 +49,7 @@ def run_steps(folder, steps):
     return subprocess.run(["bash", "-c", script], cwd=folder, env=environment, capture_output=True, text=True, check=False)
 
 
+@pytest.mark.smoke
 def test_the_warnings_name_a_retry_and_the_tests_that_ran_nowhere(tmp_path):
     steps = "recorded pytest -m 'not real_time'; NEW=1 recorded pytest -k test_new; FAILURES=1 real_time_tests 'not nightly'"
     done = run_steps(tmp_path, steps)

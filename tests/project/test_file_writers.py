@@ -24,7 +24,7 @@ CHECKED = {
 }
 
 
-@pytest.mark.medium
+@pytest.mark.smoke
 def test_no_module_writes_a_file_without_a_check_for_secrets():
     folders = [folder for folder in (*LINKED, "killpoint") if folder != "model"]  # the bundled systems store their own keys
     writers = {name for name, tree in modules(*folders).items() if any("atomic_write" in target for target in imports(name, tree))}

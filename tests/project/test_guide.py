@@ -153,7 +153,6 @@ def jobs(folder: Path, monkeypatch: pytest.MonkeyPatch, *changes: tuple[str, str
     return find_scenario(f"{folder / 'jobs.py'}:Jobs")
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_queue_keeps_its_promises(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert search(jobs(tmp_path, monkeypatch), seed=0, examples=30) is None

@@ -228,7 +228,6 @@ for view in (run, run.explain(), run.timeline(), run.trace, run.verdicts, run.at
 
 
 @pytest.mark.slow
-@pytest.mark.smoke("app")
 @pytest.mark.parametrize("kind", ["app", "process"])
 def test_no_output_has_an_encoded_or_wrapped_secret(tmp_path, kind):
     pytest.importorskip("pydantic")
