@@ -38,6 +38,7 @@ def run(tmp_path):
     return run
 
 
+@pytest.mark.smoke
 def test_only_the_plain_command_leaves_other_modules_unimported(run, tmp_path):
     (tmp_path / "tests/test_other.py").write_text("1 / 0")
     assert "= 1 passed in" in run("-k", "invariants")

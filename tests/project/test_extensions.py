@@ -52,7 +52,6 @@ def shell(tmp_path):
     return run
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 @pytest.mark.parametrize("session", "".join(blocks("console")).split("$ ")[1:], ids=lambda session: session.splitlines()[0])
 def test_each_command_of_the_page_prints_what_it_shows(shell, session, tmp_path):

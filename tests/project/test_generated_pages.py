@@ -26,7 +26,7 @@ def convert(generate):
     return lambda text: list(import_module("api_docstrings").format_docstring(griffe.Docstring(text, parent=griffe.Function("f"))))
 
 
-@pytest.mark.medium
+@pytest.mark.smoke
 def test_the_pages_are_current(generate):
     pages = generate.generate_pages()
     assert [named(path) for path, text in pages.items() if path.read_text(encoding="utf-8") != text] == [], "run docs/generate.py"

@@ -80,7 +80,6 @@ def test_the_fix_of_the_example_removes_it(corrected: type[Scenario]) -> None:
     assert search(corrected, seed=0, examples=100) is None
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_service_that_knows_nothing_of_killpoint_is_killed_in_the_middle_of_a_write(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -102,7 +101,6 @@ def test_a_service_that_knows_nothing_of_killpoint_is_killed_in_the_middle_of_a_
 MIX = "faults.kills() | faults.power_losses()"
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_custom_fault_is_injected_and_finds_the_bug(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Fault, "registry", dict(Fault.registry))

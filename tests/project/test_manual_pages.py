@@ -86,7 +86,6 @@ def test_the_tickets_of_the_first_tutorial_repeat_without_their_sync(paste, shel
     check_search(shell, "killpoint explore scenario.py:Tickets --jobs 1", "NoDuplicates(inc)")
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_log_fails_as_its_tutorial_shows(paste, shell):
     page = "docs/tutorial/write-ahead-log.md"
@@ -172,7 +171,6 @@ def test_the_asyncio_service_of_the_readme_loses_a_request_in_a_power_loss(tmp_p
     assert "power-loss" in found.stdout
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_nemesis_of_the_page_finds_the_bug_of_the_readme(paste, shell):
     paste("README.md")
@@ -336,7 +334,6 @@ def test_the_upgrade_loses_an_item_unless_it_is_split(paste, shell):
 DOUBTS = "docs/how-to/act-on-a-doubt.md"
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_one_doubt_of_the_scenario_is_removed_and_one_waived(paste, shell, tmp_path):
     doubted, success, _ = blocks(DOUBTS, "console")
@@ -359,7 +356,6 @@ def test_the_doubt_of_the_marked_test_can_be_removed_or_waived(paste, shell):
     assert shell(f"pytest --killpoint-strict {options}").returncode == 0
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_pool_stays_broken_unless_it_drops_a_failed_connection(paste, shell):
     page = "docs/how-to/test-a-client.md"

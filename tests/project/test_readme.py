@@ -128,7 +128,6 @@ def test_the_example_fails_shrinks_replays_and_is_drawn(installed: Path, tmp_pat
     assert not re.search(r"""(?:src|href)=["']?https?:""", page)
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_rules_catch_the_planted_bug_and_pass_without_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("KILLPOINT_SHRINKING", "0")

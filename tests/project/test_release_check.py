@@ -64,6 +64,7 @@ def state_reason(folder, commit, kind):
     (folder / "tests/releases/differences.toml").write_text(entry)
 
 
+@pytest.mark.nightly
 def test_editing_the_example_hides_no_break_and_a_reason_accepts_it(tmp_path, commit):
     assert check(tmp_path, commit)[0] == 0
     (tmp_path / "killpoint/__init__.py").write_text("LIMIT = 2\n")

@@ -53,7 +53,6 @@ def test_coverage_reports_each_module_once_under_its_source_path(script: Path, t
     assert files["model/wal/framing.py"]["summary"]["percent_covered"] > 15
 
 
-@pytest.mark.smoke("sim/noise.py-keyed_bytes")
 @pytest.mark.slow
 @pytest.mark.parametrize(("path", "function"), [("sim/noise.py", "keyed_bytes"), ("model/wal/framing.py", "encode")])
 def test_a_breakpoint_set_by_path_is_hit(script: Path, path: str, function: str) -> None:
