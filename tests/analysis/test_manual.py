@@ -11,7 +11,6 @@ import pytest
 PAGE = Path(__file__).resolve().parents[2] / "docs" / "how-to" / "analyze-runs.md"
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_examples_run_in_an_empty_folder(tmp_path: Path) -> None:
     blocks = re.findall(r"^```python\n(.*?)^```$", PAGE.read_text(encoding="utf-8"), re.DOTALL | re.MULTILINE)

@@ -15,7 +15,6 @@ OUTPUTS = dict(re.findall(r"^\$ ([^\n]*)\n(.*?)(?=^\$ |^```$)", PAGE, re.DOTALL 
 FAILURES = {"office.py:Office": "UniqueIds", "office.py:Unconfigured": "NoCrash", "workers.py:Unsupervised": "NoCrash"}
 
 
-@pytest.mark.smoke("killpoint explore workers.py:Supervised --examples 10")
 @pytest.mark.slow
 @pytest.mark.usefixtures("short_reports")
 @pytest.mark.parametrize("command", OUTPUTS)

@@ -108,7 +108,6 @@ def test_a_call_lists_its_recipients(killpoint: Killpoint) -> None:
     assert "asked" not in " ".join(told(killpoint, FORGETFUL, Call(0.1, "c1", "read"))), "there is one server only"
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_explore_lists_the_recipients_of_calls(killpoint: Killpoint) -> None:
     out = killpoint("explore", REGISTER, "--seed", 3).out

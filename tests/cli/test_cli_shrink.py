@@ -31,7 +31,6 @@ def saved() -> Path:
     return Path("long.json")
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_failing_schedule_is_shrunk_and_saved_beside_it(killpoint: Killpoint) -> None:
     ended = killpoint("shrink", saved())

@@ -70,7 +70,6 @@ def test_an_old_node_cannot_undo_a_restore():
     assert "n3 state mode=outdated" in output
 
 
-@pytest.mark.smoke
 def test_status_fails_while_a_repair_is_interrupted():
     actions = [
         Inject(0.1, faults.DiskLoss(target="n2", duration=0.1)),
@@ -81,7 +80,6 @@ def test_status_fails_while_a_repair_is_interrupted():
     assert_only_the_mutant_fails("Monitored", "MissingMemberHidden", actions, "only ['n1', 'n3'] serve")
 
 
-@pytest.mark.smoke
 def test_status_fails_while_writes_keep_failing():
     stalls = [Inject(0.1, faults.SlowDisk(target=name, seconds=1.5, duration=20.0)) for name in ("n1", "n2", "n3")]
     assert_only_the_mutant_fails("Monitored", "FailedWritesHidden", [*stalls, issue(0.2, 1)], "status passed after each", calm_at=12.0)

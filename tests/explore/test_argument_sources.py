@@ -64,7 +64,6 @@ def list_shrinking_candidates(record, scenario, random):
         yield draw_from_template(clues, scenario, random.randrange(1000), template)
 
 
-@pytest.mark.smoke("0")
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 def test_arguments_of_one_name_stay_within_their_random_sources(seed):

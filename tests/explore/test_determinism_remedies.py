@@ -24,7 +24,6 @@ class Planted(Scenario):
 """
 
 
-@pytest.mark.smoke("max(map(id, [host]))-If the event contains a result of id(), use a counter")
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("answer", "remedy"),

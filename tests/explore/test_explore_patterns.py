@@ -72,7 +72,7 @@ class Trusting(OneServer):
 ROUNDS = [number for number in range(500) if Traits.of(1, number).relapses]
 
 
-@pytest.mark.medium
+@pytest.mark.nightly
 def test_double_crashes_often_expose_a_recovery_that_does_not_sync() -> None:
     rounds = [number for number in range(500) if find_turn(Trusting, 1, number).name == "double-crash"]
     failures = [run(generate(Trusting, 1, number), Trusting).failure for number in rounds]

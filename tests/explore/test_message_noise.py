@@ -46,7 +46,6 @@ def is_disturbed(scenario, name):
     return any(record.statistics.messages_dropped if name == "loss" else record.failure for record in records)
 
 
-@pytest.mark.smoke("loss")
 @pytest.mark.slow
 @pytest.mark.parametrize("name", Scenario.message_noise)
 def test_messages_suffer_only_what_is_listed(name):

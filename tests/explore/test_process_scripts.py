@@ -36,7 +36,6 @@ def sweep(folder, source):
     return subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
 
 
-@pytest.mark.smoke
 def test_a_plain_save_from_c_fails(tmp_path):
     result = sweep(tmp_path, SCRIPT.replace("TARGET", "model"))
     assert (result.returncode, "save.py:20 in check" in result.stdout) == (1, True), result

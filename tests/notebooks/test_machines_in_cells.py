@@ -157,7 +157,6 @@ def test_the_file_of_a_factory_is_not_checked_against_an_outdated_class(cell: Ce
     assert "same failure" in cell(replay)
 
 
-@pytest.mark.smoke
 def test_a_failure_that_its_file_does_not_repeat_is_not_confirmed(cell: Cell) -> None:
     report = cell(FIXED + TEST)
     assert "NOT confirmed: the replay of its file in this process is valid" in unwrap(report)

@@ -64,7 +64,6 @@ assert Answer("hello") in sample.operations["result"].tolist()
 """
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_cell_can_sample_in_parallel_and_a_cell_that_raises_fails_the_command(tmp_path: Path) -> None:
     (tmp_path / "execute.py").write_bytes((FOLDER / "execute.py").read_bytes())

@@ -97,7 +97,7 @@ def test_an_unrelated_session_loads_one_module_and_no_finder(pytester):
     assert result.outlines[-1] == "['_killpoint_pytest']"
 
 
-@pytest.mark.medium
+@pytest.mark.nightly
 @pytest.mark.parametrize(("test", "outcomes"), [("test_body", {"failed": 1}), ("test_fixture", {"passed": 1, "errors": 1})])
 def test_a_test_that_imports_killpoint_first_gets_its_options_and_final_checks(pytester, test, outcomes):
     pytester.makepyfile(test_it=OPEN_CLUSTER)

@@ -56,7 +56,6 @@ def test_tolerated_thread(): lose_thread()
 """
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_setting_is_honoured_or_refused_with_its_place(pytester, monkeypatch):
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")

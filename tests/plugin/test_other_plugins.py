@@ -217,7 +217,6 @@ def test_a_timeout_ends_only_its_own_test_wherever_it_strikes(project):
     assert sum(line.startswith("FAILED") and "Timeout" in line for line in result.outlines) == 20
 
 
-@pytest.mark.smoke
 def test_a_timeout_that_a_finalizer_swallows_repeats_until_the_test_ends(project):
     source = """
     import signal, weakref, _killpoint_pytest

@@ -25,7 +25,6 @@ def write_test(project, body):
     (project.path / "sub" / "test_it.py").write_text(HEAD + body)
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_profile_a_seed_and_statistics_are_honoured(project):
     project.makeconftest("from hypothesis import settings\nsettings.register_profile('few', max_examples=7, deadline=900)")

@@ -20,7 +20,6 @@ def run_all(pytester, monkeypatch):
     return run_all
 
 
-@pytest.mark.smoke
 def test_each_skip_names_its_own_cause(run_all, tmp_path_factory, monkeypatch):
     outside = tmp_path_factory.mktemp("outside") / "data.txt"
     outside.write_text("data")

@@ -47,7 +47,6 @@ def test_a_file_is_reached_after_others_that_are_written_alike(tmp_path, process
     assert any(run(generate(scenario, 1, number, nemesis=nemesis), scenario).failure for number in range(50))
 
 
-@pytest.mark.smoke("True")
 @pytest.mark.parametrize("process", [True, False])
 def test_every_main_nemesis_keeps_the_crash_of_the_first_start(tmp_path, process):
     scenario = declare_server(tmp_path, process, "key", *"abcd")

@@ -119,7 +119,7 @@ def test_the_first_five_schedules_cost_eight_runs(runs):
     assert runs == {"open_trial": 1, "search": 5 + 1, "find_fault_free_failure": 1}  # one finds the injection points
 
 
-@pytest.mark.smoke
+@pytest.mark.nightly
 def test_a_second_process_gets_the_same_runs_without_calibrating(project):
     def search_anew():
         command = [sys.executable, "search.py", str(project.with_name("cache"))]

@@ -82,6 +82,7 @@ def test_the_warnings_name_a_medium_test_above_the_ceiling(tmp_path):
     assert done.stderr == "WARNING: test_costly::test_cheap_or_not[c] took 9.0 CPU s: make it cheaper, or mark it `nightly`\n"
 
 
+@pytest.mark.smoke
 def test_a_second_failure_ends_the_run(tmp_path):
     assert run_steps(tmp_path, "FAILURES=2 real_time_tests 'not nightly'").returncode == 1
     assert (tmp_path / "tries").read_text() == "xx"

@@ -160,7 +160,6 @@ def test_the_guide_to_rules_fails_beyond_three_nodes_keeps_its_failures_and_pass
     assert " 7 passed" in fixed, fixed
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_asyncio_service_of_the_readme_loses_a_request_in_a_power_loss(tmp_path, shell):
     source = blocks("README.md", "py")[0]

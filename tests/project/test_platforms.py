@@ -173,7 +173,6 @@ def test_the_simulator_runs_without_the_names_that_only_linux_has(run_on, line):
     assert "note [guard-off]" in done.stdout
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_calls_that_only_macos_makes_work_or_are_refused(run_on, tmp_path):
     shutil.copy(ROOT / "tests/project/macos_programs.py", tmp_path)
@@ -182,7 +181,6 @@ def test_the_calls_that_only_macos_makes_work_or_are_refused(run_on, tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.smoke("sample")
 @pytest.mark.parametrize(
     ("line", "is_serial"),
     [

@@ -90,7 +90,6 @@ def actions(output: str) -> list[str]:
     return re.findall(r"^ +\d+\.\d+ s  .*$", schedule, re.MULTILINE)
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_example_fails_shrinks_replays_and_is_drawn(installed: Path, tmp_path: Path) -> None:
     paste = Paste(tmp_path, installed)

@@ -58,7 +58,6 @@ def test_the_systems_that_stop_serving_fail_as_their_page_shows(heading, failed,
     check_search(read_section("how-to/test-availability.md", heading), tmp_path, failed)
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_calibration_times_the_failover_and_suggests_a_longer_calm(tmp_path):
     group = read_section("how-to/test-a-protocol.md", "A controller beside replicas")

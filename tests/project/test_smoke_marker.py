@@ -45,6 +45,7 @@ def test_a_wrong_id_is_an_error_even_beside_a_right_one(tmp_path):
     assert "test_fault has no parameters with the id 'puase'" in result.stdout
 
 
+@pytest.mark.nightly
 def test_a_nightly_parameter_can_be_run_alone_and_retried(tmp_path):
     write_suite(tmp_path, "kill")
     assert "1 failed" in run_pytest(tmp_path, "tests/test_faults.py::test_fault[partition]").stdout

@@ -380,7 +380,7 @@ ALLOWED = {
 REPEATABLE = ("sim", "properties", "model", "explore")
 
 
-@pytest.mark.medium
+@pytest.mark.smoke
 def test_no_clock_and_no_entropy_enters_a_result() -> None:
     used = set()
     for name, tree in modules(*REPEATABLE).items():
@@ -399,7 +399,7 @@ def test_no_clock_and_no_entropy_enters_a_result() -> None:
     assert used == set(ALLOWED), "ALLOWED has an unused entry"
 
 
-@pytest.mark.medium
+@pytest.mark.smoke
 def test_generators_are_always_seeded() -> None:
     for name, tree in modules(*REPEATABLE).items():
         for node in ast.walk(tree):
@@ -428,7 +428,7 @@ def is_set(source: ast.expr) -> bool:
     return isinstance(source, ast.Set | ast.SetComp) or called(source) in ("set", "frozenset")
 
 
-@pytest.mark.medium
+@pytest.mark.smoke
 def test_nothing_is_taken_in_the_order_of_a_set() -> None:
     for name, tree in modules(*REPEATABLE, "report").items():
         for source in taken_in_order(tree):

@@ -78,7 +78,6 @@ def test_many_irregular_deliveries_do_not_fill_the_story():
     assert 0 < str(failed.explain()).count("(across a pause") < 15
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 @needs_browser
 def test_the_diagram_draws_and_labels_an_irregular_heartbeat_among_folded_ones(tmp_path: Path):

@@ -10,7 +10,6 @@ from killpoint.explore.generate import generate_named
 SCENARIO = Path(__file__).resolve().parents[2] / "examples/schema_change/scenario.py"
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 @pytest.mark.usefixtures("needs_postgres")
 @pytest.mark.parametrize(("name", "failure"), [("Copy", "Durable(sign_up)"), ("Trigger", None)])

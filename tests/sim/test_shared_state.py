@@ -202,7 +202,6 @@ def test_a_schedule_cannot_reload_the_standard_library(write):
         run(RESTART.replace(reload=("os",)), with_apps(write("script.py", "")))
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_two_django_hosts_have_their_own_settings(write):
     pytest.importorskip("django")

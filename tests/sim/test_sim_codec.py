@@ -62,7 +62,6 @@ SCHEDULES = st.builds(
 FAILURES = st.none() | st.builds(Failure, NAMES, NAMES, NAMES, NAMES)
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 @settings(STEADY, max_examples=400)
 @given(SCHEDULES, FAILURES, st.text(st.characters(codec="utf-8"), max_size=9))

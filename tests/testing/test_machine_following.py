@@ -46,6 +46,7 @@ class Watched(Plain):
         assert self.cluster.now >= 0
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("kind", [Plain, Watched])
 def test_most_runs_are_those_of_a_search_with_the_same_seed(kind, records):
     digests = []

@@ -331,7 +331,7 @@ def test_cluster_machine_shrinks_a_free_run_and_saves_its_schedule():
     assert failure(Planted, seed=2, examples=1).record.digest == failed.record.digest, "the saved schedule runs first"
 
 
-@pytest.mark.smoke
+@pytest.mark.nightly
 def test_bundles_preconditions_and_initializers_work_beside_the_standard_rules():
     seen = set()
 

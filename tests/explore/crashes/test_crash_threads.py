@@ -62,7 +62,6 @@ class Store(Scenario):
 """
 
 
-@pytest.mark.smoke("")
 @pytest.mark.parametrize("carrier", ["", "real"])
 @pytest.mark.slow
 def test_a_sweep_waits_for_a_sleeping_thread_and_names_its_lines(tmp_path, carrier):

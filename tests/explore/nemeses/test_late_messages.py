@@ -26,7 +26,7 @@ def late_faults(scenario):
     return [fault for fault in injected if isinstance(fault, Duplicate | Reorder)]
 
 
-@pytest.mark.medium
+@pytest.mark.nightly
 def test_a_share_of_the_schedules_has_late_messages_or_late_copies():
     found = late_faults(OneServer)
     assert 120 * find_share("late-messages").share / 2 < len(found) < 120 * find_share("late-messages").share * 2
@@ -34,7 +34,7 @@ def test_a_share_of_the_schedules_has_late_messages_or_late_copies():
     assert all(LEAST <= fault.seconds <= MOST for fault in found)
 
 
-@pytest.mark.medium
+@pytest.mark.nightly
 def test_no_message_is_late_if_other_faults_or_none_were_chosen():
     assert late_faults(with_faults(OneServer, "kill")) == []
     assert late_faults(type("Undisturbed", (OneServer,), {"faults": faults.FaultMix()})) == []

@@ -36,6 +36,7 @@ def count_search(scenario, examples, nemesis=None):
     return tally
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("pair", [check_then_delete, group_commit, read_without_write_back, stale_set])
 def test_a_bug_between_two_steps_is_found_and_replays_and_its_correction_passes(pair):
     record = next(record for record in draw_records(pair.Bad, 30) if record.failure)

@@ -28,7 +28,6 @@ def test_each_swap_deletes_one_action_and_changes_at_most_one():
         assert len([action for action in schedule.actions if action not in ACTIONS]) == 1
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_fewer_calls_with_larger_arguments_replace_many():
     assert run(SCHEDULE, ShardexScenario).failure is not None

@@ -52,7 +52,6 @@ def until_problem(made: RealCluster, problem: str) -> None:
     until(lambda: problem in "\n".join(made.status()["problems"]), problem)
 
 
-@pytest.mark.smoke
 def test_a_lost_log_signs_nothing_new_and_the_runbook_rebuilds_its_tree(made, tmp_path):
     anchor(made, "second")
     client = Client(Namespace(cluster=made.folder, key=None, timeout=10.0))

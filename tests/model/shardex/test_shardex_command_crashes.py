@@ -18,7 +18,6 @@ def test_the_commands_keep_their_promises_after_a_crash(tmp_path, most):
 
 
 @pytest.mark.slow
-@pytest.mark.smoke
 def test_a_build_that_publishes_an_empty_index_is_caught(tmp_path, monkeypatch):
     monkeypatch.setenv("KILLPOINT_SHRINKING", "0")
     with pytest.raises(AssertionError, match=r"the index holds \[\] after saved"):

@@ -61,7 +61,7 @@ def write_log(directory, versions, text, *, archived=False):
     log.close()
 
 
-@pytest.mark.medium
+@pytest.mark.nightly
 @pytest.mark.parametrize(("storage", "interval"), [("log", 1000), ("log", 0), ("sqlite", 1000)])
 def test_old_versions_leave_memory(tmp_path, storage, interval):
     async def write(engine):

@@ -92,7 +92,6 @@ def check(disk, files, name, *, again=True):
     return report
 
 
-@pytest.mark.smoke("True")
 @pytest.mark.slow
 @pytest.mark.parametrize("closed", [True, False])
 def test_each_file_cut_at_each_length(disk, closed):

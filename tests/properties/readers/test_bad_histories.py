@@ -216,7 +216,6 @@ def test_an_empty_native_history_has_nothing_to_check(tmp_path: Path) -> None:
         check(path, "register")
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_a_long_file_is_read_completely(tmp_path: Path) -> None:
     """200,000 lines; `benchmarks/histories/readers.py` has ten million."""

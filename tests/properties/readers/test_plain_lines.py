@@ -66,7 +66,6 @@ def complaint(text: str) -> str:
     return caught.value.what
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 def test_plain_lines_are_read_as_the_full_reader_reads_them() -> None:
     source = random.Random("plain lines")

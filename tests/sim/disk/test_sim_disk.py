@@ -344,7 +344,6 @@ def test_the_surviving_state_is_durable_after_a_power_loss():
 # -- the syntax of `keep` -----------------------------------------------------------------------------
 
 
-@pytest.mark.smoke
 @pytest.mark.slow
 @settings(STEADY)
 @given(st.text(max_size=20) | st.from_regex(r"(none|all|zeros|prefix|subset|units|unit)(:[-+ 0-9,_a-f]*)?", fullmatch=True))

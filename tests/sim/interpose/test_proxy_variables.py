@@ -107,7 +107,6 @@ def test_a_worker_keeps_the_proxies_of_its_scenario(monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.smoke
 @pytest.mark.usefixtures("real_proxies")
 def test_marked_tests_ignore_the_proxy_of_the_shell(tmp_path):
     (tmp_path / "test_requests.py").write_text(TESTS)

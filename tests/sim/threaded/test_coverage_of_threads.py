@@ -14,7 +14,6 @@ PROGRAMS = 40 if os.environ.get("NIGHTLY") else 3
 
 
 @pytest.mark.slow
-@pytest.mark.smoke("ctrace-greenlet")
 @pytest.mark.parametrize("carrier", ["greenlet", "real"])
 @pytest.mark.parametrize("core", ["ctrace", "pytrace", "sysmon"])
 def test_coverage_reports_the_lines_that_generated_programs_ran(core, carrier, tmp_path):
