@@ -9,6 +9,7 @@ import re
 import sys
 from collections import deque
 from collections.abc import Iterator, Sequence
+from functools import lru_cache
 from itertools import islice
 from types import CodeType, FunctionType, MethodType, ModuleType
 from typing import TYPE_CHECKING, Any
@@ -83,7 +84,12 @@ def _walk(outer: Names, value: object) -> Iterator[tuple[Names, str | bytes]]:
 def _extend(names: Names, name: object) -> Names:
     if type(name) is not str or len(name) > _LONGEST_NAME:
         name = ""
-    return (*names, name) if names or MAY_BE_SECRET.search(name) else ()
+    return (*names, name) if names or _is_suggestive(name) else ()
+
+
+@lru_cache(maxsize=4096)
+def _is_suggestive(name: str) -> bool:
+    return MAY_BE_SECRET.search(name) is not None
 
 
 def _list_parts(value: Any, names: Names, *, is_outermost: bool) -> Iterator[tuple[Names, object]]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import weakref
 from collections import deque
 from collections.abc import Callable
-from contextlib import suppress
 from enum import Enum
 from types import BuiltinFunctionType, FunctionType, GetSetDescriptorType, MemberDescriptorType, MethodType
 from typing import TYPE_CHECKING, Any
@@ -24,19 +23,40 @@ _LONGEST_STRING = 4400
 _SHORT, _FULL = 200, 50_000
 """The characters after which a value gets no more items."""
 _HIDDEN = object()
+_MOST_CLASSES = 2000
+_descriptors: dict[int, tuple[type, list[tuple[str, Any]]]] = {}
+"""The result of `_list_descriptors` by id, with the class itself, so that the id stays unique."""
 
 
 def list_fields(value: object) -> dict[str, object]:
     """Return the attributes in an object's dictionary and slots."""
     fields: dict[str, object] = {}
-    for base in type(value).__mro__:
-        for name, descriptor in vars(base).items():
-            with suppress(AttributeError, TypeError):
-                if name == "__dict__" and type(descriptor) in (GetSetDescriptorType, MemberDescriptorType):
-                    fields.update(descriptor.__get__(value))
-                elif type(descriptor) is MemberDescriptorType and "__slots__" in vars(base):
-                    fields[name] = descriptor.__get__(value)
+    for name, descriptor in _list_descriptors(type(value)):
+        try:
+            if name == "__dict__":
+                fields.update(descriptor.__get__(value))
+            else:
+                fields[name] = descriptor.__get__(value)
+        except (AttributeError, TypeError):
+            continue
     return fields
+
+
+def _list_descriptors(kind: type) -> list[tuple[str, Any]]:
+    """Return the descriptors of a class's `__dict__` and slots.  They are fixed when it is created, so they are cached."""
+    if id(kind) in _descriptors:  # a metaclass may define `__hash__`
+        return _descriptors[id(kind)][1]
+    found: list[tuple[str, Any]] = []
+    for base in kind.__mro__:
+        for name, descriptor in vars(base).items():
+            is_dictionary = name == "__dict__" and type(descriptor) in (GetSetDescriptorType, MemberDescriptorType)
+            is_slot = type(descriptor) is MemberDescriptorType and "__slots__" in vars(base)
+            if is_dictionary or is_slot:
+                found.append((name, descriptor))
+    if len(_descriptors) >= _MOST_CLASSES:
+        _descriptors.clear()
+    _descriptors[id(kind)] = kind, found
+    return found
 
 
 class Values:
