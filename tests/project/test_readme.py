@@ -86,10 +86,12 @@ def reason(output: str) -> list[str]:
 
 def actions(output: str) -> list[str]:
     """Return the lines of the schedule."""
-    schedule = re.split(r"\n(?:Shrunk|Replayed:) ", output)[1].partition("\nStory")[0]
+    schedule = re.split(r"\n(?:Shrunk|Replayed:) ", output)[1]
+    schedule = re.split(r"\n(?:Where to look|Story)", schedule)[0]
     return re.findall(r"^ +\d+\.\d+ s  .*$", schedule, re.MULTILINE)
 
 
+@pytest.mark.smoke
 @pytest.mark.slow
 def test_the_example_fails_shrinks_replays_and_is_drawn(installed: Path, tmp_path: Path) -> None:
     paste = Paste(tmp_path, installed)
