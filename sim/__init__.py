@@ -19,9 +19,10 @@ Other packages import only the following modules, and from each only the names t
 - To declare a system: `host`, `scenario`, `scenario.transactions`, `fault`, `faults`, `faults.contract`, `faults.disk`, `budget`,
   `faults.forks`, `scenario.key_theft`, `fault_world`, `apps.entry`, `sqlite.connecting`, `servers`, `servers.pgbouncer`,
   `servers.postgres`, `servers.redis`.
-- To validate it: `scenario.validation`, `scenario.settings`, `scenario.hash_seed`, `scenario.intent`, `scenario.schedule_validation`.
+- To validate it: `scenario.validation`, `scenario.settings`, `scenario.hash_seed`, `scenario.intent`, `scenario.schedule_validation`,
+  `scenario.models`, `scenario.operations`.
 - To choose the arguments of its calls: `scenario.argument_pools`, `scenario.keys`, `scenario.nested_values`, `scenario.placeholders`,
-  `scenario.unique_values`, `workload.shared_arguments`, `base.hypothesis_generator`.
+  `scenario.unique_values`, `workload.shared_arguments`, `base.hypothesis_generator`, `scenario.earlier_results`.
 - To prepare its apps: `apps.app_hosts`, `apps.reloading`, `apps.shared_state`, `trials.learning`, `trials.measurements`.
 - To run a script as a process host: `apps.command`, `apps.process_app`, `processes.engine`, `processes.folders`, `processes.instance`,
   `processes.guest.killpoint_script`.
@@ -37,7 +38,9 @@ Other packages import only the following modules, and from each only the names t
   `base.trio_versions`, `interpose.current`, `interpose.inspection`, `interpose.process.signals`.
 - To find its source files: `apps.sources`, `base.hypothesis_constants`, `base.opened_files`, `base.origins`,
   `state.packages`, `trials.inputs`.
-- To inspect the running code: `engines.driving`.
+- To inspect the running code: `engines.driving`, `engines.spins`.
+- To follow a request: `net.network`, `kernel.tcp`, `kernel.datagram_socket`, `recording.payload`, `threaded.locks`,
+  `interpose.threaded.asyncio_iterations`.
 - To start other processes: `base.proxies`.
 - To keep private data out of shared files: `base.c_library`, `interpose.filesystem.project_files`, `processes.guest.killpoint_hiding`,
   `processes.guest.killpoint_secrets`.
@@ -50,8 +53,7 @@ A real run must treat a scenario as a simulated run does, so `real/` also shares
   `workload.written_keys`, `recovery.finals`, `recovery.read_back`.
 - For faults: `devices.memory`, `disk.errors`, `session.injection`, `injecting.fault_ends`, `injecting.membership`, `injecting.targeting`.
 - For the end of a run: `session.ending`, `recording.monitoring`.
-- For hosts: `interpose.process.times`, `recording.payload`, `recording.results`, `threaded.waiter`,
-  `threaded.wrappers`.
+- For hosts: `interpose.process.times`, `recording.results`, `threaded.waiter`, `threaded.wrappers`.
 - For the files of apps: `apps.imports`, `cpython.objects`, `fs.filesystem`, `fs.paths`, `interpose.filesystem.files`,
   `sqlite.library`.
 

@@ -19,7 +19,7 @@ from .context import for_threads
 from .thread import SimThread
 from .timeouts import check_timeout
 
-__all__ = ["LOCK_METHODS", "PATCHES", "RLOCK_METHODS", "Hold"]
+__all__ = ["LOCK_METHODS", "PATCHES", "RLOCK_METHODS", "Hold", "get_item", "put_item"]
 
 
 class Hold:
@@ -133,13 +133,15 @@ def _restore(thread: SimThread, lock: object, depth: int) -> None:
 _real_put = queue.SimpleQueue.put
 
 
-def _put(thread: SimThread, fifo: queue.SimpleQueue[Any], item: object, block: bool = True, timeout: float | None = None) -> None:  # noqa: ARG001
+def put_item(thread: SimThread, fifo: queue.SimpleQueue[Any], item: object, block: bool = True, timeout: float | None = None) -> None:  # noqa: ARG001
+    """Simulate `SimpleQueue.put`, which never blocks."""
     _real_put(fifo, item)
     for waiter in thread.engine.waiters.get(fifo, ()):
         waiter.wake()
 
 
-def _get(thread: SimThread, fifo: queue.SimpleQueue[Any], block: bool = True, timeout: float | None = None) -> object:
+def get_item(thread: SimThread, fifo: queue.SimpleQueue[Any], block: bool = True, timeout: float | None = None) -> object:
+    """Simulate `SimpleQueue.get`."""
     if block and timeout is not None:
         if timeout < 0:
             raise ValueError("'timeout' must be a non-negative number")
@@ -178,7 +180,7 @@ RLOCK_METHODS: dict[str, Callable[..., Any]] = {
     "_release_save": _release_fully,
     "_acquire_restore": _restore,
 }
-_QUEUE_METHODS: dict[str, Callable[..., Any]] = {"put": _put, "put_nowait": _put, "get": _get}
+_QUEUE_METHODS: dict[str, Callable[..., Any]] = {"put": put_item, "put_nowait": put_item, "get": get_item}
 
 
 def _forward_to_lock(name: str) -> property:

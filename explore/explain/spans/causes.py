@@ -46,8 +46,8 @@ __all__ = ["Causes"]
 _LONGEST_CHAIN = 20
 """The requests that may be nested.  A token that circles for ever then begins a new tree."""
 _SIMPLE_QUEUE = vars(queue)["_PySimpleQueue"]
-_PUTS = (queue.Queue.put, _SIMPLE_QUEUE.put, locks._put, asyncio.Queue.put_nowait, trio.MemorySendChannel.send_nowait)
-_GETS: tuple[Any, ...] = (queue.Queue.get, _SIMPLE_QUEUE.get, locks._get, asyncio.Queue.get_nowait)
+_PUTS = (queue.Queue.put, _SIMPLE_QUEUE.put, locks.put_item, asyncio.Queue.put_nowait, trio.MemorySendChannel.send_nowait)
+_GETS: tuple[Any, ...] = (queue.Queue.get, _SIMPLE_QUEUE.get, locks.get_item, asyncio.Queue.get_nowait)
 _GETS += (trio.MemoryReceiveChannel.receive_nowait, trio.MemoryReceiveChannel.receive)
 
 

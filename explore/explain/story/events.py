@@ -24,8 +24,7 @@ from ....report.formatting import (
 )
 from ....report.segments import is_bare, segment_of
 from ....report.text import action_text, sites_text
-from ....sim.record import is_stall
-from ....sim.recording.outcomes import Strike
+from ....sim.record import Strike, is_stall
 from ....sim.recording.trace import ServerSegment, TraceEvent
 from ....sim.schedule import Inject
 from ..items import count_words
