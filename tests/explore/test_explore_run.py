@@ -196,7 +196,7 @@ def test_an_explanation_is_the_causal_past_of_the_violation_and_nothing_else(los
     assert any("kill" in line for line in explained.words)
     assert str(explained).startswith("Linearizable(Register) fails: ")
     assert "Story, from " in str(explained)
-    assert explained._repr_html_().startswith("<pre>")
+    assert explained._repr_html_().startswith("<pre")
 
 
 def test_a_run_in_which_everything_holds_has_nothing_to_explain() -> None:

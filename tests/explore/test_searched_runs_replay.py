@@ -161,6 +161,7 @@ def rotate_on_threads(host):
 
 ENGINES = [OnTrio, OnAsyncio, OnThreads]
 APPS = [ThreadedApp, TrioApp, Processes]
+IN_PROCESS = [*ENGINES, ThreadedApp, TrioApp]
 ROTATING = {
     OnTrio: dict.fromkeys("abc", rotate_on_trio),
     OnAsyncio: dict.fromkeys("abc", rotate_on_asyncio),
@@ -184,9 +185,12 @@ ONLY_ON = {
     "cancellation": ENGINES,
     "connection-reset": APPS,
     "connection-drop": APPS,
+    "disk-rollback": IN_PROCESS,
     "first-start": APPS,
+    "forks": IN_PROCESS,
     "kill-child": [Processes],
     "preemption": [ThreadedApp, Processes],
+    "twin": IN_PROCESS,
 }
 
 
@@ -212,6 +216,8 @@ def adapt(engine, subject):
             settings = {"hosts": ROTATING[engine]}
         case [_, "key-theft"]:
             settings = {"faults": engine.faults | faults.key_compromise()}
+        case [_, "forks"]:
+            settings = {"faults": faults.twins() | faults.disk_rollbacks()}
         case [_, "held-messages"]:
             settings = {"faults": faults.partitions()}
         case [_, "lasting-fault"]:

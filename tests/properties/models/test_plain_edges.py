@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from enum import Enum
 
 import pytest
-from test_plain import BOOK, LOST, LongTaken, Rooms, Taken, judge
+from test_plain_classes import BOOK, LOST, LongTaken, Rooms, Taken, judge
 
 from killpoint import Recorder, any_of, any_value
 from killpoint.properties import Linearizable, SpecificationError
