@@ -152,7 +152,7 @@ def test_the_report_shows_the_state_the_answer_and_its_line():
     line = Rooms.book.__code__.co_firstlineno + 2
     assert verdict.evidence.lines[-2:] == (
         "the model's state at that point: Rooms(guests={1: 'ann'})",
-        f"the model's answer: Rooms.book raises Taken (test_plain.py:{line})",
+        f"the model's answer: Rooms.book raises Taken (test_plain_classes.py:{line})",
     )
 
 
@@ -186,7 +186,7 @@ def change_and_refuse(self):
         (lambda self: SHARED.append(1), "changes SHARED, which all instances share"),
         (lambda self: self.table.update(a=1), "changes Faulty.table, which all instances share"),
         (add_to_global, "changes TOTAL"),
-        (lambda self: uuid.uuid4() and None, r"calls urandom\(\) \(test_plain.py:\d+\)"),
+        (lambda self: uuid.uuid4() and None, r"calls urandom\(\) \(test_plain_classes.py:\d+\)"),
         (lambda self: random.random() and None, r"calls random\(\)"),
         (lambda self: random.Random().random() and None, r"calls seed\(\)"),
         (lambda self: setattr(self, "undo", lambda: self.names.clear()), "refers to data that copies would share"),  # noqa: PLW0108
@@ -196,8 +196,8 @@ def change_and_refuse(self):
         (lambda self: time.localtime() and None, r"calls localtime\(\)"),
         (lambda self: time.process_time_ns() and None, r"calls process_time_ns\(\)"),
         (lambda self: date.today() and None, r"calls today\(\)"),  # noqa: DTZ011
-        (lambda self: self.table["x"], r"raises KeyError \(test_plain.py:\d+\).*Handle this case in the model"),
-        (change_and_refuse, r"changes the state and then raises Taken \(test_plain.py:\d+\)"),
+        (lambda self: self.table["x"], r"raises KeyError \(test_plain_classes.py:\d+\).*Handle this case in the model"),
+        (change_and_refuse, r"changes the state and then raises Taken \(test_plain_classes.py:\d+\)"),
         (lambda self: list(self.names), "depends on the order of a set"),
     ],
 )
@@ -401,7 +401,7 @@ def test_a_repeated_id_is_a_violation():
 def test_computing_with_a_lost_id_is_undecided():
     verdict = judge(Tickets, ("open", "x", LOST), ("names", None, ("#7",)))
     assert verdict.status is Status.UNKNOWN
-    assert re.search(r"computes with a value that no reply has shown \(test_plain.py:\d+\)", verdict.reason)
+    assert re.search(r"computes with a value that no reply has shown \(test_plain_classes.py:\d+\)", verdict.reason)
 
 
 @pytest.mark.medium
