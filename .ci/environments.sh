@@ -15,9 +15,6 @@ need() {
     done
 }
 
-# Installs what the later parts need, beside the first parts.  After a failure here, the part tries again and reports the error.
-install_ahead() { need dev programs other_packages >"$scratch/ahead.log" 2>&1; }
-
 # Installs packages where that is possible.
 debian_packages() {
     [ "$(id -u)" -eq 0 ] && command -v apt-get >/dev/null &&

@@ -8,6 +8,7 @@ test_folders=(sim explore model project processes cli testing servers plugin rep
 
 # Two workers take these parts in order.  The tests come after `readme`, whose tests they leave out, and the long ones come first.
 one_core_parts=(readme "python-${pythons[-1]}" lowest static notebooks tests-other "${test_folders[@]/#/tests-}" search distribution manual)
+# These parts run first and alone, because a busy core makes their tests late.
 two_core_parts=(real-time)
 
 usual='not nightly'

@@ -11,7 +11,6 @@ from project_files import ROOT
 pytestmark = pytest.mark.medium
 
 PARTS = """
-install_ahead() { :; }
 install_broken() { false; echo "went on"; }
 check() {
     echo "ran $1"
