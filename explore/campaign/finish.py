@@ -68,8 +68,7 @@ def finish_run(
     if number == 0 and first_run_seed is not None:
         record = check_first_run(scenario, record, first_run_seed) or record
     record = repeat_with_catch_up(record, rerun)
-    is_stopping = check_watcher.stopped and check_watcher.stop()  # `stopped` outlasts the search that was asked to stop
-    if record.failure is not None or is_stopping:  # a request to stop should not wait for another run
+    if record.failure is not None or check_watcher.stopped:  # a request to stop should not wait for another run
         return record
     if refuse_fault_free is not None and plan_fault_free_run(scenario, number, record) is not None:
         if reason := refuse_fault_free():

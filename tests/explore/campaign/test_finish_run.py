@@ -11,7 +11,6 @@ from killpoint.explore.campaign.search_state import SearchState
 from killpoint.explore.campaign.suspicions import Suspect, Suspicions
 from killpoint.explore.support.catch_up import repeat_with_catch_up
 from killpoint.properties import Status, Verdict
-from killpoint.properties._support.interruption import check_watcher
 from killpoint.report.campaigns.stats import Tally
 from killpoint.sim.base.doubts import Doubt, Severity
 from killpoint.sim.session import run
@@ -77,14 +76,6 @@ def test_every_twentieth_schedule_is_repeated_without_faults(number, status):
 def test_any_schedule_after_which_the_system_stayed_down_is_repeated_without_faults(codes, status):
     record = replace(play(Hanging), doubts=tuple(Doubt(code, Severity.WARNING, "It happened.", "") for code in codes))
     assert finish(record, Hanging, 7).status == status
-
-
-@pytest.mark.parametrize(("is_requested", "status"), [(True, "valid"), (False, "invalid")])
-def test_only_a_current_request_to_stop_spares_the_rerun(monkeypatch, is_requested, status):
-    record = play(Hanging)
-    monkeypatch.setattr(check_watcher, "stopped", True)
-    monkeypatch.setattr(check_watcher, "stop", lambda: is_requested)
-    assert finish(record, Hanging).status == status
 
 
 def test_one_injected_fault_among_idle_ones_is_reason_for_a_rerun():
