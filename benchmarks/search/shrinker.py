@@ -1,4 +1,4 @@
-"""Measure what each pass of the shrinker gains by switching it off, for docs/benchmarks/shrinking.md.
+"""Measure what each pass of the shrinker gains by switching it off.
 
     python -m benchmarks.search.shrinker [--schedules 100] [--runs 1000] [--enough 3] [--failures N] [--keep FOLDER] [NAME ...]
 

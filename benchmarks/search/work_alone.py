@@ -1,4 +1,4 @@
-"""Give each main nemesis equal work alone, for docs/benchmarks/track-record.md.
+"""Give each main nemesis equal work alone.
 
     python -m benchmarks.search.work_alone [--cap WORK] [--every N] [--seed N] [CASE ...]
 
