@@ -109,6 +109,7 @@ check_static() {
     ruff check --no-cache .
     ruff format --no-cache --check .
     mypy --cache-dir "$scratch/mypy" -p killpoint -m _killpoint_pytest
+    python .ci/check_types.py --cache-dir "$scratch/mypy"
     echo "For macOS:"
     mypy --cache-dir "$scratch/mypy-macos" --config-file .ci/mypy-macos.ini --platform darwin
 }

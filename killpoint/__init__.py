@@ -162,14 +162,16 @@ def _import_part(name: str) -> object:
             gc.enable()
 
 
-def __getattr__(name: str) -> object:
-    """Import a public name on first use."""
-    if name in _MODULES:
-        return _import_part(_MODULES[name])
-    if name not in _HOME:
-        raise AttributeError(f"module 'killpoint' has no attribute {name!r}")
-    value = globals()[name] = getattr(_import_part(_HOME[name]), name)
-    return value
+if not TYPE_CHECKING:  # with this function, type checkers would accept any misspelt name
+
+    def __getattr__(name: str) -> object:
+        """Import a public name on first use."""
+        if name in _MODULES:
+            return _import_part(_MODULES[name])
+        if name not in _HOME:
+            raise AttributeError(f"module 'killpoint' has no attribute {name!r}")
+        value = globals()[name] = getattr(_import_part(_HOME[name]), name)
+        return value
 
 
 def __dir__() -> list[str]:

@@ -185,12 +185,14 @@ _NAMES_BY_MODULE = {
 _MODULE_BY_NAME = {name: module for module, names in _NAMES_BY_MODULE.items() for name in names}
 
 
-def __getattr__(name: str) -> object:
-    """Import a public name from its defining module."""
-    if name not in _MODULE_BY_NAME:
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    value = globals()[name] = getattr(import_module(f".{_MODULE_BY_NAME[name]}", __name__), name)
-    return value
+if not TYPE_CHECKING:  # with this function, type checkers would accept any misspelt name
+
+    def __getattr__(name: str) -> object:
+        """Import a public name from its defining module."""
+        if name not in _MODULE_BY_NAME:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        value = globals()[name] = getattr(import_module(f".{_MODULE_BY_NAME[name]}", __name__), name)
+        return value
 
 
 def __dir__() -> list[str]:

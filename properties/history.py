@@ -28,7 +28,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum
 from functools import cached_property
 from html import escape
-from typing import TypeAlias, overload
+from typing import Any, TypeAlias, overload
 
 import msgspec
 
@@ -61,7 +61,10 @@ _SHOWN_OPERATIONS = 30
 """The operations of a history that a notebook lists."""
 
 Value: TypeAlias = object
-"""An immutable, hashable value, such as a number, a string, a tuple or a frozen dataclass.  `properties.values` defines them."""
+"""An immutable, hashable value, such as a number, a string, a tuple or a frozen dataclass.  `properties.values` defines them.
+
+A value that is handed back to the user's code has the type `Any` instead, because only that code knows its shape.
+"""
 
 
 class Outcome(StrEnum):
@@ -93,7 +96,7 @@ class Invoke(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True, 
     process: str
     operation: int
     function: str
-    argument: Value = None
+    argument: Any = None
 
 
 class Complete(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True, tag="complete"):
@@ -114,7 +117,7 @@ class Complete(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True
     process: str
     operation: int
     outcome: Outcome
-    result: Value = None
+    result: Any = None
     error: str | None = None
 
 
@@ -125,7 +128,7 @@ class Observe(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="obse
     time: float
     host: str
     incarnation: int
-    values: Mapping[str, Value]
+    values: Mapping[str, Any]
 
     @property
     def kind(self) -> str:
@@ -183,9 +186,9 @@ class Operation(msgspec.Struct, frozen=True, gc=False):
     id: int
     process: str
     function: str
-    argument: Value
+    argument: Any
     outcome: Outcome
-    result: Value
+    result: Any
     error: str | None
     invoked: int
     completed: int | None

@@ -26,7 +26,7 @@ from collections.abc import Callable, Hashable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import fields, is_dataclass
 from functools import partial
-from typing import NamedTuple, Protocol, Self, TypeAlias
+from typing import Any, NamedTuple, Protocol, Self, TypeAlias
 
 from ._support.phrases import join_with_and
 from .history import INFO, HistoryError, Operation, Outcome, Value, render
@@ -44,8 +44,8 @@ __all__ = [
     "unknown_of",
 ]
 
-State: TypeAlias = Hashable
-"""An immutable, hashable value."""
+State: TypeAlias = Any
+"""An immutable, hashable value.  Only the model knows its type."""
 
 
 class Call(NamedTuple):
@@ -59,8 +59,8 @@ class Call(NamedTuple):
     """
 
     function: str
-    argument: Value
-    result: Value = None
+    argument: Any
+    result: Any = None
     outcome: Outcome = Outcome.OK
 
     @property

@@ -252,9 +252,8 @@ def _killpoint(detail: Mapping[str, Value]) -> str:
 
 
 def _invoke(detail: Mapping[str, Value]) -> str:
-    argument = detail.get("argument")
-    shown = "" if argument is None else render(argument)
-    return clean(f"{value_text(detail.get('process'))} {value_text(detail.get('function'))}({shown})", 160)
+    call = call_text(value_text(detail.get("function")), detail.get("argument"))
+    return clean(f"{value_text(detail.get('process'))} {call}", 160)
 
 
 def _complete(detail: Mapping[str, Value]) -> str:

@@ -18,7 +18,7 @@ from __future__ import annotations
 
 import inspect
 from collections import Counter, deque
-from collections.abc import Callable, Coroutine, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property, partial
 from math import inf
 from random import Random
@@ -422,6 +422,7 @@ class SimHost:
     """The Host protocol over a simulated machine, for one incarnation.
 
     A method that waits is awaited in a trio or asyncio task, and is an ordinary blocking call in a thread.  `engine` decides which.
+    No annotation can express that, so such a method returns `Any`.
     """
 
     __slots__ = ("_inbox", "_last_request", "_machine", "_receivers", "_replies", "disk", "engine", "incarnation", "name", "peers", "world")
@@ -487,7 +488,7 @@ class SimHost:
     send = transmit
     """Send a plain message.  This is an alias, because a wrapper call would add 5% to the cost of a message."""
 
-    def receive(self) -> Coroutine[Any, Any, Delivery]:
+    def receive(self) -> Any:
         """Wait for the next message; see the Host protocol."""
         return self.engine.call(self._receive())
 
@@ -536,7 +537,7 @@ class SimHost:
             return self._inbox[-1].sender
         return None
 
-    def request(self, to: str, body: Value, *, timeout: float) -> Coroutine[Any, Any, Any]:
+    def request(self, to: str, body: Value, *, timeout: float) -> Any:
         """Send and wait for the reply; see the Host protocol."""
         if not timeout >= 0:  # also true for NaN
             raise ValueError("timeout must be non-negative")
@@ -572,7 +573,7 @@ class SimHost:
             conditions = self.world.event_log.conditions
             conditions[name] = bool(condition) or conditions.get(name, False)
 
-    def killpoint(self, name: str) -> Coroutine[Any, Any, None]:
+    def killpoint(self, name: str) -> Any:
         """Pass a named injection point; see the Host protocol."""
         return self.engine.call_at_once(self._pass_killpoint(name))
 

@@ -62,7 +62,7 @@ def add_unwritten_value_hint(verdict: Verdict, specification: Specification, ope
     found, each = next(one for one in operations if one.id == evidence.operations[-1]), specification
     keys: tuple[Value, ...] = ()
     if isinstance(specification, Independent):
-        keys = (found.argument[0],)  # type: ignore[index]  # all operations name their key
+        keys = (found.argument[0],)
         found, each = specification.inner(found), specification.each
     elif isinstance(specification, KeyValue):
         keys = (found.argument,)

@@ -92,7 +92,7 @@ class PendingCall:
                 self._complete = event
         return self._complete is not None
 
-    def wait(self) -> Value:
+    def wait(self) -> Any:
         """Advance time until the operation has ended, and return its result.
 
         Raises:
@@ -283,7 +283,7 @@ class Cluster:
 
     # -- operations -------------------------------------------------------------------------------
 
-    def call(self, operation: str, /, *values: Value, client: str | None = None, **arguments: Value) -> Value:
+    def call(self, operation: str, /, *values: Value, client: str | None = None, **arguments: Value) -> Any:
         """Invoke an operation, wait until it ends, and return its result.
 
         The result is immutable at any depth.  A list is a tuple that also equals the list.  A dict is a tuple of its sorted pairs, which also
@@ -579,7 +579,7 @@ class Cluster:
         """The directed links (from, to) that are cut."""
         return self._kp_session.world.network.cuts
 
-    def observed(self, host: str) -> dict[str, Value]:
+    def observed(self, host: str) -> dict[str, Any]:
         """Return the latest values that a host has passed to `host.observe` since it last started.
 
         Args:

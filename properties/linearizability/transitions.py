@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ..history import Operation, Value, render, safe_repr
+from ..history import Operation, Value, call_text, render, safe_repr
 from ..specification import Call, Refusal, Specification, SpecificationError, State, call_of
 from .suffix_model import find_plain_model
 
@@ -112,8 +112,7 @@ class TransitionTable:
             return self.specification.step(state, call)
         except Exception as error:
             if not isinstance(error, SpecificationError):  # that error has its own context
-                shown = f"{call.function}({'' if call.argument is None else render(call.argument)})"
-                shown = f"{shown} -> {render(call.result)} in the state {safe_repr(state):.200}"
+                shown = f"{call_text(call.function, call.argument)} -> {render(call.result)} in the state {safe_repr(state):.200}"
                 error.add_note(f"{self.specification.name}.step was asked for {shown}")
             raise
 

@@ -43,7 +43,8 @@ class KeyValue(Specification):
             SpecificationError: the function is unknown, or the argument has no key.
         """
         if operation.function in ASKED_BY_KEY:
-            return operation.argument
+            key: Hashable = operation.argument
+            return key
         argument = operation.argument
         if operation.function in ("append", "put") and isinstance(argument, tuple) and len(argument) == 2:
             key: Value = argument[0]

@@ -263,7 +263,7 @@ def _append_entry(log: _LedgerState, kind: str, request: Value, digest: Value, c
             return log.with_entry(LedgerEntry(kind, request, digest, None))
         refusal = _check_index_fits(log, len(log), request, call.result)
         # `_check_index_fits` checked the type
-        return refusal or log.with_entry(LedgerEntry(kind, request, digest, call.result))  # type: ignore[arg-type]
+        return refusal or log.with_entry(LedgerEntry(kind, request, digest, call.result))
     if log[position].digest != digest:
         if not call.known:
             return log

@@ -174,7 +174,7 @@ def fill_in_lock_clients(operations: Sequence[Operation], among: Sequence[Operat
     result_clients = _clients_from_results(among or operations, keyed=keyed)
     if result_clients:
         names = [result_clients.get(one.process, clients.get(one.process, one.process)) for one in operations]
-        arguments = [(one.argument[0], name) if keyed else name for one, name in zip(operations, names, strict=True)]  # type: ignore[index]  # pairs
+        arguments = [(one.argument[0], name) if keyed else name for one, name in zip(operations, names, strict=True)]
         return [msgspec.structs.replace(one, argument=given) for one, given in zip(operations, arguments, strict=True)]
     found = []
     for operation in operations:

@@ -29,7 +29,8 @@ class Set(Specification):
 
     def partition(self, operation: Operation) -> Hashable:
         """Return the operation's element."""
-        return operation.argument
+        element: Hashable = operation.argument
+        return element
 
     def step(self, state: State, call: Call) -> State | Refusal:
         """Apply a call to one element.  The state is whether the element is present."""
@@ -74,7 +75,7 @@ def answer_of(call: Call | Operation) -> bool | None:
     if isinstance(result, tuple) and len(result) == 2:
         keyed = isinstance(argument, tuple) and len(argument) == 2
         if keyed and type(result[1]) is bool:
-            if result[0] != argument[0] or equal_with_types(result, argument):  # type: ignore[index]  # a pair
+            if result[0] != argument[0] or equal_with_types(result, argument):
                 return None
             return result[1]
         if call.function != "contains":

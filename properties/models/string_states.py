@@ -94,7 +94,7 @@ class Prefixes(Specification):
         if call.function != "get" or other.function == "get":
             return call.function != "get"
         awaited = self._result_states[self._store.missing if call.result is None else call.result]
-        text = self._store.missing if other.function == "delete" else other.argument[1]  # type: ignore[index]  # the argument is a pair
+        text = self._store.missing if other.function == "delete" else other.argument[1]
         if isinstance(awaited, Whole) or isinstance(state, Whole) or not isinstance(text, str):
             return True
         assert isinstance(state, Place)

@@ -19,7 +19,7 @@ from pathlib import Path
 from types import CodeType
 from typing import Any, NoReturn, TypeVar
 
-from ..history import Operation, Outcome, Value, render
+from ..history import Operation, Outcome, Value, call_text, render
 from ..specification import Call, Refusal, Specification, SpecificationError, State, call_of
 from .independent import Independent
 from .plain.model import PlainModel
@@ -214,8 +214,9 @@ class Guarded(Specification):
 
     def partition(self, operation: Operation) -> Hashable:
         """Call the wrapped `partition`, and check that the result is hashable."""
-        part: Hashable = self._call_guarded(lambda: self._partition(operation), f"partition({operation.describe()})")
-        return self._require_hashable(part, f"partition({operation.describe()}) is")
+        answer = self._call_guarded(lambda: self._partition(operation), f"partition({operation.describe()})")
+        part: Hashable = self._require_hashable(answer, f"partition({operation.describe()}) is")
+        return part
 
     def evidence_of_failure(self, operation: Operation) -> bool:
         """Call the wrapped `evidence_of_failure`."""
@@ -271,8 +272,7 @@ class Guarded(Specification):
 
 
 def _format_call(call: Call) -> str:
-    argument = "" if call.argument is None else render(call.argument)
-    return f"{call.function}({argument}) -> {render(call.result) if call.known else 'unknown'}"
+    return f"{call_text(call.function, call.argument)} -> {render(call.result) if call.known else 'unknown'}"
 
 
 def _format_result(following: State | Refusal) -> str:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from ...properties._support.interruption import CheckScope, Interrupted
-from ...properties.history import Complete, Event, Incident, Invoke, render
+from ...properties.history import Complete, Event, Incident, Invoke, call_text, render
 from ...properties.judged import EventCounts, Judged, collect_judged
 from ...properties.verdict import Monitor, Periodic, Property, ReadChecker, Status, Verdict
 from ..base.frames import defined_at
@@ -208,7 +208,7 @@ def property_name(prop: Property) -> str:
 
 def _describe_event(event: Event) -> str:
     if isinstance(event, Invoke):
-        what = f"the invocation {event.function}({'' if event.argument is None else render(event.argument)}) of {event.process}"
+        what = f"the invocation {call_text(event.function, event.argument)} of {event.process}"
     elif isinstance(event, Complete):
         what = f"the completion of operation {event.operation} of {event.process}, {event.outcome} with {render(event.result)}"
     elif isinstance(event, Incident):

@@ -5,7 +5,6 @@ from __future__ import annotations
 from random import Random
 from typing import Any
 
-from ...properties.history import Value
 from ..http.client import HttpClient
 from ..machine import SimHost
 from ..noise import keyed_integer
@@ -27,7 +26,7 @@ class Client(SimHost):
     def __init__(self, machine: Any) -> None:  # a Machine; only the world creates clients
         super().__init__(machine)
         self.servers = machine.world.system
-        self.memory: dict[str, Value] = {}
+        self.memory: dict[str, Any] = {}
         self.http = HttpClient()
         self._called = 0.0
         self._random: Random | None = None

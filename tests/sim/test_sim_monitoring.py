@@ -120,6 +120,18 @@ def test_an_exception_in_feed_names_property_line_and_event():
     )
 
 
+def test_an_exception_in_feed_writes_several_arguments_as_evidence_does():
+    class Pair(Asked):
+        properties = (Property(FailsOnCall),)
+
+        @operation(key=["x"], value=[4])
+        async def ask(self, client, key, value):
+            return None
+
+    with pytest.raises(PropertyError, match=r"the invocation ask\('x', 4\) of c1"):
+        run(Schedule(scenario="Pair", seed=1, actions=(call(0.1, "c1", "ask", key="x", value=4),)), Pair)
+
+
 def test_an_exception_in_finish_says_that_it_was_at_the_end():
     told = refuses(Property(FailsAtTheEnd))
     assert "ZeroDivisionError: " in told

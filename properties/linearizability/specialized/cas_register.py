@@ -227,7 +227,7 @@ class _ValueChains:
                 if swap is None:
                     break
                 reached += 1
-                value = swap.argument[1]  # type: ignore[index]  # checked to be a pair
+                value = swap.argument[1]
                 end = swap.completed
                 if end is not None:
                     if end < latest:

@@ -118,7 +118,7 @@ def _check_key(specification: KeyValue, operations: Sequence[Operation], key: Va
     if not wrong and clash is None:
         return NONE
     # checked to be a pair
-    members = [one for one in operations if (one.argument if one.function == "get" else one.argument[0]) == key]  # type: ignore[index]
+    members = [one for one in operations if (one.argument if one.function == "get" else one.argument[0]) == key]
     builder = KeyConflictBuilder(specification, members, writers, texts)
     found = builder.inconsistent_chain_conflict(*wrong) if clash is None else builder.zone_conflict(*clash)
     # Show a short history in full, because readers wonder about omitted operations.

@@ -267,7 +267,7 @@ class KeyConflictBuilder:
         if latest >= 0 and not (ends and ends[0].invoked == latest):
             ends += [one for one in members if one.invoked == latest][:1]
         # an append's argument is a pair
-        appended: list[Value] = [one.argument[1] for one in ends if one.function == "append"]  # type: ignore[index]
+        appended: list[Value] = [one.argument[1] for one in ends if one.function == "append"]
         if appended:
             ends.append(chain.longest)
         return [*self._find_writers(head), *ends], [head, *appended]

@@ -25,7 +25,7 @@ def find_unwritten_value(specification: Specification, operations: Sequence[Oper
         return None
     possible = {specification.initial_value, *_list_written_values(operations)}
     for one in operations:
-        value = one.argument[0] if _is_successful_cas(one) else one.result  # type: ignore[index]  # checked to be a pair
+        value = one.argument[0] if _is_successful_cas(one) else one.result
         if ((one.function == "read" and one.outcome is OK) or _is_successful_cas(one)) and value not in possible:
             return unwritten_value_conflict(specification, operations, value, one)
     return None

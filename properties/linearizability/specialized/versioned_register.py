@@ -65,7 +65,7 @@ class _VersionTable:
         if version < (0 if reads else 1):
             return Conflict((one,), f"there is no version {version}" if reads else f"no change makes version {version}")
         if not reads:
-            shown, value = value, one.argument[1] if one.function == "cas" else one.argument  # type: ignore[index]  # checked to be a pair
+            shown, value = value, one.argument[1] if one.function == "cas" else one.argument
             if shown not in (None, one.argument, value):
                 return Conflict((one,), f"it wrote {render(value)}", self._register_before(one))
             if version in self.made:
@@ -85,7 +85,7 @@ class _VersionTable:
         """Return a conflict if a cas expected a value that the previous version did not have."""
         for version, one in self.made.items():
             if one.function == "cas":
-                expected = one.argument[0]  # type: ignore[index]  # checked to be a pair
+                expected = one.argument[0]
                 value, witness = self.values.setdefault(version - 1, (expected, one))
                 if value != expected:
                     return self._pair_conflict(witness, one, f"version {version - 1} was {render(value)}, and not {render(expected)}")
@@ -145,5 +145,5 @@ class _VersionTable:
             return VersionedRegister((version or 0, value))
         assert version is not None
         # checked to be a pair
-        held = one.argument[0] if one.function == "cas" else self.values.get(version - 1, (None, None))[0]  # type: ignore[index]
+        held = one.argument[0] if one.function == "cas" else self.values.get(version - 1, (None, None))[0]
         return VersionedRegister((version - 1, held))

@@ -197,6 +197,15 @@ def test_an_exception_is_reported_with_the_operation_state_and_line(
     assert where.__code__.co_filename in str(error.value)
 
 
+def test_an_error_writes_a_call_with_several_arguments_as_evidence_does() -> None:
+    history = [operation(7, "write", ("x", 4), None, (3, 8), process="c1")]
+    with pytest.raises(SpecificationError, match=r"BadPure.pure\(write\('x', 4\) -> None\) failed"):
+        Linearizable(BadPure()).judge(history)
+    with pytest.raises(KeyError) as error:
+        analyse(Raises(), history)
+    assert error.value.__notes__ == ["Raises.step was asked for write('x', 4) -> None in the state None"]
+
+
 @pytest.mark.parametrize(
     ("specification", "words"),
     [
