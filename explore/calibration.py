@@ -186,6 +186,7 @@ class Calibration:
     _draw_runs: Callable[[Calibration], Sequence[Schedule]]
     _survey_threads: Callable[[Calibration, str | None], tuple[Target, ...]]
     _measure_sample: Callable[[Calibration, bool], int]
+    _measure_turn: Callable[[Calibration, str], int]
     _observations: dict[int, RunObservation] = field(default_factory=dict)
     _targets: dict[str | None, tuple[Target, ...]] = field(default_factory=dict)
     _caches: dict[str | None, MeasurementCache] = field(default_factory=dict)
@@ -274,6 +275,10 @@ class Calibration:
         if is_protocol(self.scenario) and self.scenario.faults and self.scenario._kp_draws_calls():
             return (self.ordinary_work + self.directed_work) // 2
         return (self.ordinary_work + self._recall_work("second", partial(self._measure_sample, self, False))) // 2
+
+    def measure_turn(self, nemesis: str) -> int:
+        """Return the mean work of a schedule of the named nemesis, which must not be live.  Cost: up to three runs."""
+        return self._recall_work(nemesis, partial(self._measure_turn, self, nemesis))
 
     def count_runs(self, work: float) -> float:
         """Return the number of ordinary runs that cost as much as one run with this work."""

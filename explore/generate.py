@@ -45,6 +45,7 @@ from ..sim.scenario.validation import first_scenario_problem
 from ..sim.schedule import UNLIMITED, Action, Inject, Schedule
 from .calibration import RUNS, Calibration, InjectionPoint, Target, measure_work
 from .inspection.arguments import argument_drawer, draw_argument
+from .inspection.cost import is_expensive
 from .nemeses.base import Nemesis, NemesisLike
 from .nemeses.calls import Arguments, drop_placeholders
 from .nemeses.context import MAX_ACTIONS, Context, fault_mix, find_contract
@@ -128,7 +129,7 @@ def calibrate(scenario: type[Scenario]) -> Calibration:
     `Calibration` is given the functions that draw its schedules.  It cannot import them, because they depend on it.
     """
     if scenario not in _calibrations:
-        _calibrations[scenario] = Calibration(ref(scenario), _draw_calibration_runs, _survey_threads, _measure_sample)
+        _calibrations[scenario] = Calibration(ref(scenario), _draw_calibration_runs, _survey_threads, _measure_sample, _measure_turn)
     return _calibrations[scenario]
 
 
@@ -462,6 +463,13 @@ def _measure_sample(calibration: Calibration, is_directed: bool) -> int:
     ctx.options = UNPROBED  # the verdicts of this run are never read
     schedule = _draw_numbered(ctx, _CALIBRATION_SEED, 1, None, DIRECTED, _LIVE_NAMES)
     return ctx.directed_work or measure_work(schedule, calibration.scenario)
+
+
+def _measure_turn(calibration: Calibration, nemesis: str) -> int:
+    """Return the mean work of a few schedules of a nemesis.  One would say little, because their lengths vary."""
+    numbers = range(1 if is_expensive(calibration.scenario) else 3)
+    schedules = [draw_schedule(calibration, _CALIBRATION_SEED, number, nemesis=nemesis).schedule for number in numbers]
+    return sum(measure_work(schedule, calibration.scenario) for schedule in schedules) // len(schedules)
 
 
 def _survey_threads(calibration: Calibration, mutant: str | None) -> tuple[Target, ...]:

@@ -13,6 +13,7 @@
 from .explore.nemeses.base import Nemesis, any_of, chance, first_of, when, with_background, with_rewrites
 from .explore.nemeses.bridge_restart import bridge_restart
 from .explore.nemeses.bursts import bursts
+from .explore.nemeses.contested_elections import contested_elections
 from .explore.nemeses.context import Context, NotApplicableError
 from .explore.nemeses.default import DEFAULT
 from .explore.nemeses.director.nemesis import chains, hand_overs, stale_leader
@@ -46,6 +47,7 @@ __all__ = [
     "bursts",
     "chains",
     "chance",
+    "contested_elections",
     "crash_pairs",
     "double_crash",
     "fault_pairs",

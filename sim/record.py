@@ -119,6 +119,8 @@ class Statistics(msgspec.Struct, frozen=True):
     """The ports that hosts could reach.  A search discounts the failed attempts at these."""
     damaged_reads: int = 0
     """The reads of files that a fault had damaged, by in-process hosts."""
+    work: int = 0
+    """The run's events, wake-ups and bytes, as a repeatable measure of its cost."""
 
 
 class SingleFault(msgspec.Struct, frozen=True):

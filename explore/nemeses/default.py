@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 
 from ...sim.fault import list_forks
+from ...sim.faults import PartialBroadcast
 from ...sim.recovery import list_promises
 from ...sim.scenario import Scenario
 from ..calibration import RUNS
@@ -12,6 +13,7 @@ from ..inspection.cost import is_expensive, is_protocol, is_replicated
 from .base import Nemesis, NemesisLike, chance, first_of, when, with_background, with_rewrites
 from .bridge_restart import bridge_restart, can_bridge
 from .bursts import bursts
+from .contested_elections import can_contest, contested_elections
 from .context import Context
 from .director.nemesis import hand_overs
 from .double_crash import can_crash_twice, double_crash
@@ -24,7 +26,7 @@ from .leader_churn import leader_churn
 from .long_runs.nemesis import can_run_long, estimate_long_run, long_runs
 from .long_runs.plans import FIRST_PLANS
 from .poisson import poisson, targeted
-from .quorum_contention import partial_broadcasts
+from .quorum_contention import can_contend, partial_broadcasts, quorum_contention
 from .rehearsed.holds import can_hold_back
 from .rehearsed.nemesis import estimate_overlaps, late_writes, overlaps, recovery_faults, unsynced_writes
 from .rehearsed.overlaps import can_overlap
@@ -62,6 +64,14 @@ def _estimate_directed(ctx: Context) -> float:
     return ctx.calibration.directed_work / ctx.calibration.ordinary_work
 
 
+def _can_thin_quorums(ctx: Context) -> bool:
+    return is_protocol(ctx.scenario) and ctx.adds_faults and ctx.allows(PartialBroadcast) and can_contend(ctx)
+
+
+def _measure(nemesis: Nemesis) -> Callable[[Context], float]:
+    return lambda ctx: ctx.calibration.measure_turn(nemesis.name) / ctx.calibration.ordinary_work
+
+
 SHARES = (
     Share(single_faults, 30, lambda ctx: ctx.kinds, estimate_case, is_list=True),
     Share(hand_overs, 80, lambda ctx: _can_direct(ctx) and is_protocol(ctx.scenario), _estimate_directed, floor=1 / 2),
@@ -76,10 +86,13 @@ SHARES = (
     Share(late_writes, 2, lambda ctx: ctx.has_calls and can_hold_back(ctx)),
     Share(targeted, 5, cost=lambda _: 0.5),
     Share(leader_churn, 10, cost=lambda _: 0.5),
-    Share(bridge_restart, 3, can_bridge),
+    Share(bridge_restart, 3, lambda ctx: not is_protocol(ctx.scenario) and can_bridge(ctx)),
     Share(poisson, 6),
-    Share(overlaps, 1 / 5, can_overlap, estimate_overlaps, is_fraction=True),
-    Share(forks, 1 / 2, can_fork, is_fraction=True),
+    Share(overlaps, 1 / 5, can_overlap, estimate_overlaps, tier=1),
+    Share(bridge_restart, 1 / 5, lambda ctx: is_protocol(ctx.scenario) and can_bridge(ctx), _measure(bridge_restart), tier=2),
+    Share(quorum_contention, 1 / 5, _can_thin_quorums, _measure(quorum_contention), tier=2),
+    Share(contested_elections, 1 / 2, can_contest, _measure(contested_elections), tier=3),
+    Share(forks, 1 / 2, can_fork, tier=4),
 )
 """The main nemeses.  The rows that apply to a scenario divide the work of its search in the ratio of their shares.
 

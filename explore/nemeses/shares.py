@@ -39,7 +39,8 @@ class Share:
         is_list: Whether the turns differ in cost and come to an end.
         floor: The least fraction of the work that the row gets.  The floors of a search must add up to less than 1.
         floor_turns: The number of turns after which the floor ends.
-        is_fraction: Whether `share` is a fraction of all work.  The other rows then divide the rest, and their floors refer to that.
+        tier: If positive, `share` is a fraction of the work that the higher tiers leave.  The rows of a tier state the same fraction,
+            and those that apply divide it equally.  The rows without a tier divide the rest, and their floors refer to that.
     """
 
     nemesis: Nemesis
@@ -49,7 +50,7 @@ class Share:
     is_list: bool = False
     floor: float = 0.0
     floor_turns: float = inf
-    is_fraction: bool = False
+    tier: int = 0
 
 
 class Turn(NamedTuple):
@@ -127,12 +128,13 @@ class Allocator:
 
     def _find_share(self, row: Share) -> float:
         """Return the share of a row, raised as far as its floor needs."""
-        if row.is_fraction:
-            others = sum(self._find_share(each) for each in self._spent if not each.is_fraction and self._applies(each))
-            return others * row.share / (1 - row.share) or row.share
+        if row.tier:
+            lower = sum(self._find_share(each) for each in self._spent if each.tier < row.tier and self._applies(each))
+            peers = sum(each.tier == row.tier and self._applies(each) for each in self._spent)
+            return (lower * row.share / (1 - row.share) or row.share) / peers
         if not self._find_floor(row):  # asking which rows apply could cost a calibration
             return row.share
-        floors = {each: self._find_floor(each) for each in self._spent if not each.is_fraction and self._applies(each)}
+        floors = {each: self._find_floor(each) for each in self._spent if not each.tier and self._applies(each)}
         total = sum(each.share for each in floors)
         for _ in filter(None, floors.values()):  # raising one row can push another below its floor
             raised = [each for each in floors if each.share < floors[each] * total]

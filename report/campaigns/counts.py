@@ -167,6 +167,8 @@ class Counts(msgspec.Struct):
     held_steps: HeldSteps = msgspec.field(default_factory=HeldSteps)
     serial_runs: int = 0
     """The runs in which no two calls overlapped."""
+    work: dict[str, int] = {}
+    """The work of the runs by their main nemesis.  The key is empty for a run that no nemesis drew."""
 
     def describe_lists(self) -> str:
         """Return how far the search got with its single faults and its held steps, or an empty string if it had neither."""
@@ -298,6 +300,7 @@ class Counts(msgspec.Struct):
         self.failover = self.failover or record.failover
         for name in record.nemeses:
             _count(self.nemeses, name)
+        _count(self.work, next(iter(record.nemeses), ""), record.statistics.work)
         for name, held in record.statistics.conditions.items():
             _count(self.conditions, name, int(held))
         for verdict in _worst_per_name(record.verdicts):
@@ -377,7 +380,7 @@ class Counts(msgspec.Struct):
                 for inner, number in counts.items():
                     _count(into, inner, number)
         by_kind = ("ineffective", "ineffective_in_budget", "unlimited")
-        for name in ("aims", "absent", "escapes", "boundaries", "nemeses", "conditions", "servers", *by_kind):
+        for name in ("aims", "absent", "escapes", "boundaries", "nemeses", "work", "conditions", "servers", *by_kind):
             for key, number in getattr(other, name).items():
                 _count(getattr(self, name), key, number)
         self._trim_call_errors()
@@ -453,6 +456,11 @@ class Counts(msgspec.Struct):
         if self.longest_history:
             parts.append(f"longest history {format_count(self.longest_history, 'call')}")
         return ", ".join(parts)
+
+    def describe_work(self) -> str:
+        """Return each main nemesis's part of the work, the largest first, or an empty string if no nemesis drew a run."""
+        drawn = Counter({name: work for name, work in sorted(self.work.items()) if name and work})
+        return ", ".join(f"{clean(name, 80)} {work / drawn.total():.0%}" for name, work in drawn.most_common())
 
     def describe_background(self) -> str:
         """Return a note on the added faults and how to turn them off, or an empty string if there were none."""

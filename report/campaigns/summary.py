@@ -96,6 +96,8 @@ def summary_table(tally: Tally, *, lists_untried: bool = True) -> RenderableType
             ordered = sorted(counts.items(), key=lambda item: (-item[1], item[0]))
             line = Text(", ".join(f"{clean(name, 80)} {number:,}" for name, number in ordered))
             parts += [Padding(Text(title, style="dim"), ABOVE), Padding(line, (0, 0, 0, 2))]
+    if work := tally.describe_work():
+        parts += [Padding(Text("work by main nemesis", style="dim"), ABOVE), Padding(Text(work), (0, 0, 0, 2))]
     return Group(*parts, Text(), *_verdict(tally, lists_untried=lists_untried))
 
 

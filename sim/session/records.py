@@ -84,6 +84,7 @@ class RecordBuilder:
         network = world.network
         return Statistics(
             events=world.event_log.index,
+            work=world.event_log.work,
             messages_sent=network.sent,
             messages_delivered=network.delivered,
             messages_dropped=network.dropped,
