@@ -55,7 +55,7 @@ from .nemeses.long_runs.nemesis import can_run_long, long_runs
 from .nemeses.poisson import poisson
 from .nemeses.selection import is_built_in, requested, select
 from .nemeses.shares import Allocator, Share, Turn
-from .nemeses.single_faults.nemesis import count_early, extend_list, single_faults
+from .nemeses.single_faults.nemesis import extend_list, single_faults
 from .nemeses.starts import limit_starts
 from .nemeses.window import await_return, fit_to_duration, fit_to_programs
 from .support.errors import NemesisRefusedError
@@ -250,12 +250,12 @@ def list_single_faults(scenario: type[Scenario], seed: int, *, mutant: str | Non
 
 def survey_single_faults(
     scenario: type[Scenario], seed: int, reached: float, *, mutant: str | None, budget: str | None
-) -> tuple[list[str], dict[str, int]]:
-    """Return the names of more than `reached` single faults, if there are more, and the counts of omissions.  See `extend_list`."""
+) -> tuple[list[str], dict[str, int], bool]:
+    """Return the names of more than `reached` single faults if there are more, the omissions, and whether a load may add further ones."""
     ctx = _make_context(calibrate(scenario), seed, 0, mutant, budget, None)
     _count_turns(ctx, seed, 0)
-    cases, omissions = extend_list(ctx, max(reached, count_early(ctx)))
-    return [case.name for case in cases], dict(+omissions)
+    cases, omissions, is_partial = extend_list(ctx, reached)
+    return [case.name for case in cases], dict(+omissions), is_partial
 
 
 def find_turn(

@@ -124,10 +124,16 @@ class Statistics(msgspec.Struct, frozen=True):
 
 
 class SingleFault(msgspec.Struct, frozen=True):
-    """An entry in a search's list of single faults.  `shortfall` is the reason why its run did not inject it in full, if there is one."""
+    """An entry in a search's list of single faults.
+
+    Attributes:
+        shortfall: The reason why its run did not inject it in full, if there is one.
+        listed: The names of the entries that its run has found within a machine's rules.  The scenario's own list lacks those.
+    """
 
     name: str
     shortfall: str = ""
+    listed: tuple[str, ...] = ()
 
 
 class HeldSteps(msgspec.Struct, frozen=True):

@@ -80,7 +80,9 @@ def _draw_rounds(ctx: Context, failover: float, gap: float, seconds: float) -> I
     for _ in range(_MOST_ROUNDS):
         for _ in range(restarts):
             restart = draw_from_mix(random.choice(crashes), random, ctx.cast)
-            yield Inject(round(min(at + gap * random.random(), seconds), 4), aim(restart, random.choice(ctx.hosts), AT_ONCE, ctx.place.can_retarget))
+            yield Inject(
+                round(min(at + gap * random.random(), seconds), 4), aim(restart, random.choice(ctx.hosts), AT_ONCE, ctx.place.can_retarget)
+            )
         at += gap * random.uniform(0.5, 1.5)
         if at >= seconds:
             return

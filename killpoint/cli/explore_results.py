@@ -55,7 +55,7 @@ def complete_single_faults(options: Namespace, scenario: type[Scenario], tally: 
     """Give the tally of a search without a failure the list of its single faults.  Cost: usually up to one run."""
     if tally.single_faults and not tally.has_failed:
         counts = tally.single_faults
-        counts.names, counts.omissions = survey_single_faults(
+        counts.names, counts.omissions, counts.is_partial = survey_single_faults(
             scenario, options.seed, counts.reached, mutant=options.mutant, budget=options.budget
         )
 

@@ -20,6 +20,8 @@ class SingleFaultCounts(msgspec.Struct, omit_defaults=True):
         tried: The names of those that were injected in full, sorted.
         shortfalls: The reason for each one that ran, but was not injected in full.
         names: The whole list.  Making it costs a run, so only a search that has passed fills it in.
+        is_partial: Whether `names` lacks the points that only a load of writes reaches.
+        in_rules: The names of the further ones that runs have found within a machine's rules, sorted.
         omissions: The numbers of things that the list does not cover, by their text.
     """
 
@@ -27,22 +29,25 @@ class SingleFaultCounts(msgspec.Struct, omit_defaults=True):
     shortfalls: dict[str, str] = {}
     names: list[str] = []
     omissions: dict[str, int] = {}
+    in_rules: list[str] = []
+    is_partial: bool = False
 
     @property
     def reached(self) -> int:
-        """The number of single faults that ran."""
-        return len({*self.tried, *self.shortfalls})
+        """The number of the scenario's single faults that ran."""
+        return len({*self.tried, *self.shortfalls}.difference(self.in_rules))
 
     def add(self, run: SingleFault) -> None:
         """Count one run."""
         if run.shortfall:
-            self.merge(SingleFaultCounts(shortfalls={run.name: run.shortfall}))
+            self.merge(SingleFaultCounts(shortfalls={run.name: run.shortfall}, in_rules=list(run.listed)))
         else:
-            self.merge(SingleFaultCounts([run.name]))
+            self.merge(SingleFaultCounts([run.name], in_rules=list(run.listed)))
 
     def merge(self, other: SingleFaultCounts) -> None:
         """Add the counts of other runs."""
         self.tried = sorted({*self.tried, *other.tried})
+        self.in_rules = sorted({*self.in_rules, *other.in_rules})
         self.shortfalls = dict(sorted([*self.shortfalls.items(), *other.shortfalls.items()]))
 
     def __bool__(self) -> bool:
@@ -53,8 +58,8 @@ class SingleFaultCounts(msgspec.Struct, omit_defaults=True):
         if not self:
             return ""
         count = f"{len(self.tried):,}"
-        if self.names:
-            count = f"{len(self.names) - len(self._list_rest()):,} of {len(self.names):,}"
+        if total := len(self.names) + len(self.in_rules):
+            count = f"{total - len(self._list_rest()):,} of {'at least ' if self.is_partial else ''}{total:,}"
         parts = [f"single faults: {count} tried", *self._describe_shortfalls()]
         if self.omissions and self.reached >= len(self.names):  # until then, the count itself shows that some are missing
             parts.append("left out: " + ", ".join(f"{clean(text, 80)} ({number:,})" for text, number in self.omissions.items()))
@@ -80,4 +85,4 @@ class SingleFaultCounts(msgspec.Struct, omit_defaults=True):
 
     def _list_rest(self) -> list[str]:
         tried = set(self.tried)
-        return [name for name in self.names if name not in tried]
+        return [name for name in (*self.names, *self.in_rules) if name not in tried]

@@ -6,21 +6,18 @@ their connections.  A loss or a partition does the same to TCP, which retransmit
 
 from __future__ import annotations
 
-from ....sim.fault import ANY, Fault, vary_fault
+from ....sim.fault import Fault, vary_fault
 from ....sim.faults import Delay, Hold, Loss, Partition, Pause, Reorder
 from ....sim.noise import LATENCY
-from ....sim.schedule import Action, Boundary, Inject
-from ...calibration import log_uniform
+from ....sim.schedule import Inject
 from ..context import Context
 from ..late_messages import MOST
 from .rehearsal import Rehearsal, Site, sample_faults
 
-__all__ = ["INSTANT", "can_hold_back", "draw_blind_hold", "draw_delay", "draw_loss", "read_hold"]
+__all__ = ["INSTANT", "can_hold_back", "draw_delay", "draw_loss"]
 
 INSTANT = LATENCY / 10
 """The duration of the fault that delays a message.  It ends before any reply is sent."""
-_BLIND_SECONDS = 0.1, 30.0
-"""The range of a hold whose call is not known.  It should pass that call's timeouts."""
 
 
 def can_hold_back(ctx: Context) -> bool:
@@ -40,32 +37,6 @@ def draw_delay(rehearsal: Rehearsal, request: Site, seconds: float) -> Delay | R
     seconds = round(min(seconds, remaining, _find_longest_delay(ctx, faults, seconds)), 4)
     target = request.peer if request.peer in ctx.hosts else request.host
     return _make_delay(ctx, faults, target, seconds)
-
-
-def draw_blind_hold(ctx: Context) -> Inject | None:
-    """Return a fault that holds one of the next messages, for a machine whose own rules make the calls.  Return None if none is allowed.
-
-    No survey may call behind those rules, so the step is drawn.  A hold of one host's links delays one copy of a broadcast, and a hold of
-    all links delays the remaining copies.
-    """
-    random = ctx.random
-    target = random.choice(ctx.hosts)
-    faults = [fault for fault in sample_faults(ctx) if getattr(fault, "target", "") == target]
-    wanted = log_uniform(random, *_BLIND_SECONDS)
-    fault = _make_delay(ctx, faults, target, round(min(wanted, _find_longest_delay(ctx, faults, wanted)), 4))
-    if fault is None:
-        return None
-    if not ctx.contract.is_limited and random.random() < 0.5:
-        fault = vary_fault(fault, target="all")
-    sender = random.choice((ctx.clients[0], ctx.clients[0], random.choice(ctx.clients), ANY))  # a rule calls from the first idle client
-    return ctx.contract.fit(Inject(0.0, fault, Boundary(sender, "send", 1 + int(random.expovariate(0.25)))))
-
-
-def read_hold(action: Action) -> float:
-    """Return the most seconds for which an action holds single messages, or 0."""
-    if isinstance(action, Inject) and isinstance(action.fault, Delay | Reorder) and action.fault.duration == INSTANT:
-        return action.fault.seconds
-    return 0.0
 
 
 def _make_delay(ctx: Context, faults: list[Fault], target: str, seconds: float) -> Delay | Reorder | None:

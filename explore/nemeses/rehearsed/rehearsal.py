@@ -82,6 +82,7 @@ class Rehearsal:
         timeout: The longest time limit of an operation, in seconds.
         duration: The scenario's `run_for`, or infinity.
         sites: The sites reached since the last call of `record`, in order.
+        passes: The boundaries so far by host and event, as an armed fault counts them.
     """
 
     def __init__(self, ctx: Context, run: LiveRun, operations: Mapping[str, OperationSpec]) -> None:
@@ -93,6 +94,7 @@ class Rehearsal:
         self.timeout = max((spec.timeout for spec in self.operations), default=0.0)
         self.duration = ctx.scenario.mutant(ctx.header.mutant)._kp_duration() or inf
         self.sites: list[Site] = []
+        self.passes: Counter[tuple[str, str]] = Counter()
         self._callers = Callers(ctx, run, operations)
         self._on_site: Callable[[Site, Boundary], bool] | None = None
         self._instant = -1.0
@@ -151,6 +153,7 @@ class Rehearsal:
             self._instant = world.now
             self._hits.clear()
         self._hits[machine.name, event] += 1
+        self.passes[machine.name, event] += 1
         if peer == machine.name:
             return
         host, peer = (CLIENT if name in world.clients else name for name in (machine.name, peer))

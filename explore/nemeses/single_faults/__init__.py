@@ -7,10 +7,12 @@ list, and a failure among them needs little shrinking.
 | --- | --- |
 | `cases` | each kind of fault on each host, and the long outages |
 | `player` | the calls before, during and after a fault |
-| `survey` | the distinct injection points, with the crashes that a crash sweep would try there |
+| `points` | the distinct injection points, with the crashes that a crash sweep would try there |
+| `commits` | the points that follow a commit in a store |
 | `requests` | the calls to stall, and the faults to repeat |
 | `handshakes` | the starts and reconnects to stall |
 | `periodic` | the places at which a background thread is held |
 | `call_sites` | the send at which a fault is repeated |
+| `survey` | the order of all those cases |
 | `nemesis` | the entry point |
 """

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Hashable, Iterable, Sequence
 from enum import Enum, auto
 from itertools import accumulate, zip_longest
 from math import inf
@@ -92,6 +92,7 @@ class Case(NamedTuple):
         is_periodic: Whether its run waits for periodic threads.
         operation: The operation that runs while the fault holds such a thread.
         rank: Its part of the list.  The first cases of each host and of each point have an order of their own.
+        key: The identity of a case at an injection point, which holds in a run with other calls too.
     """
 
     name: str
@@ -109,6 +110,7 @@ class Case(NamedTuple):
     is_periodic: bool = False
     operation: str = ""
     rank: Rank = Rank.LATER
+    key: Hashable = None
 
 
 def list_timed_cases(scenario: type[Scenario], mutant: str | None, seed: int, jobs: Collection[str] = ()) -> list[Case]:

@@ -27,21 +27,24 @@ from .cases import Case, Rank, list_timed_cases, widen_partition
 from .player import Player, measure_unit
 from .survey import Survey
 
-__all__ = ["Listing", "count_early", "estimate_case", "extend_list", "first_start", "list_cases", "single_faults"]
+__all__ = ["Listing", "estimate_case", "extend_list", "first_start", "guess_impaired", "list_cases", "single_faults"]
 
 _T = TypeVar("_T")
 
 _WITHOUT_LOAD, _EARLY_CASES = -1, 12
-"""The key of the survey without a load, and the number of its cases that come before the whole survey's cases."""
+"""The key of the survey without a load, and the number of its further cases that an application tries before the whole survey."""
+_BEFORE_COMMITS = 3
+"""The timed cases that an application tries before its crashes after commits.  Its search may end within twenty cases."""
 _MOST_VARIANTS = 16
 """The most values of one setting that are surveyed."""
 
 
 class Listing(NamedTuple):
-    """Cases, with the result of `Survey.count_omissions`."""
+    """Cases, with the result of `Survey.count_omissions`.  `is_partial` means that the survey has left out a load."""
 
     cases: list[Case]
     omissions: Counter[str]
+    is_partial: bool = False
 
 
 _surveys: WeakKeyDictionary[Calibration, tuple[object, dict[int, Listing]]] = WeakKeyDictionary()
@@ -93,14 +96,15 @@ def estimate_case(ctx: Context) -> float:
 
 def list_cases(ctx: Context, place: int | None = None) -> list[Case]:
     """Return enough of the list to include `place`, or else its part for the drawn settings.  See `extend_list` for the cost."""
-    if place is not None and place < len(timed := _list_timed(ctx)):
+    timed = _list_timed(ctx)[: _BEFORE_COMMITS if is_expensive(ctx.scenario) else None]
+    if place is not None and place < len(timed):
         return timed
-    return extend_list(ctx, count_early(ctx) if place is None else place).cases
+    return extend_list(ctx, _count_early(ctx) if place is None else place).cases
 
 
-def count_early(ctx: Context) -> int:
+def _count_early(ctx: Context) -> int:
     """Return a place from which on the list has the whole first survey."""
-    return len(_list_timed(ctx)) + _EARLY_CASES if is_expensive(ctx.scenario) else 0
+    return len(_list_timed(ctx)) + (_EARLY_CASES if is_expensive(ctx.scenario) else 0)
 
 
 def extend_list(ctx: Context, place: float) -> Listing:
@@ -110,9 +114,14 @@ def extend_list(ctx: Context, place: float) -> Listing:
     if ctx.calibration not in _surveys or _surveys[ctx.calibration][0] != options:
         _surveys[ctx.calibration] = options, {}
     parts = _surveys[ctx.calibration][1]
-    early = _list_early(ctx, parts)
-    if place < len(early):
-        return Listing(early, Counter())
+    if _WITHOUT_LOAD not in parts:  # the load can cost more than all the cases that a short search tries
+        parts[_WITHOUT_LOAD] = _survey(ctx, 0, has_load=False)
+    first = parts[_WITHOUT_LOAD]
+    early = [case for case in first.cases if case.rank is not Rank.LAST][: _count_early(ctx)]
+    if not first.is_partial:
+        parts[0] = first
+    elif place < len(early):
+        return first
     sizes = [len(_list_distinct(values)) for values in ctx.scenario.settings.values()]
     whole, listed = Listing(list(early), Counter()), {case.name for case in early}
     variants = min(max(sizes, default=1), _MOST_VARIANTS)
@@ -127,15 +136,6 @@ def extend_list(ctx: Context, place: float) -> Listing:
         if place < len(whole.cases):
             break
     return whole
-
-
-def _list_early(ctx: Context, parts: dict[int, Listing]) -> list[Case]:
-    """Return the first cases of an application, from a survey without the load.  That load can cost more than all of them."""
-    if not is_expensive(ctx.scenario) or not ctx.has_calls:
-        return []
-    if _WITHOUT_LOAD not in parts:
-        parts[_WITHOUT_LOAD] = _survey(ctx, 0, has_load=False)
-    return [case for case in parts[_WITHOUT_LOAD].cases if case.rank is not Rank.LAST][: len(_list_timed(ctx)) + _EARLY_CASES]
 
 
 def _list_distinct(values: Sequence[_T]) -> list[_T]:
@@ -164,14 +164,14 @@ def _revise_case(ctx: Context, case: Case, record: Record) -> Case:
 
 def _run_with_least_budget(ctx: Context, seed: int, case: Case) -> tuple[Record, str]:
     """Return the result of `_run_case`, which is quorum-safe if the fault allows that."""
-    record, shortfall = _run_case(_make_context(ctx, seed, case.variant, impaired=_guess_impaired(ctx, case)), case)
+    record, shortfall = _run_case(_make_context(ctx, seed, case.variant, impaired=guess_impaired(ctx, case)), case)
     may_exceed = ctx.budget_is_free and not case.is_quorum_safe
     if may_exceed and record.failure is None and any(strike.effect == "over-budget" for strike in record.strikes):
         return _run_case(_make_context(ctx, seed, case.variant, impaired=len(ctx.hosts)), case)
     return record, shortfall
 
 
-def _guess_impaired(ctx: Context, case: Case) -> int:
+def guess_impaired(ctx: Context, case: Case) -> int:
     """Return the number of hosts that a case probably impairs.  Too low a guess only costs a second run."""
     is_deployed = case.deployment is not None or (case.hit is not None and ctx.header.jobs)
     if is_deployed and not case.is_quorum_safe:
@@ -226,11 +226,13 @@ def _survey(outer: Context, variant: int, *, has_load: bool = True) -> Listing:
             if session.stopped:  # a program has crashed, and only a checked run can report that
                 cases.append(Case("no fault", None, -1, player.is_loading))
             cases = [case._replace(work=player.estimate_work(case)) for case in cases]
+            first = _BEFORE_COMMITS if is_expensive(ctx.scenario) else len(cases)
+            cases[first:first] = survey.list_after_commits()
             cases += survey.finish(has_outages=not variant)
     if variant:
         settings = ", ".join(f"{name}={value!r}" for name, value in ctx.header.settings.items())
         cases = [case._replace(name=f"{case.name} with {settings}", variant=variant) for case in cases]
-    return Listing(cases, Counter(survey.count_omissions()))
+    return Listing(cases, Counter(survey.count_omissions()), player.needs_load and not has_load)
 
 
 def _run_case(ctx: Context, case: Case) -> tuple[Record, str]:

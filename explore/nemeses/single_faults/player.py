@@ -59,6 +59,7 @@ class Player:
 
     Attributes:
         has_served: Whether the first call is over, and with it the first start.
+        needs_load: Whether the survey has found that a load may reach further points.
         shortfall: The reason why a long outage or a repetition ended early, or an empty string.
         calls: The finished calls of each operation in turn, with None where no client was idle.
         operation: The operation of such a call that is under way.
@@ -69,6 +70,7 @@ class Player:
         self.run = LiveRun(session, ctx.contract, most_actions, session.scenario._kp_duration() or inf)
         self.rehearsal = Rehearsal(ctx, self.run, session.operations)
         self.has_served = False
+        self.needs_load = False
         self.shortfall = ""
         self.calls: list[Attempt | None] = []
         self.operation: OperationSpec | None = None
@@ -206,9 +208,9 @@ class Player:
         run.wait(self._unit, is_done)
         self._idle_rate = (log.work - work) / self._unit
         self._run_jobs(is_done)
-        if not has_load or not self._ctx.scenario._kp_has_long_cases:
-            return
-        if is_done() or self._count_disk_operations() == before or not self._ctx.with_tag("crash"):
+        uses_disk = self._count_disk_operations() > before
+        self.needs_load = uses_disk and self._ctx.scenario._kp_has_long_cases and bool(self._ctx.with_tag("crash"))
+        if not has_load or not self.needs_load or is_done():
             return
         pattern = [self._ctx.calls.call(0.0, spec, self._ctx.random) for spec in self._writers]
         self._load = Load.repeat(0.0, pattern, _LOAD_WRITES, gap)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Callable, Sequence
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeAlias
 
 import hypothesis
 from hypothesis.stateful import RuleBasedStateMachine
@@ -16,6 +16,9 @@ from .internals import (
 )
 from .strategies import WeightedStrategy
 
+Shares: TypeAlias = Sequence[tuple[Sequence[str], float]]
+"""Groups of rules by their names, each with a share of the steps."""
+
 
 def is_rule_or_invariant(member: object) -> bool:
     """Return True if a member of a class has a decorator of `hypothesis.stateful`, such as `@rule` or `@invariant`."""
@@ -26,6 +29,11 @@ def list_rule_signatures(kind: type[RuleBasedStateMachine]) -> list[tuple[str, l
     """Return the name and the argument names of each rule and `@initialize` rule, sorted."""
     setup = kind.setup_state()
     return sorted((each.function.__name__, sorted(each.arguments)) for each in (*setup.rules, *setup.initializers))
+
+
+def list_initializers(kind: type[RuleBasedStateMachine]) -> list[str]:
+    """Return the names of the `@initialize` rules."""
+    return [each.function.__name__ for each in kind.setup_state().initializers]
 
 
 def wrap_rules(machine: RuleBasedStateMachine, wrap: Callable[[Function], Function]) -> None:
@@ -49,12 +57,12 @@ def postpone_initializers(machine: RuleBasedStateMachine, first: str) -> Callabl
     return lambda: pending.extend(later)
 
 
-def prefer_rules(machine: RuleBasedStateMachine, groups: Sequence[Sequence[str]], find_shares: Callable[[], Sequence[float]]) -> None:
+def prefer_rules(machine: RuleBasedStateMachine, find_shares: Callable[[], Shares]) -> None:
     """Give each group of rules a share of the steps that the groups before it leave.  Hypothesis picks the other steps among all rules.
 
     Hypothesis alone disables half of the rules in an average example, and gives the rest equal shares.
     """
-    machine._rules_strategy = _PreferredRules(machine._rules_strategy, groups, find_shares)  # type: ignore[assignment]
+    machine._rules_strategy = _PreferredRules(machine._rules_strategy, find_shares)  # type: ignore[assignment]
 
 
 class Invariant(NamedTuple):
@@ -104,17 +112,17 @@ def list_strategies(machine: RuleBasedStateMachine, name: str) -> dict[str, Any]
 class _PreferredRules(WeightedStrategy[Any]):
     """The next rule of a machine and its arguments, in the format of Hypothesis's `RuleStrategy`."""
 
-    def __init__(self, usual: Any, groups: Sequence[Sequence[str]], find_shares: Callable[[], Sequence[float]]) -> None:
+    def __init__(self, usual: Any, find_shares: Callable[[], Shares]) -> None:
         super().__init__()
         self._usual = usual
         self._flags = usual.enabled_rules_strategy
         self._is_valid = usual.is_valid
-        self._groups = [[each for each in usual.rules if each.function.__name__ in names] for names in groups]
         self._find_shares = find_shares
 
     def build(self, draw: Function, draw_boolean: Callable[[float], bool]) -> Any:
         draw(self._flags)  # only the first draw makes a choice, and a later step that made it could not be deleted
-        for rules, share in zip(self._groups, self._find_shares(), strict=True):
+        for names, share in self._find_shares():
+            rules = [each for each in self._usual.rules if each.function.__name__ in names]
             if rules and draw_boolean(share) and any(map(self._is_valid, rules)):
                 chosen = draw(sampled_from(rules).filter(self._is_valid))
                 return chosen, {name: draw(strategy) for name, strategy in chosen.arguments_strategies.items()}

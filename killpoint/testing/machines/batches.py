@@ -108,12 +108,12 @@ class BatchSearch:
 
     def _name_single_faults(self) -> None:
         counts = self._progress.tally.single_faults
-        if counts:
+        if counts.reached:
             survey = _Survey(counts.reached)  # a worker has made most of its runs already
-            counts.names, counts.omissions = self._jobs.take(survey, iter(())) or self._survey(survey)
+            counts.names, counts.omissions, counts.is_partial = self._jobs.take(survey, iter(())) or self._survey(survey)
             self._jobs.confirm_pass(survey)
 
-    def _survey(self, survey: _Survey) -> tuple[list[str], dict[str, int]]:
+    def _survey(self, survey: _Survey) -> tuple[list[str], dict[str, int], bool]:
         kind = self._config.source.kind
         return survey_single_faults(
             kind._kp_find_drawn_scenario(), self._config.seed, survey.reached, mutant=kind.mutant, budget=kind.budget

@@ -19,7 +19,6 @@ from ...explore.nemeses.evidence import read_again
 from ...explore.nemeses.keys import KeyDrawer
 from ...explore.nemeses.kinds import Kind
 from ...explore.nemeses.poisson import poisson
-from ...explore.nemeses.rehearsed.holds import draw_blind_hold
 from ...properties.history import Value
 from ...sim.fault import Fault
 from ...sim.scenario import OperationSpec, Scenario
@@ -54,8 +53,6 @@ _SEED_END = 2**63
 _DIGITS = st.shared(st.binary(min_size=4, max_size=4).map(int.from_bytes))
 AFTER_READ_BACK = 0.1
 """The share of single faults that wait for the read-back, if the scenario has one."""
-HOLD_SHARE = 0.5
-"""The share of single faults that hold a message, if the user's rules make calls that no followed schedule has."""
 BACKGROUND_SHARE = 0.5
 """The probability that a background nemesis takes part in one call of the rule `inject_background`."""
 
@@ -145,9 +142,9 @@ class FaultDrawer:
         self._mutant = mutant
         self.kinds = list(kinds)
 
-    def injections(self, *, holds_steps: bool) -> st.SearchStrategy[Injection]:
-        """Return a strategy for one fault, which usually waits for an injection point.  With `holds_steps`, some hold a message."""
-        return _Built(partial(self._draw_injection, holds_steps))
+    def injections(self) -> st.SearchStrategy[Injection]:
+        """Return a strategy for one fault, which usually waits for an injection point."""
+        return _Built(self._draw_injection)
 
     def backgrounds(self, nemeses: Sequence[Nemesis]) -> st.SearchStrategy[dict[str, Fault]]:
         """Return a strategy for the faults of some of these built-in background nemeses, by the name of each."""
@@ -165,10 +162,8 @@ class FaultDrawer:
                     background[nemesis.name] = (ctx.contract.fit(action) or action).fault
         return background
 
-    def _draw_injection(self, holds_steps: bool, draw: Callable[..., Any], draw_boolean: Callable[[float], bool]) -> Injection:
+    def _draw_injection(self, draw: Callable[..., Any], draw_boolean: Callable[[float], bool]) -> Injection:
         ctx = self.make_context(draw(SEEDS))
-        if holds_steps and draw_boolean(HOLD_SHARE) and (hold := draw_blind_hold(ctx)) is not None:
-            return hold.fault, hold.boundary
         ctx.swarm.faults = self.kinds
         ctx.swarm.span = inf  # so that a fault is sure to come
         action = next(each for each in poisson(ctx) or () if isinstance(each, Inject))

@@ -23,11 +23,13 @@ class RunPlan(NamedTuple):
         number: The number of the schedule that the run follows, or else the count of the earlier runs.
         follows: Whether the run follows a schedule of `explore`.
         steps: The most steps, or None for Hypothesis's default.  With 0, the machine has nothing to add to the schedule.
+        turn: The count of the earlier runs of the directed search, if this run belongs to it.
     """
 
     number: int
     follows: bool = False
     steps: int | None = None
+    turn: int | None = None
 
 
 class Link(Protocol):

@@ -131,18 +131,19 @@ class Progress:
         self._digests.add(digest)
         self.show()
 
-    def add_recovery_doubts(self, doubts: Iterable[Doubt]) -> None:
-        """Count the invariants that a run's recovery phase has left unjudged."""
+    def add_doubts(self, doubts: Iterable[Doubt]) -> None:
+        """Count the doubts about the user's code.  One with a subject names an invariant that the recovery phase has left unjudged."""
         for doubt in doubts:
-            self.tally.checks.owe(f"{doubt.subject}() in recovery", make_mark(doubt))
-            if doubt not in self.tally.given_doubts:
+            if doubt.subject:
+                self.tally.checks.owe(f"{doubt.subject}() in recovery", make_mark(doubt))
+            if all(doubt.key != known.key for known in self.tally.given_doubts):
                 self.tally.given_doubts.append(doubt)
 
     def merge(self, counts: BatchCounts) -> None:
         """Count a batch that has passed in a worker."""
         for alone, digest in counts.runs:
             self._add_run(alone, digest)
-        self.add_recovery_doubts(counts.doubts)
+        self.add_doubts(counts.doubts)
         self.rule_calls.update(counts.rule_calls)
         self.sought |= counts.sought
         self.state.deferred |= counts.deferred
@@ -256,7 +257,7 @@ class WorkerProgress(Progress):
         self._runs.append((alone, digest))
         self.state.merge(alone)
 
-    def add_recovery_doubts(self, doubts: Iterable[Doubt]) -> None:
+    def add_doubts(self, doubts: Iterable[Doubt]) -> None:
         """Keep the doubts for the test."""
         self._doubts += doubts
 

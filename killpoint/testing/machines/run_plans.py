@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 
+from ...explore.inspection.cost import is_expensive
 from ...explore.nemeses.context import Context
 from ...explore.nemeses.default import find_share
 from ...explore.nemeses.director.nemesis import hand_overs, play_phases
@@ -14,6 +15,7 @@ from ...explore.nemeses.rehearsed.nemesis import REHEARSED, play_rounds
 from ...sim.recovery import list_promises
 from ...sim.scenario import ScenarioError
 from ...sim.schedule import QUORUM_SAFE, Schedule
+from ..hypothesis_adapter.rules import Shares
 from .cluster_strategies import NUMBERS
 from .core import MachineCore
 from .following import Follower
@@ -22,6 +24,8 @@ from .members import keeps_rule
 from .overrides import create_drawer, has_all_calls, has_user_rules, is_plain
 
 __all__ = [
+    "ROUND",
+    "SEQUENCE",
     "find_player",
     "find_shares",
     "hands_over",
@@ -32,6 +36,7 @@ __all__ = [
     "may_follow",
     "plan_header",
     "plan_run",
+    "plan_sequence",
 ]
 
 __tracebackhide__ = True  # pytest shows the user's frames only
@@ -57,14 +62,26 @@ _FIRST_FREE, _FREE_ONE_IN = 6, 16
 _BETWEEN_SHARE = 0.5
 """The share of the steps that the user's rules get between the parts of a schedule."""
 
+ROUND = 10
+"""The runs of the directed search that share one sequence of steps."""
+SEQUENCE = NUMBERS - 1
+"""The number of every run that draws such a sequence.  It has neither faults nor noise."""
+_SEQUENCE_STEPS = (25, 25, 50, 25, 100)
+"""The steps of the sequences, in turn.  The longer ones reach the points behind thresholds."""
+_WAIT_SHARE, _CALL_SHARE = 0.15, 0.25
+"""The share of a sequence's steps for `advance`, and of the others for the standard calls.  The user's rules get the rest."""
+
 
 def plan_run(cls: type[MachineCore], earlier: int) -> RunPlan:
     """Return the plan of the run that comes after `earlier` others."""
     has_own_rules = has_user_rules(cls)
     free = range(2, earlier + 1, 2) if has_own_rules else range(_FIRST_FREE, earlier + 1, _FREE_ONE_IN)
+    turn = _count_directed(cls, earlier)
+    if _count_directed(cls, earlier + 1) > turn:
+        return RunPlan(earlier, steps=_limit_steps(cls, earlier), turn=turn)  # a turn with nothing to repeat is a free run
     if earlier in free or not keeps_rule(cls, "follow_schedule"):
         return RunPlan(earlier, steps=_limit_steps(cls, earlier))
-    number = earlier - len(free) - 1  # run 0 is free too
+    number = earlier - len(free) - _count_directed(cls, earlier, 2) - 1  # run 0 is free too
     if has_own_rules or not may_follow(cls, number):
         return RunPlan(number, follows=True, steps=_NEMESIS_STEPS)
     return RunPlan(number, follows=True, steps=0 if is_plain(cls) else 2)  # `start` and `follow_schedule`
@@ -79,16 +96,43 @@ def _limit_steps(cls: type[MachineCore], number: int) -> int | None:
     return None if plan_header(cls, number) is None else _NEMESIS_STEPS
 
 
-def find_shares(number: int, follower: Follower | None) -> tuple[float, float, float, float]:
-    """Return the shares of the next step for `run_long`, for `hand_over`, for the user's rules and for `follow_schedule`."""
-    if follower is not None:
-        if not follower.remaining:
-            return 0.0, 0.0, 1.0, 0.0
-        return 0.0, 0.0, _BETWEEN_SHARE if follower.interleaves else 0.0, 1.0
-    long = _LONG_SHARE if is_long(number) else 0.0
-    directed = _HAND_OVER_SHARE if hands_over(number) else 0.0
-    own = _OWN_SHARE if (number + 1) % _SWARM_ONE_IN else 0.0
-    return long, directed, own, 0.0
+def _count_directed(cls: type[MachineCore], end: int, step: int = 1) -> int:
+    """Return how many of the runs 1, 1 + `step` and so on before `end` belong to the directed search.
+
+    It gets two runs in three if the rules make calls that no followed schedule has.  Otherwise it gets half of the free runs.
+    The first runs stay free or followed, because their many faults find a shallow bug at once.
+    """
+    if not has_user_rules(cls) or not keeps_rule(cls, "inject_at"):
+        return 0
+    period, places = (4, [4]) if has_all_calls(cls) else (6, [5, 7, 8, 10])
+    rows = [range(place, end, period) for place in places if (place - 1) % step == 0]
+    return sum(len(row) - sum(long in row for long in _LONG_RUNS) for row in rows)
+
+
+def plan_sequence(cls: type[MachineCore], number: int) -> RunPlan:
+    """Return the plan of the run that draws the steps for a round of the directed search."""
+    lengths = _SEQUENCE_STEPS[:1] if is_expensive(cls.scenario) else _SEQUENCE_STEPS
+    return RunPlan(SEQUENCE, steps=lengths[number % len(lengths)])
+
+
+def find_shares(number: int, follower: Follower | None, own: Sequence[str], standard: Sequence[str]) -> Shares:
+    """Return the groups of rules that are preferred for the next step.  `own` names the user's rules, and `standard` the others."""
+
+    def select(name: str) -> list[str]:
+        return [name] if name in standard else []
+
+    if number == SEQUENCE:
+        calls = [name for name in standard if name.startswith("call_")]
+        return (select("advance"), _WAIT_SHARE), (calls, _CALL_SHARE), (own, 1.0), ([*calls, *select("advance")], 1.0)
+    if follower is None:
+        long = _LONG_SHARE if is_long(number) else 0.0
+        directed = _HAND_OVER_SHARE if hands_over(number) else 0.0
+        shares = long, directed, _OWN_SHARE if (number + 1) % _SWARM_ONE_IN else 0.0, 0.0
+    elif follower.remaining:
+        shares = 0.0, 0.0, _BETWEEN_SHARE if follower.interleaves else 0.0, 1.0
+    else:
+        shares = 0.0, 0.0, 1.0, 0.0
+    return list(zip((select("run_long"), select("hand_over"), own, select("follow_schedule")), shares, strict=True))
 
 
 def may_follow(cls: type[MachineCore], number: int) -> bool:

@@ -24,10 +24,10 @@ from ...sim.scenario.keys import is_pool
 from ...sim.scenario.placeholders import find_layout
 from ...sim.schedule import BUDGETS, QUORUM_SAFE, Inject
 from ..schedule_strategy import uniform_integers
-from .cluster_strategies import SEEDS, Opening, keys, nested_keys, openings, schedule_parts
+from .cluster_strategies import NUMBERS, SEEDS, Opening, keys, nested_keys, openings, schedule_parts
 from .members import GENERATED, is_generated
-from .overrides import create_drawer, has_all_calls, has_own_rules, is_standard, list_adding_nemeses, list_standard_operations
-from .run_plans import list_rehearsed, may_follow, plan_header
+from .overrides import create_drawer, has_own_rules, is_standard, list_adding_nemeses, list_standard_operations
+from .run_plans import SEQUENCE, list_rehearsed, may_follow, plan_header
 from .standard_steps import ENOUGH_PHASES, StandardSteps
 
 __all__ = ["install_rules", "prefer_mixin"]
@@ -71,6 +71,8 @@ def _start_rule(cls: type[StandardSteps]) -> Callable[..., Any]:
     def plan_arguments(opening: Opening) -> dict[str, object]:
         if opening.schedule is not None:
             return {"budget": QUORUM_SAFE, "noise_variant": None, "settings": None}
+        if opening.variant % NUMBERS == SEQUENCE:
+            return {"budget": cls.budget or QUORUM_SAFE, "noise_variant": None}
         header = plan_header(cls, opening.variant)
         if header is None:
             return {}
@@ -80,7 +82,7 @@ def _start_rule(cls: type[StandardSteps]) -> Callable[..., Any]:
     plans = st.shared(opening.map(plan_arguments))
 
     def unless_planned(name: str, free: st.SearchStrategy[Any]) -> st.SearchStrategy[Any]:
-        return plans.flatmap(lambda planned: st.just(planned[name]) if planned else free)
+        return plans.flatmap(lambda planned: st.just(planned[name]) if name in planned else free)
 
     budgets = st.sampled_from([cls.budget] if cls.budget else BUDGETS)
     settings = st.fixed_dictionaries({name: st.sampled_from(list(values)) for name, values in cls.scenario.settings.items()})
@@ -149,7 +151,7 @@ def _nemesis_rules(cls: type[StandardSteps]) -> list[Callable[..., Any]]:
     if not drawer.kinds:
         return []
     backgrounds = [each for name, each in list_adding_nemeses(cls).items() if each.part == BACKGROUND and is_built_in(name)]
-    rules = [rule(step=drawer.injections(holds_steps=not has_all_calls(cls)))(base.inject_at)]
+    rules = [rule(step=drawer.injections())(base.inject_at)]
     if backgrounds:
         # Overlapping duplicates would multiply, and flood a protocol that answers every message.
         after_the_last = precondition(lambda state: state.cluster.now >= state._kp_background_end)

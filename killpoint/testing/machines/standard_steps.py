@@ -19,14 +19,12 @@ from ...explore.nemeses.director.tuning import EXPENSIVE_PHASES
 from ...explore.nemeses.keys import KeyDrawer
 from ...explore.nemeses.lasting_fault import lasting_fault
 from ...explore.nemeses.long_runs.nemesis import long_runs, play_long_run
-from ...explore.nemeses.rehearsed.holds import read_hold
 from ...explore.support.options import current
 from ...properties.history import Value
 from ...report.campaigns.stats import Tally
 from ...sim import faults
 from ...sim.fault import Fault
 from ...sim.faults.message_noise import restrict_noise
-from ...sim.noise import LATENCY
 from ...sim.scenario import Scenario, ScenarioError
 from ...sim.schedule import BUDGETS, QUORUM_SAFE, Action, Boundary, Inject, Load, Noise
 from ..cluster import Cluster
@@ -36,7 +34,7 @@ from .core import MachineCore
 from .following import Follower, draw_followed
 from .link import Link, RunPlan
 from .members import is_generated, is_users
-from .overrides import create_drawer, has_all_calls, has_user_rules, list_standard_operations
+from .overrides import create_drawer, has_user_rules, list_standard_operations
 from .run_plans import find_player, find_shares, hands_over, is_long, list_unfollowed, make_lasting_context, plan_run
 
 __all__ = ["ENOUGH_PHASES", "StandardSteps"]
@@ -70,14 +68,11 @@ class StandardSteps(MachineCore):
         super()._kp_set_up_rules()
         names = [each.function.__name__ for each in self.rules]
         own = [name for name in names if not is_generated(getattr(type(self), name, None))]
-        long, directed, following = ([] if name in own else [name] for name in ("run_long", "hand_over", "follow_schedule"))
-        prefer_rules(self, [long, directed, own, following], self._kp_find_shares)
+        standard = [name for name in names if name not in own]
+        prefer_rules(self, lambda: find_shares(self._kp_number, self._kp_follower, own, standard))
         drawn_rules = (self.inject_at, self.hand_over, self.inject_background)
         if currently_in_test_context() and any(map(is_generated, drawn_rules)):
             measure(self.scenario)
-
-    def _kp_find_shares(self) -> tuple[float, float, float, float]:
-        return find_shares(self._kp_number, self._kp_follower)
 
     @classmethod
     def _kp_begin_example(cls, link: Link) -> None:
@@ -397,7 +392,6 @@ class StandardSteps(MachineCore):
     def _kp_complete_example(self) -> None:
         """End some runs with a lasting fault, if the scenario declares `Available`."""
         cluster = self.cluster
-        self._kp_await_held_messages()
         if self._kp_follower is not None:
             self._kp_skip_needless_wait(self._kp_follower)
             return
@@ -410,19 +404,6 @@ class StandardSteps(MachineCore):
         actions = lasting_fault(ctx)
         if actions is not None:
             self._kp_end_with(drop_placeholders(actions))
-
-    def _kp_await_held_messages(self) -> None:
-        """Let the messages that `inject_at` has held arrive.  The recovery phase may be too short for them."""
-        cluster = self.cluster
-        session = cluster._kp_session
-        while not cluster._kp_closed and not session.stopped and not has_all_calls(type(self)):
-            actions = session.schedule.actions
-            strikes = [strike for strike in session.strikes if strike.struck and strike.action < len(actions)]
-            ends = [strike.time + read_hold(actions[strike.action]) for strike in strikes]
-            remaining = max(ends, default=0.0) - cluster.now
-            if remaining <= 0:
-                return
-            cluster.advance(round(remaining + LATENCY, 6))  # a hold that still waits may strike meanwhile
 
     def _kp_skip_needless_wait(self, follower: Follower) -> None:
         """End a long run without time to catch up, if the machine has only watched it.  That time can cost more than the run."""

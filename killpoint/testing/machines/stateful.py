@@ -7,13 +7,16 @@ choice.
 A run that spends its allowance of work defers its batch.  The batch is repeated from its start, because the earlier examples decide the
 later ones.  Hypothesis reports no targets for such a batch, so a search with a count can give the next batches other sizes.
 
+The directed search (`directed.py`) repeats drawn steps without the engine.
+
 The first failure stops Hypothesis, and becomes a record for Killpoint's shrinker and report.
 """
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Iterable
-from contextlib import suppress
+from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass
 from functools import partial
 from unittest import SkipTest
@@ -27,7 +30,7 @@ from ...explore.storage.unfinished_runs import attach_unfinished
 from ...sim.base.doubts import Doubt
 from ...sim.noise import keyed_integer
 from ...sim.record import Record
-from ...sim.recovery import pause_allowance, renew_allowance
+from ...sim.recovery import AllowanceSpent, grant_allowance, pause_allowance, renew_allowance
 from ...sim.schedule import Inject, Schedule
 from ..hypothesis_adapter.examples import collect_notes, encode_choices
 from ..hypothesis_adapter.internals import StaleStepsError
@@ -37,10 +40,12 @@ from .batches import BatchSearch
 from .config import Config
 from .core import MachineCore
 from .database import CheckedDatabase
+from .directed import DirectedSearch
 from .failed_run import FailedRun, hash_rules
 from .link import RunDeferred, RunPlan
 from .numbered import run_numbered
 from .progress import Progress, events_of
+from .run_plans import ROUND, plan_sequence
 from .source import MachineSource
 from .step_log import WHOLE_MACHINE, StepLog
 
@@ -70,6 +75,14 @@ class MachineRun:
     number: int = -1
     latest: Schedule | None = None
     running: StepLog | None = None
+    newest: StepLog | None = None
+
+    def read_steps(self) -> Schedule | None:
+        """Return the schedule of the newest machine with its steps, or None if it has not started a cluster."""
+        log = self.newest
+        if log is None or log.session is None:
+            return None
+        return log.complete(log.session.schedule, self.source.register(WHOLE_MACHINE))
 
     def build_test(self, chosen: settings, seed: int = 0) -> Callable[[], None]:
         """Return the Hypothesis test of one batch."""
@@ -81,14 +94,12 @@ class MachineRun:
         self.source.kind._kp_begin_example(self)
         with pause_allowance():
             machine = self.source.make_machine()
-        self.running = machine._kp_log
+        self.running = self.newest = machine._kp_log
         return machine
 
     def note_interrupt(self, interrupt: BaseException) -> None:
         """Let an interrupt carry the unfinished run with its steps, so that it is saved."""
-        log, schedule = self.running, None
-        if log is not None and log.session is not None:
-            schedule = log.complete(log.session.schedule, self.source.register(WHOLE_MACHINE))
+        schedule = None if self.running is None else self.read_steps()
         attach_unfinished(interrupt, self.source.kind.scenario, schedule, reference=self.source.kind.reference)
 
     def count_call(self, name: str) -> None:
@@ -110,7 +121,7 @@ class MachineRun:
             return
         self.progress.add(record)
         self.progress.sought.update(sought)
-        self.progress.add_recovery_doubts(doubts)
+        self.progress.add_doubts(doubts)
 
     def make_failure(self, record: Record, log: StepLog, check: str, error: BaseException | None) -> FailedRun:
         """Return the exception that stops Hypothesis at a failing run."""
@@ -120,7 +131,9 @@ class MachineRun:
 
 def explore_stateful(kind: type[MachineCore], progress: Progress) -> FailedRun | Record | None:
     """Run examples until the configuration is satisfied.  Return a run to shrink, a failure that no schedule repeats, or None."""
-    found = BatchSearch(progress, partial(_plan_batch, kind, progress), partial(_run_batch, kind)).find_failure()
+    config = progress.config
+    directed = DirectedSearch(config.source, config.seed, partial(_draw_uncounted, config))
+    found = BatchSearch(progress, partial(_plan_batch, kind, progress), partial(_run_batch, kind, directed)).find_failure()
     if not isinstance(found, FailedRun):
         return found
     progress.config.source.first_failure = found.record
@@ -155,28 +168,66 @@ def _plan_batch(kind: type[MachineCore], progress: Progress, done: int, number: 
     return Batch(done, 1, number, kind._kp_plan_run(done) if done else None)
 
 
-def _run_batch(kind: type[MachineCore], batch: Batch, progress: Progress) -> FailedRun | Record | None:
+def _run_batch(kind: type[MachineCore], directed: DirectedSearch, batch: Batch, progress: Progress) -> FailedRun | Record | None:
     config, plan = progress.config, batch.plan
     progress.batch_end = batch.done + batch.size
     watch = partial(progress.suspicions.watch, batch.done, is_last=batch.is_deferred)
     if plan is not None and plan.steps == 0:  # a whole schedule is one step, so `max_actions` does not apply
         numbers = range(plan.number, plan.number + 1)
         return run_numbered(kind, progress, numbers, defer=lambda _number: progress.defer(batch), watch=lambda _number: watch())
-    skipped = {Phase.shrink, Phase.explain}
-    if batch.number or not config.reuses_database:
-        skipped.add(Phase.reuse)
-    database = None if config.database is None else CheckedDatabase(config.database)
-    chosen = _settings(config, skipped, max_examples=batch.size, database=database)
-    if plan is not None and config.max_actions is None:
-        chosen = settings(chosen, stateful_step_count=plan.steps or chosen.stateful_step_count)
+    turn = None if plan is None else plan.turn
     state = MachineRun(config.source, progress, config.seed, batch.number, plan, batch.counted, batch.done - 1)
-    test = state.build_test(chosen, keyed_integer(config.seed, "batch", batch.number))
+    seed = keyed_integer(config.seed, "batch", batch.number)
     try:
+        if turn is not None and turn % ROUND:
+            record = _repeat_sequence(directed, turn, batch, progress, watch)
+            if record is not None:
+                return None if record.failure is None else record
+        elif turn is not None:
+            state.plan, seed = plan_sequence(kind, turn // ROUND), keyed_integer(config.seed, "sequence", turn // ROUND)
+        test = _build_batch(state, config, batch.size, seed)
         with progress.statistics.collect(), watch():
             return _run(state, test)
-    except RunDeferred:
+    except (RunDeferred, AllowanceSpent):
         progress.defer(batch)
         return None
+    finally:
+        if turn is not None and not turn % ROUND:
+            directed.keep(turn // ROUND, state.read_steps())
+
+
+def _build_batch(state: MachineRun, config: Config, size: int, seed: int) -> Callable[[], None]:
+    skipped = {Phase.shrink, Phase.explain}
+    if state.batch or not config.reuses_database:
+        skipped.add(Phase.reuse)
+    database = None if config.database is None or state.progress is None else CheckedDatabase(config.database)
+    chosen = _settings(config, skipped, max_examples=size, database=database)
+    if state.plan is not None and config.max_actions is None:
+        chosen = settings(chosen, stateful_step_count=state.plan.steps or chosen.stateful_step_count)
+    return state.build_test(chosen, seed)
+
+
+def _draw_uncounted(config: Config, number: int) -> Schedule | None:
+    """Draw the sequence of a round again.  Another process has counted and judged it."""
+    state = MachineRun(config.source, None, config.seed, 1, plan_sequence(config.source.kind, number))
+    with grant_allowance(), suppress(RunDeferred):
+        _run(state, _build_batch(state, config, 1, keyed_integer(config.seed, "sequence", number)))
+    return state.read_steps()
+
+
+def _repeat_sequence(
+    directed: DirectedSearch, turn: int, batch: Batch, progress: Progress, watch: Callable[[], AbstractContextManager[None]]
+) -> Record | None:
+    """Run and count a turn of the directed search.  Return None if it has nothing to count."""
+    began = time.perf_counter()
+    directed.catch_up(turn)
+    with watch():
+        record, doubts = directed.run(turn, batch.done)
+    progress.add_doubts(doubts)
+    if record is not None:
+        progress.add(record)
+        progress.statistics.add_example(time.perf_counter() - began, [*events_of(record)], failed=record.failure is not None)
+    return record
 
 
 def reuse_examples(kind: type[MachineCore], config: Config) -> bool:

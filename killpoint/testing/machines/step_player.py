@@ -14,6 +14,7 @@ from hypothesis.errors import HypothesisException
 from msgspec.structs import replace
 
 from ...properties.verdict import Status, Verdict
+from ...sim.base.doubts import Doubt
 from ...sim.base.user_errors import AuthorError
 from ...sim.record import Record
 from ...sim.scenario.unique_values import count_unused, renumber_action
@@ -87,7 +88,7 @@ class StepPlayer(Player):
         self._applied_at: Counter[float] = Counter()
         self._rule_unique = 0
         self._checked_at: float | None = None
-        self._invariants_act = False
+        self.invariants_act = False
         self._has_ended = False
         self._recover: Callable[[], None] | None = None
         self._violation: Verdict | None = None
@@ -141,9 +142,23 @@ class StepPlayer(Player):
         while self._steps:
             self._play(self._steps.popleft())
 
+    def play(self, step: Step) -> None:
+        """Play a step that the schedule lacks, after all others."""
+        self._steps.append(step)
+        self.play_rest()
+
+    @property
+    def may_wait(self) -> bool:
+        """True if time can pass without a rule of the user's."""
+        return self._log.may_wait
+
+    def list_doubts(self) -> list[Doubt]:
+        """Return the doubts about invariants that the recovery phase has left unjudged."""
+        return list(self._recovery.doubts.values())
+
     def check_after_wait(self) -> None:
         """Check the invariants as the rule `advance` would, unless that would change the run."""
-        if self._invariants_act or self._log.is_busy or not self._log.may_wait:
+        if self.invariants_act or self._log.is_busy or not self._log.may_wait:
             return
         if self._checked_at != self._session.now:
             self._check()
@@ -262,7 +277,7 @@ class StepPlayer(Player):
         with self._judging():
             for invariant in filter(self._is_wanted, list_due_invariants(self._machine)):
                 self._check_one(invariant)
-        self._invariants_act |= before != (session.applied, session.now)
+        self.invariants_act |= before != (session.applied, session.now)
         self._checked_at = session.now
 
     def _check_one(self, invariant: Invariant) -> None:
