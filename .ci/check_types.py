@@ -2,9 +2,9 @@
 
 Usage: python .ci/check_types.py [--cache-dir FOLDER] [PATH ...]
 
-A path is a page of the manual, a folder of modules or one module.  A planted mistake in `tests/type_checks/` has a `type: ignore` comment with its
-error code, so mypy reports the comment if it misses the mistake.  All programs share one run of mypy, with the project's settings.  After
-`mypy -p killpoint` it therefore takes a few seconds.
+A path is a page of the manual, a folder of modules or one module.  A planted mistake in `tests/type_checks/` has a `type: ignore` comment
+with its error code, so mypy reports the comment if it misses the mistake.  All programs share one run of mypy, with the project's settings.
+After `mypy -p killpoint` it therefore takes a few seconds.
 """
 
 from __future__ import annotations

@@ -16,7 +16,7 @@ from ..properties.history import History, Operation, Value
 from ..properties.verdict import Status
 from ..sim.base.marks import HELD, RECOVERY
 from ..sim.fault import Fault
-from ..sim.faults import Cancellation, ConnectionDrop, ConnectionReset, Partition, PowerLoss, RollingRestart
+from ..sim.faults import Cancellation, ConnectionDrop, ConnectionReset, Partition, PowerLoss, Preemption, RollingRestart
 from ..sim.record import Record, Strike
 from ..sim.recording.trace import TraceEvent
 from ..sim.schedule import (
@@ -455,6 +455,8 @@ def strike_text(strike: Strike, *, at_length: bool = False, when: bool = False) 
     """
     if not strike.struck:
         return idle_text(strike.effect, strike.detail, at_length=at_length)
+    if strike.fault == Preemption.kind() and not strike.effective:
+        return f"its place was not reached on {' '.join(strike.hosts)}"
     parts = [(f"injected on {' '.join(strike.hosts)}" if strike.hosts else "injected") + (f" at {seconds(strike.time)}" if when else "")]
     parts += [f"phase {strike.phase}"] if strike.phase else []
     if strike.losses:

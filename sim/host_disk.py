@@ -278,9 +278,10 @@ class SimDisk:
     async def fsync_directory(self, path: str = "") -> None:
         """Make names durable."""
         path = decode(path)
+        began = self._image.begin_sync()
         await self._begin("fsync_directory", path)
         if not self.lies:
-            self._image.fsync_directory(path)
+            self._image.fsync_directory(path, began)
         self._image.refuse_file(path)
 
     @_run_by_engine

@@ -37,7 +37,7 @@ from .base.decisions import (
     TaskNoise,
     TcpNoise,
 )
-from .base.thread_observer import current_observer
+from .base.thread_observer import ThreadObserver, current_observer
 
 __all__ = ["LATENCY", "LEAST_REORDERING", "Fate", "ForcedPreemption", "NoiseSource", "keyed_bytes", "keyed_integer"]
 
@@ -202,6 +202,18 @@ class NoiseSource:
     def keep_in(self, decisions: list[Override]) -> None:
         """Call `decisions.append` with each further non-default decision."""
         self.keep, self.kept = True, decisions
+
+    @contextmanager
+    def observe_locks(self, observer: ThreadObserver) -> Iterator[None]:
+        """Attach an observer that needs no line events, until the block ends.  A run that has an observer keeps it."""
+        if self.observer is not None:
+            yield
+            return
+        self.observer = observer
+        try:
+            yield
+        finally:
+            self.observer = None
 
     def detach_observer(self) -> None:
         """Stop calling the observer of threads."""

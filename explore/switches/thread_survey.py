@@ -188,9 +188,9 @@ class Survey(ThreadObserver):
             thread.engine.world.noise.detach_observer()  # the lines of a large package make a run several times as slow
 
     def on_lock(self, thread: SimThread, lock: object, *, waits: bool) -> None:
-        """Add an acquisition to the lock orders."""
+        """Add an acquisition to the lock orders, if the thread's lines are watched."""
         log = self._logs.get((thread.engine.machine.name, thread.number))
-        if log is not None:
+        if log is not None and thread.lines is not None:
             self._lock_orders.add(thread, lock, sys._getframe(1), log.length, waits=waits)
 
     def _create_line(self, thread: SimThread, frame: FrameType, log: _ThreadLog) -> _Line:

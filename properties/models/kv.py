@@ -47,7 +47,7 @@ class KeyValue(Specification):
             return key
         argument = operation.argument
         if operation.function in ("append", "put") and isinstance(argument, tuple) and len(argument) == 2:
-            key: Value = argument[0]
+            key = argument[0]
             return key
         return self._kp_extract_key(call_of(operation))  # raises the appropriate error
 

@@ -32,7 +32,7 @@ class ThreadObserver:
         """Note that a thread is about to be suspended."""
 
     def on_lock(self, thread: Any, lock: object, *, waits: bool) -> None:
-        """Note that a thread whose lines are watched is about to take a lock.  `waits` is false if it only tries."""
+        """Note that a thread is about to take a lock.  `waits` is false if it only tries."""
 
     def on_collection_point(self, thread: Any, frame: FrameType, decision: CollectionNoise) -> None:
         """Note that a garbage collection could start here.  `decision` would start it."""

@@ -214,16 +214,16 @@ class DiskImage(FileSystem):
         if (file := self._find(path)) is not None:
             self.sync(file, began=began)
         elif self.is_directory(path):
-            self.fsync_directory(path)
+            self.fsync_directory(path, began)
         else:
             self.refuse(path)
 
-    def fsync_directory(self, path: str) -> None:
+    def fsync_directory(self, path: str, began: float = inf) -> None:
         """Make the names in a directory durable, and the path to it if system calls have made that."""
         directory = self._directory(path)
         if directory is None:
             return
-        self.sync_directory(directory)
+        self.sync_directory(directory, began)
         above = set()
         while directory.parent is not None:
             above.add((directory.parent, directory.name))

@@ -328,13 +328,13 @@ class FileSystem:
         elif changes and not data_only and inode.touched >= changes[0].number:
             self.journal.persist(lambda change: change.node is inode and change.mode is not None)
 
-    def sync_directory(self, directory: Directory) -> None:
-        """Make the entries and the mode of a directory durable.  Its own name is an entry of its parent."""
+    def sync_directory(self, directory: Directory, began: float = inf) -> None:
+        """Make the entries and the mode of a directory durable.  Its own name is an entry of its parent.  See `sync` for `began`."""
         self.version += 1
         if self._ext4:
-            self._commit(inf)
+            self._commit(began)
         else:
-            self.journal.persist(lambda change: any(owner is directory for owner, _ in change.slots))
+            self.journal.persist(lambda change: change.number < began and any(owner is directory for owner, _ in change.slots))
 
     def _commit(self, before: float) -> None:
         """Commit the ext4 journal: make all metadata numbered below `before` durable, with the data that are ordered before it."""

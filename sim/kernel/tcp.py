@@ -207,7 +207,11 @@ class TcpConnection:
         is_handshake = not self.secret and data[:2] == _TLS_HANDSHAKE and (not self.sent or _is_client_hello(data))
         if len(data) > room:
             data = data[:room]
+        was_broken = self.is_broken
         if data and self.stack.leaves_host(self._target, None if self.secret or is_handshake else data):
+            if self.is_broken and not was_broken and not self.is_dropped:  # a reset was aimed at this send, and so precedes it
+                self._on_interrupt()
+                self.raise_error()
             if is_handshake:
                 self._begin_tls(data, is_client=True)
                 if self.other is not None:

@@ -37,8 +37,7 @@ class Hold:
 def _acquire(thread: SimThread, lock: object, blocking: bool = True, timeout: float = -1) -> bool:
     if timeout != -1:
         timeout = check_timeout(timeout, blocking)
-    if thread.lines is not None:
-        _notify_observer(thread, lock, waits=bool(blocking))
+    _notify_observer(thread, lock, waits=bool(blocking))
     held = thread.engine.held
     hold = held.get(lock)
     if hold is None:
@@ -102,8 +101,7 @@ def _acquire_reentrant(thread: SimThread, lock: object, blocking: bool = True, t
     if _depth(thread, lock):
         if timeout != -1:
             check_timeout(timeout, blocking)
-        if thread.lines is not None:
-            _notify_observer(thread, lock, waits=False)
+        _notify_observer(thread, lock, waits=False)
         thread.engine.held[lock].count += 1
         return True
     return _acquire(thread, lock, blocking, timeout)

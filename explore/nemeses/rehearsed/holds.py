@@ -1,4 +1,4 @@
-"""Choose a fault that holds one message while later ones pass, within the scenario's limits.
+"""Choose a fault that holds one message or one thread while later ones pass, within the scenario's limits.
 
 `Hold` would stop the later messages too.  A `Delay` that lasts for an instant affects only that instant's messages, and the later bytes of
 their connections.  A loss or a partition does the same to TCP, which retransmits some time after the fault has ended.
@@ -7,17 +7,25 @@ their connections.  A loss or a partition does the same to TCP, which retransmit
 from __future__ import annotations
 
 from ....sim.fault import Fault, vary_fault
-from ....sim.faults import Delay, Hold, Loss, Partition, Pause, Reorder
+from ....sim.faults import Delay, Hold, Loss, Partition, Pause, Preemption, Reorder
 from ....sim.noise import LATENCY
-from ....sim.schedule import Inject
+from ....sim.schedule import Inject, Place
 from ..context import Context
 from ..late_messages import MOST
 from .rehearsal import Rehearsal, Site, sample_faults
 
-__all__ = ["INSTANT", "can_hold_back", "draw_delay", "draw_loss"]
+__all__ = ["INSTANT", "can_hold_back", "draw_delay", "draw_loss", "hold_thread"]
 
 INSTANT = LATENCY / 10
 """The duration of the fault that delays a message.  It ends before any reply is sent."""
+_THREAD_SECONDS = 0.05
+"""The longest random preemption.  A longer one could break a program whose mix has no pauses."""
+
+
+def hold_thread(host: str, place: Place, hit: int) -> Preemption:
+    """Return a fault that holds a thread beside a call that releases the GIL, so that it can stop there in a package too."""
+    in_package = place.is_in_package
+    return Preemption(host, place.file, place.line, _THREAD_SECONDS, hit, place.call, free_threaded=in_package, under_lock=in_package)
 
 
 def can_hold_back(ctx: Context) -> bool:

@@ -2,7 +2,7 @@
 
 Many bugs live between two steps of one call.  A round holds one step of the list in `steps.py`, while other clients make one to three
 calls on the same key.  It then releases the step, or crashes hosts just after the next acknowledgement.  It calls again at once, and reads.
-Few such delays expose many bugs (Emmi, Qadeer and Rakamarić 2011).
+For a step of `locks.py`, the round makes one write and then reads.  Few such delays expose many bugs (Emmi, Qadeer and Rakamarić 2011).
 
 A **dense** run holds nothing.  All clients call back to back under uneven latency, which reaches the orders that need several holds.
 """
@@ -24,6 +24,7 @@ from ...calibration import log_uniform
 from ..context import Context
 from ..director.calls import Attempt, divide_operations
 from .holds import INSTANT, draw_delay
+from .locks import LockProbe, LockStep
 from .rehearsal import CLIENT, Rehearsal, Site
 from .steps import REST, Hit, Sample, Step, list_steps, sample_operations, warm_up
 
@@ -76,11 +77,15 @@ def play_overlaps(rehearsal: Rehearsal, rounds: int) -> None:
     if _is_dense(ctx):
         _call_densely(rehearsal, rounds * _CALLS_PER_ROUND)
         return
-    warm_up(rehearsal)
-    idle = rehearsal.find_idle_sites()
-    samples = sample_operations(rehearsal, idle)
+    locks = LockProbe(rehearsal)
+    with run.world.noise.observe_locks(locks):
+        warm_up(rehearsal)
+        idle = rehearsal.find_idle_sites()
+        samples = sample_operations(rehearsal, idle)
     player = _Player(rehearsal, samples, idle)
-    steps = [step for step in list_steps(samples) if player.can_hold(step)]
+    steps: list[Step | LockStep] = [step for step in list_steps(samples) if player.can_hold(step)]
+    if ctx.adds_faults:
+        steps += locks.list_steps(samples)
     if not steps:
         _call_densely(rehearsal, rounds * _CALLS_PER_ROUND)
         return
@@ -186,8 +191,10 @@ class _Player:
             return None
         return fitted.fault, getattr(fitted.fault, "seconds", fitted.fault.duration)
 
-    def play(self, step: Step) -> bool:
+    def play(self, step: Step | LockStep) -> bool:
         """Play one round.  Return True if the step was held while another call began."""
+        if isinstance(step, LockStep):
+            return self._write_before_lock(step)
         if self._try_round(step):
             return True
         self._rehearsal.watch(REST)
@@ -209,8 +216,7 @@ class _Player:
         struck = len(run.session.strikes)
         count = {"all": len(step.copies), "one": 1, "all but one": len(step.copies) - 1}[step.held]
         timed = self._arm(sample, random.sample(step.copies, count), seconds)
-        hosts = [value for value in sample.attempt.call.arguments.values() if isinstance(value, str) and value in self._ctx.hosts]
-        held = self._call(sample.spec, client, hosts)
+        held = self._repeat(sample, client)
         began = run.world.now
         for offset, fault, length in sorted(timed, key=lambda each: each[0]):
             run.wait(max(began + offset - _MARGIN - run.world.now, 0.0))
@@ -231,6 +237,32 @@ class _Player:
         is_tried = is_held and len(self.calls) > made
         self._finish(step, last, others, release)
         return is_tried
+
+    def _write_before_lock(self, step: LockStep) -> bool:
+        """Hold a thread before a lock, write once, and read after the release."""
+        rehearsal, run, random, sample = self._rehearsal, self._run, self._random, step.sample
+        self.calls = []
+        client, *others = random.sample(self._ctx.clients, len(self._ctx.clients))
+        rehearsal.finish(self._call(sample.prelude or random.choice(self._writers), client))
+        struck = len(run.session.strikes)
+        run.inject(vary_fault(step.fault, duration=self._window))
+        if len(run.session.strikes) == struck or not run.session.strikes[struck].struck:
+            return False
+        self.strikes = range(struck, struck + 1)
+        forced = run.world.noise.forced[-1]
+        self._repeat(sample, client)
+        run.wait(self._window, lambda: bool(forced.count_preemptions()))
+        is_tried = bool(forced.count_preemptions()) and self._call(random.choice(self._writers), random.choice(others)) is not None
+        run.wait(step.fault.seconds)
+        for call in self.calls:
+            rehearsal.finish(call)
+        rehearsal.finish(self._call(random.choice(self._readers or self._writers), client))
+        return is_tried
+
+    def _repeat(self, sample: Sample, client: str) -> Attempt | None:
+        """Start the operation of a sample, through the same hosts."""
+        hosts = [value for value in sample.attempt.call.arguments.values() if isinstance(value, str) and value in self._ctx.hosts]
+        return self._call(sample.spec, client, hosts)
 
     def _call(self, spec: OperationSpec, client: str, hosts: Sequence[str] = ()) -> Attempt | None:
         """Start a call on the round's key, or else the prelude that it would fail without."""

@@ -9,8 +9,10 @@ from contextlib import contextmanager
 from functools import lru_cache
 from math import inf
 from random import Random
+from types import FrameType
 from typing import NamedTuple
 
+from ....sim.engines.stacks import list_running_frames
 from ....sim.fault import AT_ONCE, Cast, Fault, draw_from_mix, vary_fault
 from ....sim.faults import Partition, PowerLoss
 from ....sim.machine import Machine
@@ -18,6 +20,7 @@ from ....sim.net.message_kinds import classify_message
 from ....sim.processes import find_process_hosts
 from ....sim.scenario import OperationSpec
 from ....sim.schedule import Boundary
+from ....sim.threaded import can_suspend, classify, here
 from ..context import Context
 from ..director.calls import Attempt, Callers
 from ..director.live_run import LiveRun
@@ -144,6 +147,18 @@ class Rehearsal:
     def has_hit(self) -> bool:
         """Return True if no function of `aim` is waiting."""
         return self._on_site is None
+
+    def find_caller(self) -> FrameType | None:
+        """Return the innermost frame of the running thread that may be preempted."""
+        scope, thread = self.run.world.config.preemption, here.thread
+        if scope is None or thread is None or len(thread.engine.threads) < 2:
+            return None
+        for frame in reversed(list_running_frames()):
+            file = classify(frame.f_code.co_filename)
+            is_in_scope = scope.includes(file.module) if file.module else file.is_own
+            if is_in_scope and can_suspend(frame):
+                return frame
+        return None
 
     def _note_boundary(self, machine: Machine, event: str, peer: str, body: object) -> None:
         if event == "deliver":

@@ -47,6 +47,7 @@ class Sample:
     spec: OperationSpec
     prelude: OperationSpec | None
     attempt: Attempt
+    began: float
     seconds: float
     hits: tuple[Hit, ...]
 
@@ -112,7 +113,7 @@ def _sample(rehearsal: Rehearsal, client: str, spec: OperationSpec, prelude: Ope
     seconds = world.now - began
     rehearsal.run.wait(_SETTLING)
     rehearsal.aim(None)
-    return None if attempt is None else Sample(spec, prelude, attempt, seconds, tuple(hits))
+    return None if attempt is None else Sample(spec, prelude, attempt, began, seconds, tuple(hits))
 
 
 def list_steps(samples: Sequence[Sample]) -> Iterator[Step]:

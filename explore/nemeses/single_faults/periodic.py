@@ -6,21 +6,16 @@ Random preemptions seldom find such a race, because a call must arrive in the fe
 from __future__ import annotations
 
 from collections.abc import Iterator
-from types import FrameType
 
 from ....sim.cpython.switch_points import find_point_after
-from ....sim.engines.stacks import list_running_frames
-from ....sim.faults import Preemption
 from ....sim.schedule import Boundary, Place
-from ....sim.threaded import can_suspend, classify, here
+from ....sim.threaded import classify
+from ..rehearsed.holds import hold_thread
 from ..rehearsed.rehearsal import CLIENT, Site
 from .cases import Case, Rank
 from .player import Player
 
 __all__ = ["survey_periodic_threads"]
-
-_HOLD_SECONDS = 0.05
-"""The longest random preemption.  A longer one could break a program whose mix has no pauses."""
 
 
 def survey_periodic_threads(player: Player) -> list[Case]:
@@ -41,9 +36,7 @@ def survey_periodic_threads(player: Player) -> list[Case]:
     idle = Case("no fault while idle", None, is_periodic=True, work=world.event_log.work - before, rank=Rank.EARLY)
     cases = [idle] if world.stopped else []  # only a checked run can report the crash
     for host, place, hit in places:
-        # A file call releases the GIL, so a thread can stop beside it in a package too.
-        in_package = place.is_in_package
-        hold = Preemption(host, place.file, place.line, _HOLD_SECONDS, hit, place.call, free_threaded=in_package, under_lock=in_package)
+        hold = hold_thread(host, place, hit)
         for spec in player.rehearsal.operations:
             name = f"hold a thread of {host} {place.describe(hit)} during {spec.name}"
             cases.append(idle._replace(name=name, fault=hold, operation=spec.name))
@@ -52,7 +45,7 @@ def survey_periodic_threads(player: Player) -> list[Case]:
 
 def _list_places(player: Player) -> Iterator[tuple[Place, int]]:
     """Yield the places on both sides of the present file call, each with the number of its hit."""
-    frame = _find_caller(player)
+    frame = player.rehearsal.find_caller()
     if frame is None:
         return
     file, line = classify(frame.f_code.co_filename).name, frame.f_lineno
@@ -62,16 +55,3 @@ def _list_places(player: Player) -> Iterator[tuple[Place, int]]:
     else:
         yield Place(file, line, point.call - 1), 1
         yield Place(file, line, point.call), 1
-
-
-def _find_caller(player: Player) -> FrameType | None:
-    """Return the innermost frame of the running thread that may be preempted."""
-    scope, thread = player.run.world.config.preemption, here.thread
-    if scope is None or thread is None or len(thread.engine.threads) < 2:
-        return None
-    for frame in reversed(list_running_frames()):
-        file = classify(frame.f_code.co_filename)
-        is_in_scope = scope.includes(file.module) if file.module else file.is_own
-        if is_in_scope and can_suspend(frame):
-            return frame
-    return None

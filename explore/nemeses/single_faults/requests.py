@@ -1,4 +1,4 @@
-"""List the cases that stall one call in mid-request, or hit the calls of one operation repeatedly."""
+"""List the cases that stall or reset one call in mid-request, or hit the calls of one operation repeatedly."""
 
 from __future__ import annotations
 
@@ -57,6 +57,8 @@ class Requests:
             for stall in stalls:
                 rank = Rank.LATER if stall is stalls[0] else Rank.LAST
                 self.stalls.append(Case(f"{stall.kind()} {stall.target} to stall {place}", stall, request=request, rank=rank))
+        if site.host == CLIENT and hits <= 2 and self._ctx.scenario.clients_under_test:
+            self.stalls += [Case(f"reset before {place}", reset, request=request, rank=Rank.LATER) for reset in self._list_resets(site)]
         if hits == 1 and self._ctx.scenario._kp_has_long_cases:
             for fault in filter(self._ctx.contract.allows, self._list_repeated(site, spec, ordinal)):
                 action = Inject(0.0, fault, request.boundary)
@@ -80,6 +82,12 @@ class Requests:
             if stall.kind() not in kinds and self._ctx.contract.allows(stall):
                 kinds[stall.kind()] = stall
         return list(kinds.values())
+
+    def _list_resets(self, site: Site) -> list[ConnectionReset]:
+        """Return a reset that makes a client's send fail, if the mix has one.  The sends of hosts are injection points already."""
+        is_in_mix = any(isinstance(each, ConnectionReset) for each in self._rehearsal.list_faults(site.peer))
+        reset = ConnectionReset(target=site.peer)
+        return [reset] if is_in_mix and self._ctx.contract.allows(reset) else []
 
     def _list_repeated(self, site: Site, spec: OperationSpec, ordinal: int) -> list[Fault]:
         """Return one fault of each kind that can make the call fail at this send."""

@@ -116,4 +116,6 @@ class AimSurvey:
         aim = Aim(key, (hit.place, "one"), name, delay, hit.item, hit.boundary, hit.time, 0.0 if spec is None else spec.timeout)
         yield aim
         if not is_first and site.peer != CLIENT and not self._ctx.contract.is_limited:
-            yield aim._replace(key=(key, "all"), family=(hit.place, "all"), name=f"{name}, with the later copies", fault=vary_fault(delay, target="all"))
+            yield aim._replace(
+                key=(key, "all"), family=(hit.place, "all"), name=f"{name}, with the later copies", fault=vary_fault(delay, target="all")
+            )

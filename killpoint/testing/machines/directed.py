@@ -122,13 +122,15 @@ class DirectedSearch:
             cases = list_timed_cases(self._kind._kp_find_drawn_scenario(), self._kind.mutant, self._seed)
             count = played.sequence.exposed.stop
             plain = [case for case in cases if not case.is_long and not case.is_quorum_safe]
-            played.listed = [Aim(case.name, (case.name,), f"{case.name} between rules", case.fault, count) for case in plain if case.fault is not None]
+            played.listed = [
+                Aim(case.name, (case.name,), f"{case.name} between rules", case.fault, count) for case in plain if case.fault is not None
+            ]
             [played.between] = self._take_least_tried(played.listed, 1)
         return played.between
 
     def _take_least_tried(self, aims: list[Aim], count: int) -> list[tuple[Aim, int]]:
         """Return aims with their earlier tries, and count them as tried.  An untried line of code comes before an untried state at another."""
-        taken = []
+        taken: list[tuple[Aim, int]] = []
         aims = list(aims)
         while aims and len(taken) < count:
             aim = min(aims, key=lambda aim: (self._tries[aim.key], self._tries[aim.family]))

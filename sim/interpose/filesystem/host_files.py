@@ -6,6 +6,7 @@ import errno
 import os
 from collections.abc import Callable
 from functools import cached_property, partial
+from math import inf
 from operator import index
 from stat import S_ISGID
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -136,13 +137,13 @@ class HostFiles:
         self.at_once("truncate", path, offset=size, file=inode)
         self.image.resize(inode, size)
 
-    def sync_directory(self, directory: Directory) -> None:
-        """Make the entries of a directory durable, without waiting."""
+    def sync_directory(self, directory: Directory, began: float = inf) -> None:
+        """Make the entries of a directory durable, without waiting.  See `FileSystem.sync` for `began`."""
         if directory.generated:
             fail(errno.EINVAL)
         self.at_once("fsync_directory", directory.path())
         if not self.disk.lies:
-            self.image.sync_directory(directory)
+            self.image.sync_directory(directory, began)
 
     def read_directory(self, directory: Directory) -> list[str]:
         """Return the names in a directory, ordered by a hash of the seed and the name, as in an indexed directory of ext4."""

@@ -163,8 +163,9 @@ class OpenFile:
             image = self.files.image
             self._sync_file(node, partial(image.sync, node, data_only=data_only, began=image.begin_sync()), waits=waits)
         elif isinstance(node, Directory):
+            began = self.files.image.begin_sync()
             self.files.wait_for_disk()
-            self.files.sync_directory(node)
+            self.files.sync_directory(node, began)
         else:
             fail(errno.EINVAL)
 
