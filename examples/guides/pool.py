@@ -16,7 +16,7 @@ async def server(host):
             writer.write(line)
         writer.close()
 
-    listener = await asyncio.start_server(echo, "0.0.0.0", 7000)
+    listener = await asyncio.start_server(echo, port=7000)
     await listener.serve_forever()
 
 

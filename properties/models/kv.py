@@ -47,8 +47,8 @@ class KeyValue(Specification):
             return key
         argument = operation.argument
         if operation.function in ("append", "put") and isinstance(argument, tuple) and len(argument) == 2:
-            key = argument[0]
-            return key
+            first: Value = argument[0]
+            return first
         return self._kp_extract_key(call_of(operation))  # raises the appropriate error
 
     def step(self, state: State, call: Call) -> State | Refusal:
