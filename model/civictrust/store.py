@@ -17,6 +17,7 @@ from hashlib import sha256
 import trio
 
 from ...sim.host import Disk
+from ..wal.file import removing_after_error
 from .document import Signed, content_of, holds, parse_signed
 from .sharing import SharedSync
 
@@ -89,8 +90,9 @@ class ContentStore:
     async def write_file(self, name: str, content: bytes) -> None:
         """Write a file atomically and durably."""
         path = f"{self._directory}/{name}"
-        await self._disk.write(path + PARTIAL, content)
-        await self._disk.fsync(path + PARTIAL)
+        async with removing_after_error(self._disk, path + PARTIAL):
+            await self._disk.write(path + PARTIAL, content)
+            await self._disk.fsync(path + PARTIAL)
         await self._disk.rename(path + PARTIAL, path)
         await self._disk.fsync_directory(self._directory)
 

@@ -21,7 +21,7 @@ from .flushing import Flush
 from .lock import FILE as LOCK
 from .lock import Lock
 from .log_checks import END_MARK, LOG, open_mark
-from .manifest import FILES, Manifest, write_manifest
+from .manifest import FILES, Manifest, is_written, write_manifest
 from .postings import Rows
 from .replay import SHARDS, Progress
 from .search import View
@@ -56,12 +56,17 @@ def write_new_index(directory: Path, config: Config, rows: Rows | None = None, p
         elif rows is not None:
             raise DirectoryError(f"{directory} has the log of an index that lost its manifest: use `shardex recover`, or another directory")
         manifest = Manifest(config)
+        flush = Flush(directory, config, 1, progress)
         if rows is not None:
-            flush = Flush(directory, config, 1, progress)
             flush.extra.append(rows)
             empty = View.from_shards((), np.empty((0, config.vector_size), np.float32))
             manifest, _ = flush.run(empty, number=1, sequence=1, lost=())
-        write_manifest(directory, manifest)
+        try:
+            write_manifest(directory, manifest)
+        except OSError:
+            if not is_written(directory, manifest):
+                flush.discard()
+            raise
     finally:
         lock.release()
 

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 
 import numpy as np
 
+from .errors import ShardexError
 from .manifest import Entry, Lost, Manifest
 from .placement import arrange, centroid
 from .postings import Rows, Vectors
@@ -29,6 +31,7 @@ class Flush:
         self._folder = directory / SHARDS
         self._config = config
         self._generation = generation
+        self._written: list[Path] = []
         self.extra: list[Rows] = []
         """The postings to place in addition to the view's."""
 
@@ -39,8 +42,21 @@ class Flush:
         dropped, and its postings move to other shards.  A shard with many removed postings is rewritten.
 
         Raises:
-            OSError, DamageError: A shard cannot be written or read.
+            OSError, DamageError: A shard cannot be written or read.  The new shards are removed.
         """
+        try:
+            return self._write_changes(view, number, sequence, lost)
+        except (OSError, ShardexError):
+            self.discard()
+            raise
+
+    def discard(self) -> None:
+        """Remove the shards that this flush has written.  No manifest may list them."""
+        for path in self._written:
+            with suppress(OSError):  # the next opening removes it
+                path.unlink()
+
+    def _write_changes(self, view: View, number: int, sequence: int, lost: Sequence[Lost]) -> tuple[Manifest, View]:
         size = self._config.vector_size
         loose = [view.pending_rows(), *self.extra]
         stay: list[Part] = []
@@ -65,6 +81,7 @@ class Flush:
             path = self._folder / f"{self._generation:08d}-{at:05d}.shard"
             rows = changed[at]
             if len(rows):
+                self._written.append(path)
                 self.write_shard(path, rows)
             new = Part(Shard(path, len(rows), size))
             center = centroid(rows.vectors) if len(rows) else np.zeros(size, np.float32)

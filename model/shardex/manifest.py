@@ -119,7 +119,8 @@ def write_manifest(directory: Path, manifest: Manifest) -> None:
 def is_written(directory: Path, manifest: Manifest) -> bool:
     """Return whether a manifest may be on disk although writing it failed."""
     try:
-        return any(read_file(directory / name) == manifest.encode() for name in FILES)
+        paths = [directory / name for name in FILES]
+        return any(read_file(path) == manifest.encode() for path in paths if path.exists())
     except OSError:
         return True
 

@@ -50,6 +50,8 @@ class RecoveryStatistics(msgspec.Struct):
         completed: Whether the recovery finished.
         consistent: Whether validation found no problem.
         unchecked: Descriptions of the losses that this recovery could not have detected.
+        unflushed: Why the recovered state could not be written to shards, or an empty string.  The returned index is readable, but a
+            damaged one does not open again until a recovery or a flush succeeds.
     """
 
     seconds: dict[str, float] = msgspec.field(default_factory=dict)
@@ -61,6 +63,7 @@ class RecoveryStatistics(msgspec.Struct):
     completed: bool = False
     consistent: bool = False
     unchecked: tuple[str, ...] = ()
+    unflushed: str = ""
 
 
 class CrashRecovery:
@@ -168,7 +171,7 @@ class CrashRecovery:
                 raise DamageError(f"{self.directory} is inconsistent: {wrong[0]}")  # noqa: TRY301  # closed in one place
             with self._time_phase("flush"):
                 self._flush_replayed(index)
-            done.completed, done.consistent = True, not wrong
+            done.completed, done.consistent = not done.unflushed, not wrong
         except BaseException:
             index.close()
             raise
@@ -180,8 +183,8 @@ class CrashRecovery:
             index.flush()
         except UnknownOutcomeError:
             raise
-        except StorageError:
-            return
+        except StorageError as error:
+            self.statistics.unflushed = str(error)
 
     def _is_new(self) -> bool:
         """Return whether the directory has no manifest, log or shard, as before or early in the creation of an index."""

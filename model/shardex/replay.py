@@ -5,8 +5,8 @@ A replay writes only copies of damaged files, so it can be interrupted and repea
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Iterable
-from contextlib import suppress
 from pathlib import Path
 
 import numpy as np
@@ -24,6 +24,8 @@ from .search import Part, View
 from .shard import Shard
 
 __all__ = ["DAMAGED", "LOG", "SHARDS", "Progress", "Replay"]
+
+_LOG = logging.getLogger("shardex")
 
 Progress = Callable[[str, int, int], None]
 """A progress callback that receives a phase name, the amount done, and the total."""
@@ -91,10 +93,14 @@ class Replay:
         self.view = View.from_shards(tuple(parts), self.view.centroids[kept])
 
     def _copy_damaged_file(self, path: Path) -> None:
-        """Copy a damaged file to the folder `damaged` for later inspection.  Ignore errors."""
-        with suppress(OSError):
+        """Copy a damaged file to the folder `damaged` for later inspection.  A failure is only logged, so that recovery continues."""
+        try:
             make_directory(self._damaged)
             replace_file_atomically(self._damaged / path.name, read_file(path))
+        except FileNotFoundError:
+            return  # the loss of the file is reported already
+        except OSError as error:
+            _LOG.warning("%s could not be copied to %s: %s", path, self._damaged, error.strerror or error)
 
     # ---- the log
 

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, fields
 from typing import Any, NamedTuple, TypeVar
 
@@ -49,9 +49,6 @@ __all__ = [
 SERVICE = "statehouse.v1.StatehouseService"
 ERROR, COMMIT_TS = "statehouse-error", "statehouse-commit-ts"
 """Names of the trailers that give Killpoint's client details of an error."""
-
-_FRAMING = 6
-"""Maximum size in bytes of the tag and the length of a nested message."""
 
 
 # -- the messages -------------------------------------------------------------------------------------
@@ -305,33 +302,26 @@ def decode_commit_ts(data: bytes) -> int:
     return commit_ts
 
 
-def encode_event_parts(event: ReplayEvent, limit: int) -> list[bytes]:
-    """Encode an event as one message, or as several if it has more than `limit` bytes.
+def encode_event_parts(event: ReplayEvent, limit: int) -> Iterator[bytes]:
+    """Yield an event as one message, or as several if it has more than `limit` bytes.  Only one of them is in memory at a time.
 
     All parts but the last are marked as `continued`.  An operation is never split, so a part with a single one may exceed the limit.
 
     Raises:
         MalformedError: as `encode`.
     """
-    whole = _to_wire(event)
-    data = whole.SerializeToString()
-    if len(data) <= limit:
-        return [data]
-
-    def start_part() -> Any:
-        return type(whole)(txn_id=event.txn_id, commit_ts=event.commit_ts, continued=True)
-
-    parts = [start_part()]
-    size = empty = parts[0].ByteSize()
-    for operation in whole.operations:
-        more = operation.ByteSize() + _FRAMING
-        if size + more > limit and size > empty:
-            parts.append(start_part())
-            size = empty
-        parts[-1].operations.append(operation)
-        size += more
-    parts[-1].continued = False
-    return [part.SerializeToString() for part in parts]
+    # Protobuf merges concatenated messages, so each field can be encoded alone.
+    head = encode(ReplayEvent(event.txn_id, event.commit_ts))
+    continued = _LAYOUTS[ReplayEvent].wire_type(continued=True).SerializeToString()
+    part = bytearray(head)
+    for number, operation in enumerate(event.operations, 1):
+        encoded = encode(ReplayEvent(operations=[operation]))
+        ending = len(continued) if number < len(event.operations) else 0
+        if len(part) > len(head) and len(part) + len(encoded) + ending > limit:
+            yield bytes(part + continued)
+            part = bytearray(head)
+        part += encoded
+    yield bytes(part)
 
 
 def decode_event_part(data: bytes) -> tuple[ReplayEvent, bool]:

@@ -186,9 +186,15 @@ class Service:
         async with aclosing(self.engine.replay(request.namespace, request.agent_id, request.start_ts, request.end_ts)) as events:
             async for event in events:
                 found = m.ReplayEvent(event.txn_id, event.commit_ts, [m.Operation(*operation) for operation in event.operations])
-                encode = partial(m.encode_event_parts, found, self.event_limit)
-                for part in await trio.to_thread.run_sync(encode) if event.size > LARGE else encode():
-                    yield part
+                parts = m.encode_event_parts(found, self.event_limit)
+                if event.size > LARGE:
+                    while part := await trio.to_thread.run_sync(next, parts, b""):
+                        yield part
+                elif len(whole := m.encode(found)) <= self.event_limit:  # faster than encoding each operation alone
+                    yield whole
+                else:
+                    for part in parts:
+                        yield part
 
 
 def _to_record_key(request: Any) -> RecordKey:

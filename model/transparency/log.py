@@ -64,6 +64,7 @@ class TransparencyLog:
         self._wal = WalFile(host.disk, PATH)
         self._writing = trio.Lock()
         self._submitted = trio.Event()
+        self._trouble: str | None = None
 
     # -- lifecycle --------------------------------------------------------------------------------
 
@@ -76,6 +77,7 @@ class TransparencyLog:
             except OSError as error:
                 if error.errno not in (errno.ENOSPC, errno.EDQUOT):
                     raise
+                self.report_disk_error(str(error))
                 await trio.sleep(PAUSE)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._publish_batches)
@@ -161,8 +163,10 @@ class TransparencyLog:
         """
         try:
             await self._wal.append(record)
-        except OSError:
+        except OSError as error:
+            self.report_disk_error(str(error))
             return False
+        self.report_disk_error(None)
         await self.host.killpoint("log-before-sync")
         await self.sync()
         return True
@@ -170,6 +174,12 @@ class TransparencyLog:
     async def sync(self) -> None:
         """Make the written records durable."""
         await self._wal.sync()
+
+    def report_disk_error(self, trouble: str | None) -> None:
+        """Report why a write has failed, or None after a successful one.  Changes go to `host.observe`."""
+        if trouble != self._trouble:
+            self._trouble = trouble
+            self.host.observe(trouble=trouble)
 
     def report_checkpoint(self, first: int, size: int) -> None:
         """Report a checkpoint and its leaves from index `first` on through `host.observe`."""

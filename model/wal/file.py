@@ -14,8 +14,8 @@ from __future__ import annotations
 
 import errno
 import re
-from collections.abc import Iterable, Sequence
-from contextlib import suppress
+from collections.abc import AsyncIterator, Iterable, Sequence
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
 from ...sim.host import Disk
@@ -24,7 +24,7 @@ from .reading import Segment, judge
 from .report import Damage, DamageError
 from .segment import FIRST_FRAME, FRAME_SIZE, MAGIC, Header, compute_epoch_seed, encode_frames, newest, survey
 
-__all__ = ["WalFile", "list_log_files", "replace_file"]
+__all__ = ["WalFile", "list_log_files", "removing_after_error", "replace_file"]
 
 ADVICE = "restore it from a copy, or remove this host's data and let it be replicated again under a new name"
 
@@ -45,10 +45,22 @@ async def replace_file(disk: Disk, path: str, data: bytes) -> None:
 async def _write_temporary_file(disk: Disk, path: str, data: bytes) -> str:
     """Write and sync a temporary file for `path`, and return its name."""
     partial = f"{path}.partial"
-    await disk.write(partial, data)
-    await disk.truncate(partial, len(data))  # a leftover from an earlier call may be longer
-    await disk.fsync(partial)
+    async with removing_after_error(disk, partial):
+        await disk.write(partial, data)
+        await disk.truncate(partial, len(data))  # a leftover from an earlier call may be longer
+        await disk.fsync(partial)
     return partial
+
+
+@asynccontextmanager
+async def removing_after_error(disk: Disk, path: str) -> AsyncIterator[None]:
+    """Remove a temporary file if the block raises OSError, so that a full disk gets its space back."""
+    try:
+        yield
+    except OSError:
+        with suppress(OSError):  # the next attempt overwrites a leftover
+            await disk.remove(path)
+        raise
 
 
 def _parent_directory(path: str) -> str:

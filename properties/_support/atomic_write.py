@@ -38,5 +38,9 @@ def write_atomically(path: str | Path, parts: Iterable[bytes], *, sync: bool = T
                 file.flush()
                 os.fsync(file.fileno())
         temporary.replace(target)
+    except OSError as error:
+        if error.errno and error.filename is None:  # a failed write does not name its file
+            error.filename = os.fspath(path)
+        raise
     finally:
         temporary.unlink(missing_ok=True)

@@ -17,13 +17,17 @@ from .auth import Signer
 from .protocol import ANSWERED, Address, Answer, Ask, Greeting
 from .wire import GREETING, LONGEST, Frames, WireError, decode, encode, frame
 
-__all__ = ["NoAnswerError", "RefusedError", "ServiceConnection", "SilentError", "UnreachableError"]
+__all__ = ["NoAnswerError", "NoRouteError", "RefusedError", "ServiceConnection", "SilentError", "UnreachableError"]
 
 _PIECE = 1 << 18
 
 
 class UnreachableError(Exception):
     """The expected process could not be reached, so the request was not sent."""
+
+
+class NoRouteError(UnreachableError):
+    """The machine neither accepted nor refused the connection.  It is off or cut off, and the process may be running."""
 
 
 class SilentError(UnreachableError):
@@ -48,7 +52,8 @@ class ServiceConnection:
         try:
             self._socket = socket.create_connection(address, timeout)
         except OSError as error:
-            raise UnreachableError(f"cannot connect to {address}: {error.strerror or error}") from None
+            kind = UnreachableError if isinstance(error, ConnectionRefusedError) else NoRouteError
+            raise kind(f"cannot connect to {address}: {error.strerror or error}") from None
         try:
             self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             self._greeting = msgspec.msgpack.decode(self._receive(monotonic() + timeout), type=Greeting)

@@ -8,12 +8,11 @@ import trio
 from hypothesis import Phase, seed, settings
 from hypothesis.stateful import rule, run_state_machine_as_test
 
-from killpoint import Boundary, ClusterMachine, Scenario, Unknown, faults, operation, unique
+from killpoint import ClusterMachine, Scenario, Unknown, faults, operation, unique
 from killpoint.explore.generate import generate_named
-from killpoint.explore.nemeses.rehearsed.holds import INSTANT
 from killpoint.properties import Linearizable, Register
 from killpoint.testing.errors import PropertyFailedError
-from killpoint.testing.machines import cluster_strategies
+from killpoint.testing.machines import aims
 from killpoint.testing.machines.following import Follower
 
 pytestmark = pytest.mark.medium
@@ -78,7 +77,7 @@ def test_a_held_request_of_a_rule_lands_after_later_calls():
 
 @pytest.mark.nightly
 def test_only_the_hold_finds_that(monkeypatch):
-    monkeypatch.setattr(cluster_strategies, "draw_blind_hold", lambda _ctx: None)
+    monkeypatch.setattr(aims, "draw_delay", lambda *_: None)
     search(Retrying)
 
 
@@ -93,16 +92,3 @@ def test_no_rule_comes_between_a_held_step_and_its_calls():
     held = [each for each in drawn if each.held_steps.listed]
     assert held
     assert not any(Follower(cluster, each, interleaves=True).interleaves for each in held)
-
-
-def test_a_held_message_arrives_before_the_recovery_phase():
-    class Writer(ClusterMachine):
-        scenario = Remembering
-        call_write = None
-
-    state = Writer()
-    state.start()
-    state.inject_at((faults.Delay(target="db", seconds=20, duration=INSTANT), Boundary("c1", "send")))
-    state.cluster.call("write")
-    state.teardown()
-    assert state.cluster.finish().record.calmed > 20

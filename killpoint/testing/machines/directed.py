@@ -61,6 +61,8 @@ class _Round:
         self.unit = measure_unit(create_drawer(kind).make_context(seed))
         """The seconds in which the system should recover."""
         self.sequence = read_sequence(drawn, list_initializers(kind), [*finals, *(spec.name for spec in readers)], self.unit)
+        self.reads_last = bool(finals) and not self.sequence.reading
+        """Whether no rule only reads, but the final operations do."""
         self.seed = seed
         self.aims: list[tuple[Aim, int]] | None = None
         self.between: tuple[Aim, int] | None = None
@@ -175,6 +177,8 @@ class DirectedSearch:
                     repetition.play_next()
             repetition.prepare()
             repetition.play_fault(fault, aim.boundary, ctx.contract, seconds, unit)
+            if aim.timeout is None or not played.reads_last:  # a further write would hide the effect of a late message
+                repetition.play_rest()
 
         record = run_with(play, header, kind.scenario, [*sample_faults(ctx), fault])
         player = repetitions[0].player

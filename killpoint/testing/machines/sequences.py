@@ -122,7 +122,7 @@ class Repetition:
         self._play(self._items.popleft())
 
     def play_fault(self, fault: Fault, boundary: Boundary | None, contract: Contract, seconds: float, unit: float) -> None:
-        """Inject a fault within the next item, after `prepare`, and play the rest.
+        """Inject a fault within the next item, after `prepare`, and read afterwards.
 
         The fault lasts for `seconds`, and the system should have recovered `unit` seconds later.
         """
@@ -142,6 +142,9 @@ class Repetition:
         self._read()  # before a write can hide a loss
         self._wait(unit)
         self._read()
+
+    def play_rest(self) -> None:
+        """Play the items that remain after the fault."""
         while self._items:
             self._play(self._items.popleft())
 

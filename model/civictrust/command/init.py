@@ -6,13 +6,14 @@ import shlex
 import socket
 from argparse import Namespace
 from errno import EACCES, EADDRINUSE
+from pathlib import Path
 from secrets import randbelow
 
 from ....real.service.auth import new_secret, public_key
 from ....real.service.protocol import Address
 from ..keys import KeyRing
 from .errors import BadInputError
-from .installation import CLUSTER, LOG, NODE, OPERATOR, Cluster, Node, Operator, write
+from .installation import CLUSTER, LOG, NODE, OPERATOR, Cluster, Node, Operator, remove_contents, write
 from .output import show
 
 OPERATOR_NAME = "operator"
@@ -31,7 +32,20 @@ def run(options: Namespace) -> int:
         raise BadInputError(f"{folder} is not an empty folder: choose a new or empty one")
     names = [f"n{number}" for number in range(1, options.nodes + 1)]
     addresses = {name: str(Address(options.host, port)) for name, port in zip((LOG, *names), _choose_ports(options), strict=True)}
-    nodes = {name: addresses[name] for name in names}
+    try:
+        _write_files(folder, addresses, options)
+    except OSError:
+        remove_contents(folder)  # so that the command can be repeated
+        raise
+    listing = "\n".join(f"{name:6}{address}" for name, address in addresses.items())
+    hint = f"next: civictrust serve {shlex.quote(str(folder / LOG))}, then the same for each node"
+    show(options, {"folder": str(folder), "addresses": addresses}, f"{listing}\n{hint}")
+    return 0
+
+
+def _write_files(folder: Path, addresses: dict[str, str], options: Namespace) -> None:
+    """Create the secrets, and write the files of the cluster and of each process."""
+    nodes = {name: address for name, address in addresses.items() if name != LOG}
     cluster, secret, seal, log_secret, operator = (new_secret() for _ in range(5))
     keys = KeyRing(options.issuers, seal.hex())
     log_key = public_key(log_secret).hex()
@@ -57,10 +71,6 @@ def run(options: Namespace) -> int:
     public = {issuer: key.hex() for issuer, key in keys.public.items()}
     registrar = keys.registrar_public.hex()
     write(folder / CLUSTER, Cluster(cluster.hex()[:16], nodes, addresses[LOG], log_key, registrar, public))
-    listing = "\n".join(f"{name:6}{address}" for name, address in addresses.items())
-    hint = f"next: civictrust serve {shlex.quote(str(folder / LOG))}, then the same for each node"
-    show(options, {"folder": str(folder), "addresses": addresses}, f"{listing}\n{hint}")
-    return 0
 
 
 def _choose_ports(options: Namespace) -> list[int]:

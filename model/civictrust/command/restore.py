@@ -35,7 +35,23 @@ from .checkpoint import fetch_ledger
 from .cluster import Client
 from .epochs import plan_restore
 from .errors import BadInputError
-from .installation import CLUSTER, DATA, EPOCH, LOCK, LOG, NODE, RESTORE, REVOCATIONS, Cluster, Epoch, Node, read, refuse_retired, write
+from .installation import (
+    CLUSTER,
+    DATA,
+    EPOCH,
+    LOCK,
+    LOG,
+    NODE,
+    RESTORE,
+    REVOCATIONS,
+    Cluster,
+    Epoch,
+    Node,
+    read,
+    refuse_retired,
+    remove_contents,
+    write,
+)
 from .log_backup import fetch_leaves, find_missing_leaves, read_leaves, write_log
 from .members import choose_restored_members
 from .output import count, show
@@ -44,6 +60,8 @@ from .roster import list_chosen_members
 from .verify import build_trust
 
 LOST = "later documents, rotations and revocations are lost: a key that was revoked later signs again until you repeat its revocation"
+
+LOST_LEAVES = "leaves after the checkpoint are lost: their bundles still verify, but the log will reuse their numbers"
 
 REBUILD = f"stop the log, move its folder into the cluster's folder, rename {LOG}/{DATA} and repeat this command"
 
@@ -82,13 +100,13 @@ def run(options: Namespace) -> int:
                 saved = (*snapshot.members, *list_chosen_members(ledger))  # The checkpoint may be from the middle of a repair.
                 members = choose_restored_members(options.cluster, saved, names)
                 plan = plan_restore(options.cluster, checkpoint, names, members, now())
-                if rebuild:
-                    notes = _rebuild_log(log, checkpoint.leaves, ledger)
-                    notes.append("leaves after the checkpoint are lost: their bundles still verify, but the log will reuse their numbers")
-                for folder in folders:
-                    _, documents = read_checkpoint(file)
-                    trio.run(_write_data, folder, msgspec.structs.replace(snapshot, members=members), documents, plan.epoch)
-                write(options.cluster / RESTORE, plan)
+                with _undoing_after_error([*folders, log] if rebuild else folders):
+                    if rebuild:
+                        notes = [*_rebuild_log(log, checkpoint.leaves, ledger), LOST_LEAVES]
+                    for folder in folders:
+                        _, documents = read_checkpoint(file)
+                        trio.run(_write_data, folder, msgspec.structs.replace(snapshot, members=members), documents, plan.epoch)
+                    write(options.cluster / RESTORE, plan)
                 if absent := [name for name in members if name not in plan.nodes]:
                     notes.append(f"not restored here: {', '.join(absent)}; a node that returns with its old data is refused, see OLD NODE")
     except ValueError as error:
@@ -150,6 +168,17 @@ def _restore_only_log(options: Namespace) -> int:
     notes = _rebuild_log(folder, checkpoint.leaves, ledger)
     show(options, {"restored": True, "notes": notes}, [*notes, "next: start the log, then run civictrust status"])
     return GOOD
+
+
+@contextmanager
+def _undoing_after_error(folders: Sequence[Path]) -> Iterator[None]:
+    """Empty the data of these processes again if a write fails, so that the space is free and the command can be repeated."""
+    try:
+        yield
+    except OSError:
+        for folder in folders:
+            remove_contents(folder / DATA)
+        raise
 
 
 def _has_data(folder: Path) -> bool:

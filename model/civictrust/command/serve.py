@@ -22,7 +22,6 @@ from ....sim.host import Host, Program
 from ...transparency import transparency_log
 from ...wal.ordinary import make_directory
 from ...wal.segment import FIRST_FRAME, VERSION, Header
-from ..anchoring import GuardedLog
 from ..damaged import DamagedNode
 from ..node import program
 from ..store import ContentStore
@@ -31,6 +30,7 @@ from .arguments import ELECTION_TIMEOUT, GOOD, INTERRUPTED
 from .errors import BadInputError, UnhealthyError
 from .installation import DATA, LOCK, LOG, NODE, Node, parse_address, read, refuse_retired
 from .output import show
+from .served_log import ServedLog
 from .served_node import ServedNode
 from .symptoms import WatchedHost
 
@@ -39,7 +39,7 @@ INCARNATION, OUTPUT = "incarnation", "output.txt"
 RAFT = "raft"
 """The stem of a node's Raft log files: `raft.wal` and its later segments."""
 
-JOURNAL = ("role", "term", "leader", "mode", "members", "revoked", "snapshot", "damaged", "partial", "waits")
+JOURNAL = ("role", "term", "leader", "mode", "members", "revoked", "snapshot", "damaged", "partial", "waits", "trouble")
 """The observations that are written to the process's output when they change."""
 
 
@@ -142,7 +142,7 @@ def _choose_program(node: Node, service: WatchedHost, data: Path) -> Program:
             raise BadInputError(
                 f"{next(iter(lost.values()))}; the log would contradict itself: restore the file from a copy that is complete"
             )
-        return transparency_log(bytes.fromhex(node.log_secret), log=GuardedLog)
+        return transparency_log(bytes.fromhex(node.log_secret), log=ServedLog)
     keys = node.make_key_ring()
     damage = next((what for name, what in lost.items() if name == f"{RAFT}.wal" or name.startswith(f"{RAFT}-")), None)
 

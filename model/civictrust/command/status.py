@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from ....properties.history import Value
-from ....real.service.client import NoAnswerError, SilentError
+from ....real.service.client import NoAnswerError, NoRouteError, SilentError
 from ....real.service.host import SERVICE
 from ..administration import UNFINISHED
 from ..health import Mode
@@ -71,8 +71,9 @@ def _collect_status(options: Namespace) -> tuple[list[str], dict[str, object], i
     for name, service in processes.items():
         if isinstance(service, Exception):
             reports[name] = {"serves": False, "hung": isinstance(service, SilentError | NoAnswerError), "why": str(service)}
+            reports[name]["unreachable"] = isinstance(service, NoRouteError)
             continue
-        facts = reports[name] = {"serves": True, "hung": False, **_parse_status(service)}
+        facts = reports[name] = {"serves": True, "hung": False, "unreachable": False, **_parse_status(service)}
         facts["heard"] = _parse_status(facts.get("heard"))
         status = nodes.get(name)
         if isinstance(status, NoAnswerError) and _get_number(facts, "seconds") > STARTING:
@@ -136,6 +137,9 @@ def _find_cluster_problems(reports: dict[str, Facts]) -> list[str]:
     """Return a message for each problem with processes, connectivity, leadership or membership."""
     problems = []
     for name, facts in reports.items():
+        if facts.get("unreachable"):
+            problems.append(f"{name} is unreachable: {facts['why']}; its machine is off, or a partition separates it from this one")
+            continue
         if not facts["serves"]:
             problems.append(f"{name} is {'hung' if facts['hung'] else 'down'}: {facts['why']}")
             continue

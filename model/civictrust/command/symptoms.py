@@ -72,7 +72,7 @@ class Symptoms:
             self._failures.clear()
 
     def record_disk_error(self, trouble: str) -> None:
-        """Record an error that makes the node restart."""
+        """Record a failed write."""
         self._disk_error = (trio.current_time(), trouble)
 
     def record_sync(self, began: float) -> None:

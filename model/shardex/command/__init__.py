@@ -2,7 +2,7 @@
 
 Results go to standard output, and progress and errors to standard error.  With `--json`, standard output holds one JSON document.
 
-Exit codes: 0 success, 1 damage or data loss found, 3 bad input, 130 interrupted.
+Exit codes: 0 success, 1 damage or data loss found, 3 bad input or a failed write, 130 interrupted.
 """
 
 from __future__ import annotations

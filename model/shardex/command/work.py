@@ -11,7 +11,7 @@ from pathlib import Path
 import msgspec
 
 from ..creation import write_new_index
-from ..errors import DirectoryError, InputError
+from ..errors import DirectoryError, InputError, StorageError
 from ..importing import document_id, read_vectors, stream_postings
 from ..index import Shardex, explain_os_error
 from ..names import escape, quote_name, unquote_name
@@ -146,6 +146,8 @@ def _run_recover(options: Namespace) -> int:
     counts = {"postings": postings, "transactions": transactions}
     document = {"found": found, **counts, "wrong": wrong, **msgspec.to_builtins(done), "lost": lost}
     _show_lines(options, document, lines)
+    if done.unflushed:
+        raise StorageError(f"the recovery is not finished, because {done.unflushed}; free some space and repeat it")
     return FAILED if lost or wrong else GOOD
 
 

@@ -56,7 +56,7 @@ async def answer(host):
 
 def test_a_finished_list_counts_its_omissions():
     scenario = declare(answer, faults.kills(), put=make_operation("put"), settings={"x": [1, 2], "y": [1, 2, 3]})
-    names, omissions = survey_single_faults(scenario, 1, 1000, mutant=None, budget=None)
+    names, omissions, _ = survey_single_faults(scenario, 1, 1000, mutant=None, budget=None)
     text = SingleFaultCounts(names, names=names, omissions=omissions).describe()
     assert " tried; left out: later hits" in text
     assert text.endswith("combinations of settings (3)")
@@ -146,6 +146,6 @@ def test_a_repeated_fault_that_misses_most_rounds_is_not_counted_as_tried():
 )
 def test_each_stall_is_listed_or_counted_as_left_out(mix, listed):
     scenario = declare(answer, mix, put=make_operation("lock", "commit"))
-    names, omissions = survey_single_faults(scenario, 1, 1000, mutant=None, budget=None)
+    names, omissions, _ = survey_single_faults(scenario, 1, 1000, mutant=None, budget=None)
     assert sum(" to stall " in name for name in names) == listed
     assert omissions.get("stalls that the scenario does not allow", 0) == 2 - listed

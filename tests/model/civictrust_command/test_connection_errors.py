@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from clusters import cluster, until
 
-from killpoint.model.civictrust.command.installation import NODE, Node, parse_address, read
+from killpoint.model.civictrust.command.installation import CLUSTER, NODE, Cluster, Node, parse_address, read
 from killpoint.model.civictrust.command.requests import READS
 from killpoint.model.civictrust.command.serve import is_serving
 from killpoint.real.service.client import NoAnswerError, RefusedError, ServiceConnection
@@ -75,3 +75,11 @@ def test_a_process_accepts_again_after_it_ran_out_of_descriptors(served):
             stack.enter_context(socket.create_connection(parse_address(node.listen)))
         until(lambda: not is_serving(node), "it cannot accept")
     until(lambda: is_serving(node), "it accepts again")
+
+
+def test_a_silent_machine_is_unreachable_and_a_closed_port_is_down(tmp_path):
+    with cluster(tmp_path, start=False) as made:
+        address = tuple(parse_address(read(tmp_path / CLUSTER, Cluster).nodes["n3"]))
+        with socket.create_server(address, backlog=0), socket.create_connection(address):
+            problems = made.status()["problems"]
+    assert [problem.partition(":")[0] for problem in problems[:3]] == ["n1 is down", "n2 is down", "n3 is unreachable"]

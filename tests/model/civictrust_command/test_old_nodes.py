@@ -92,6 +92,8 @@ def test_old_node(tmp_path):
         assert "not restored here: n3" in made.run("restore", tmp_path / "backup").output
         made.start()
         issue(made, "after")
+        until(lambda: [problem.partition(":")[0] for problem in made.status()["problems"]] == ["n3 is down"], "only n3 is reported")
+        assert made.run("verify", "after").code == 0
         (tmp_path / "away").rename(made.folder / "n3")
         made.start("n3")
         until(lambda: "n3 is in mode outdated" in made.run("status").output, "n3 stops serving")

@@ -33,7 +33,7 @@ pytestmark = pytest.mark.slow
 
 RUNBOOK = Path(__file__).parents[3] / "docs" / "recovery-runbook.txt"
 CASES = ("CRASH", "PARTITION", "KEY COMPROMISE", "HANG", "RESTORE", "STOLEN FOLDER", "LOST LOG", "DEAD DISK", "REMOVE NODE", "ADD NODE")
-CASES += ("OLD NODE", "SLOW DISK")
+CASES += ("OLD NODE", "SLOW DISK", "FULL DISK")
 PAGE = 66
 """The number of lines on a printed page."""
 

@@ -159,7 +159,7 @@ def test_a_message_field_that_occurs_twice_is_merged() -> None:
 @given(st.lists(st.integers(0, 200), max_size=8), st.integers(250, 600))
 def test_the_parts_of_an_event_fit_the_limit_and_add_up(sizes: list[int], limit: int) -> None:
     event = m.ReplayEvent("t", 7, [m.Operation(str(number), {"v": "x" * size}, 1) for number, size in enumerate(sizes)])
-    encoded = m.encode_event_parts(event, limit)
+    encoded = list(m.encode_event_parts(event, limit))
     parts, continued = zip(*map(m.decode_event_part, encoded), strict=True)
     assert max(map(len, encoded)) <= limit
     assert (len(encoded) == 1) == (len(m.encode(event)) <= limit)

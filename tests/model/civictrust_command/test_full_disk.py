@@ -1,0 +1,105 @@
+"""Each place at which CivicTrust writes names the cause of a failure, ends with a true exit code, and gives the space back."""
+
+from __future__ import annotations
+
+import errno
+import resource
+import shutil
+import sys
+
+import pytest
+from clusters import civictrust, cluster, until
+from full_disks import CAUSE, full_disk, list_sizes
+from test_runbook import Operator, issue
+
+from killpoint.model.civictrust.command import init, restore
+from killpoint.model.civictrust.command.installation import CLUSTER, RESTORE, write
+
+needs_prlimit = pytest.mark.skipif(sys.platform != "linux", reason="only Linux sets the limits of another process")
+
+
+def refuse_file(name):
+    """Return a `write` that finds the disk full at one file."""
+
+    def write_others(path, content):
+        if path.name == name:
+            raise OSError(errno.ENOSPC, "No space left on device", str(path))
+        write(path, content)
+
+    return write_others
+
+
+def check_refused(made, folder, *arguments):
+    """Run a command on a full disk, and then with space."""
+    before = list_sizes(folder)
+    with full_disk(10):
+        done = civictrust(*arguments, "--cluster", made.folder)
+    assert (done.code, CAUSE in done.complaint, str(folder) in done.complaint) == (3, True, True), done
+    assert {name: size for name, size in list_sizes(folder).items() if not name.endswith("lock")}.items() <= before.items()
+    assert civictrust(*arguments, "--cluster", made.folder).code == 0
+
+
+def test_init_removes_its_files_if_the_last_one_cannot_be_written(tmp_path, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(init, "write", refuse_file(CLUSTER))
+        done = civictrust("init", tmp_path)
+    assert (done.code, "No space left on device" in done.complaint, list(tmp_path.iterdir())) == (3, True, [])
+    assert civictrust("init", tmp_path).code == 0
+
+
+@pytest.mark.medium
+def test_changes_of_addresses_and_secrets(tmp_path):
+    with cluster(tmp_path / "cluster", start=False) as made:
+        check_refused(made, tmp_path, "address", "n4=127.0.0.1:7")
+        check_refused(made, tmp_path, "secrets", "new", tmp_path / "secrets", "--since", "1h")
+        check_refused(made, tmp_path, "secrets", "install", "n1", tmp_path / "secrets")
+
+
+def test_a_process_that_cannot_count_its_start_exits(tmp_path):
+    with cluster(tmp_path, start=False) as made, full_disk():
+        done = made.run("serve", "n1")
+    assert (done.code, CAUSE in done.complaint, list_sizes(tmp_path, "*.tmp")) == (3, True, {})
+
+
+@pytest.mark.slow
+@pytest.mark.smoke
+def test_checkpoints_bundles_revocations_and_restores(tmp_path, monkeypatch):
+    saved = tmp_path / "saved"
+    with cluster(tmp_path / "cluster", "--nodes", 1, "--issuers", "registry,court") as made:
+        issue(made, "first")
+        check_refused(made, saved, "checkpoint", saved / "backup")
+        check_refused(made, saved, "verify", "first", "--save", saved, "--timeout", 30)
+        with full_disk():
+            revoked = made.run("keys", "revoke", "court", "--since", "1h")
+        assert (revoked.code, "not recorded" in revoked.output, CAUSE in revoked.output) == (0, True, True), revoked
+        made.end()
+        for name in made.names:
+            shutil.rmtree(made.folder / name / "data")
+        with monkeypatch.context() as patch:
+            patch.setattr(restore, "write", refuse_file(RESTORE))
+            done = made.run("restore", saved / "backup")
+        assert (done.code, "No space left on device" in done.complaint, list_sizes(made.folder, "*.wal")) == (3, True, {})
+        with full_disk(10):
+            done = made.run("restore", saved / "backup")
+        assert (done.code, CAUSE in done.complaint, list(made.folder.glob("*/data.*"))) == (3, True, [])
+        assert made.run("restore", saved / "backup").code == 0
+
+
+@needs_prlimit
+@pytest.mark.slow
+@pytest.mark.real_time
+@pytest.mark.smoke("log")
+@pytest.mark.parametrize("name", ["log", "n3"])
+def test_full_disk(tmp_path, name):
+    with cluster(tmp_path / "cluster") as made:
+        made.until_well()
+        while len(made.output(name)) + 2000 > max(list_sizes(made.folder / name, "*.wal").values()):  # the limit must spare the output
+            issue(made, f"filler {len(made.run('documents', '--json').json['documents'])}")
+        process, usual = made.process(name), resource.getrlimit(resource.RLIMIT_FSIZE)
+        resource.prlimit(process, resource.RLIMIT_FSIZE, (len(made.output(name)) + 1900, usual[1]))
+        issue(made, "meanwhile")
+        until(lambda: CAUSE in made.output(name) and CAUSE in made.run("status").output, "the output and the status name the cause")
+        assert made.run("status").code == 1
+        operator = Operator(made, tmp_path, NODE=name, REQUEST="meanwhile")
+        operator.follow("FULL DISK", free=lambda: resource.prlimit(process, resource.RLIMIT_FSIZE, usual))
+        assert (made.process(name), list_sizes(made.folder, "*.partial")) == (process, {})

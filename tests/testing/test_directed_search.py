@@ -1,0 +1,148 @@
+"""The steps that Hypothesis draws for a machine's own rules are repeated with single faults."""
+
+from contextlib import suppress
+from functools import partial
+
+import pytest
+from hypothesis import Phase, seed, settings
+from hypothesis import strategies as st
+from hypothesis.stateful import invariant, rule, run_state_machine_as_test
+
+from killpoint import ClusterMachine, Failed, Scenario, Unknown, faults, operation
+from killpoint.explore.support.options import ExploreOptions, use
+from killpoint.testing.machines import run_plans
+
+pytestmark = pytest.mark.medium
+
+RARE = 3
+"""The deposits after which the bank compacts its file."""
+
+
+async def bank(host, *, is_atomic):
+    """Keep one byte for each coin.  Without `is_atomic`, a kill in the middle of a compaction loses all of them."""
+    disk = host.disk
+    deposits = 0
+    while True:
+        message = await host.receive()
+        coins = await disk.read("coins") if await disk.exists("coins") else b""
+        if message.body != "balance":
+            await disk.append("coins", b"o" * message.body)
+            deposits += 1
+            if deposits % RARE == 0:
+                coins = await disk.read("coins")
+                if not is_atomic:
+                    await disk.remove("coins")
+                await disk.write("new", coins)
+                await disk.rename("new", "coins")
+        message.reply(len(coins))
+
+
+class Bank(Scenario):
+    hosts = {"bank": partial(bank, is_atomic=True)}
+    tolerates = 1
+    faults = faults.kills()
+    message_noise = ()
+
+    @operation(amount=[1])
+    async def deposit(self, client, amount):
+        await client.request("bank", amount, timeout=0.5)
+
+    @operation()
+    async def balance(self, client):
+        return await client.request("bank", "balance", timeout=0.5)
+
+
+class LosingBank(Bank):
+    hosts = {"bank": partial(bank, is_atomic=False)}
+
+
+class Saver(ClusterMachine):
+    scenario = Bank
+    call_deposit = None
+
+    def __init__(self):
+        super().__init__()
+        self.saved = 0
+
+    @rule(amount=st.integers(1, 9))
+    def save(self, amount):
+        with suppress(Failed, Unknown):
+            self.cluster.call("deposit", amount)
+            self.saved += amount
+
+    @rule()
+    def nothing_is_lost(self):
+        with suppress(Failed, Unknown):
+            assert self.cluster.call("balance") >= self.saved, "coins were lost"
+
+
+class Loser(Saver):
+    scenario = LosingBank
+
+
+def search(machine, tmp_path, examples=20, **options):
+    """Run a machine, and return the notes of its summary."""
+    chosen = ExploreOptions(folder=tmp_path, **options)
+    with use(chosen):
+        run_state_machine_as_test(seed(1)(machine), settings=settings(max_examples=examples, database=None, phases=[Phase.generate]))
+    return chosen.notes
+
+
+@pytest.mark.smoke
+def test_one_kill_inside_a_rule_shows_in_a_later_assertion(tmp_path):
+    with pytest.raises(AssertionError, match="coins were lost"):
+        search(Loser, tmp_path, 30)
+
+
+@pytest.mark.smoke
+def test_a_pass_counts_its_single_faults_and_held_steps(tmp_path):
+    notes = search(Saver, tmp_path)
+    assert "single faults" in notes["single"]
+    assert "rule-not-repeated" not in str(notes)
+
+
+@pytest.mark.nightly
+def test_the_counts_do_not_depend_on_the_jobs(tmp_path):
+    alone, shared = search(Saver, tmp_path, 40), search(Saver, tmp_path, 40, jobs=2)
+    assert (alone["single"], alone["struck"]) == (shared["single"], shared["struck"])
+
+
+@pytest.mark.smoke
+def test_a_rule_that_cannot_run_twice_gives_a_doubt_and_no_failure(tmp_path):
+    taken = set()
+
+    class Forgetful(Saver):
+        def __init__(self):
+            super().__init__()
+            self.name = ()
+
+        @rule(part=st.integers(0, 10**12))
+        def register(self, part):
+            """Use a store outside the simulation, which outlives the run."""
+            self.name += (part,)
+            if len(set(self.name)) > 3:
+                assert self.name not in taken, "the name is taken"
+                taken.add(self.name)
+
+    assert "rule-not-repeated" in str(search(Forgetful, tmp_path))
+
+
+@pytest.mark.nightly
+def test_an_invariant_that_makes_calls_raises_no_alarm(tmp_path):
+    class Watcher(Saver):
+        nothing_is_lost = None
+
+        @invariant()
+        def keeps_coins(self):
+            with suppress(Failed, Unknown):
+                assert self.cluster.call("balance") >= self.saved
+
+    assert "single faults" in search(Watcher, tmp_path)["single"]
+
+
+def test_a_machine_without_rules_of_its_own_has_no_turns():
+    class Plain(ClusterMachine):
+        scenario = Bank
+
+    assert [run_plans.plan_run(Plain, number).turn for number in range(12)] == [None] * 12
+    assert [turn for number in range(12) if (turn := run_plans.plan_run(Saver, number).turn) is not None] == [0, 1, 2, 3, 4]
