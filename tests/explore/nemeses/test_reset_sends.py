@@ -60,5 +60,5 @@ def test_only_a_reset_fails_the_send_that_it_is_aimed_at(fault, result):
 
 @pytest.mark.medium
 def test_the_single_faults_reset_each_send_of_a_client_under_test():
-    assert search(Greeting, seed=1, examples=30, nemesis="single-faults").single_fault.name == "reset before send 2 of c1 in greet"
+    assert search(Greeting, seed=1, examples=30, nemesis="single-faults").single_fault.name == "reset before send 2 of c2 in greet"
     assert search(CarefulGreeting, seed=1, examples=30, nemesis="single-faults") is None
