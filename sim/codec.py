@@ -38,8 +38,8 @@ from ..properties._support.atomic_write import write_atomically
 from ..properties.history import Value
 from ..properties.values import Decoder
 from .fault import Fault
+from .faults import DiskRollback, RollingRestart, Twin
 from .faults.installed import INSTALLED, find_kind
-from .faults.membership import RollingRestart
 from .fs.models import LEGACY, MODELS
 from .recording.certificates import RealValidity
 from .scenario.intent import check_start, to_unix_time
@@ -99,6 +99,8 @@ FORMAT_WITH_MACHINE = "killpoint.schedule/4"
 """The format of a file that names a state machine."""
 FORMAT_WITH_VALUES = "killpoint.schedule/5"
 """The format of a file with values that plain JSON would change, or with `wall_clock_start`."""
+FORMAT_WITH_FORKS = "killpoint.schedule/6"
+"""The format of a file with a twin or a disk rollback.  Its values are those of format 5."""
 BEHAVIOUR = 19
 """The version of the simulator's behaviour.  Increase it with every change that gives an existing schedule another run digest."""
 
@@ -217,7 +219,7 @@ def encode(
         rows = ",\n".join(f"  {json.dumps(_plain(item, values) | _note_origin(item, schedule))}" for item in items)
         lines.append(f' "{key}": [\n{rows}\n ]' if rows else f' "{key}": []')
     lines += [f" {json.dumps(key)}: {json.dumps(value)}" for key, value in tail.items()]
-    form = FORMAT_WITH_VALUES if values.needs_tags else _choose_format(schedule)
+    form = _choose_format(schedule, needs_tags=values.needs_tags)
     text = "{\n" + ",\n".join([f' "format": "{form}"', *lines]) + "\n}\n"
     if strict:
         _read_back(text, values)
@@ -241,9 +243,11 @@ def _imply_jobs(schedule: Schedule) -> tuple[str, ...] | None:
     return () if any(isinstance(fault, RollingRestart) and fault.version for fault in faults) else None
 
 
-def _choose_format(schedule: Schedule) -> str:
+def _choose_format(schedule: Schedule, *, needs_tags: bool) -> str:
     """Return the oldest format that can hold the schedule."""
-    if schedule.wall_clock_start is not None:
+    if any(isinstance(action, Inject) and isinstance(action.fault, Twin | DiskRollback) for action in schedule.actions):
+        return FORMAT_WITH_FORKS
+    if needs_tags or schedule.wall_clock_start is not None:
         return FORMAT_WITH_VALUES
     if any(value.source == "value" or not value.text for step in schedule.steps for value in step.values):
         return FORMAT_WITH_VALUES
@@ -413,12 +417,12 @@ class _Decoder:
         if not isinstance(document, dict) or not isinstance(document.get("format"), str):
             raise self.fail('this is not a schedule: it has no "format"')
         form = document["format"]
-        if form not in (FORMAT, FORMAT_WITH_LOADS, FORMAT_WITH_CHOICES, FORMAT_WITH_MACHINE, FORMAT_WITH_VALUES):
+        if form not in (FORMAT, FORMAT_WITH_LOADS, FORMAT_WITH_CHOICES, FORMAT_WITH_MACHINE, FORMAT_WITH_VALUES, FORMAT_WITH_FORKS):
             family, _, number = form.partition("/")
             if family == FORMAT.partition("/")[0] and number.isdigit():
-                raise self.fail(f"made by a newer Killpoint (format {number}, this one reads 1 to 5): upgrade killpoint", "format")
+                raise self.fail(f"made by a newer Killpoint (format {number}, this one reads 1 to 6): upgrade killpoint", "format")
             raise self.fail(f"format {form[:40]!r} is not {FORMAT}", "format")
-        self._has_tags = form == FORMAT_WITH_VALUES
+        self._has_tags = form in (FORMAT_WITH_VALUES, FORMAT_WITH_FORKS)
         unknown = next((str(key) for key in document if key not in _FIELDS), None)
         if unknown is not None:
             raise self.fail(f"a schedule has no field {unknown[:40]!r}; it has {', '.join(_FIELDS)}", unknown)

@@ -12,7 +12,7 @@ from benchmarks.support.command import Table
 from killpoint.properties._support.atomic_write import write_atomically
 
 CLEAR_RISE = 1.5
-"""The ratio of work at which a comparison fails.  docs/benchmarks/track-record.md shows how far other seeds move that ratio."""
+"""The ratio of work at which a comparison fails.  It allows for another seed, but not for doubling each search."""
 
 
 class Search(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -165,7 +165,7 @@ def test_the_asyncio_service_of_the_readme_loses_a_request_in_a_power_loss(tmp_p
     source = blocks("README.md", "py")[0]
     (tmp_path / "test_counter_invariants.py").write_text(source, encoding="utf-8")
     found = shell("pytest -k invariants --killpoint-seed=1", shrink=True)
-    assert "Linearizable(Counter) fails" in found.stdout
+    assert "Linearizable(Count) fails" in found.stdout
     assert found.returncode == 1
     assert "power-loss" in found.stdout
 

@@ -16,7 +16,7 @@ from sim_worlds import STEADY, Register, call, idle, inject
 
 from killpoint.sim import codec
 from killpoint.sim.codec import Failure, ScheduleError
-from killpoint.sim.faults import CompromiseKey, Kill, Partition, Pause, PowerLoss
+from killpoint.sim.faults import CompromiseKey, DiskRollback, Kill, Partition, Pause, PowerLoss, Twin
 from killpoint.sim.scenario import Scenario, operation
 from killpoint.sim.schedule import Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Schedule, TaskNoise
 from killpoint.sim.session import run
@@ -126,9 +126,9 @@ WRONG = [
     # old text, new text, the expected line, and part of the message
     (
         '"format": "killpoint.schedule/1"',
-        '"format": "killpoint.schedule/6"',
+        '"format": "killpoint.schedule/7"',
         2,
-        "made by a newer Killpoint (format 6, this one reads 1 to 5)",
+        "made by a newer Killpoint (format 7, this one reads 1 to 6)",
     ),
     ('"format": "killpoint.schedule/1"', '"format": "sqlite"', 2, "format 'sqlite' is not killpoint.schedule/1"),
     ('"format": "killpoint.schedule/1"', '"format": 1', None, 'it has no "format"'),
@@ -384,3 +384,11 @@ def test_argument_identity_does_not_change_a_saved_run():
     record = run(drawn, Pickling)
     assert [call.argument for call in record.history.operations if call.result] == [*KEYS, *KEYS]
     assert run(codec.decode(codec.encode(drawn).encode(), "here").schedule, Pickling).digest == record.digest
+
+
+@pytest.mark.parametrize("fault", [Twin("n1"), DiskRollback("n1")])
+def test_a_file_with_a_fork_has_format_6_and_keeps_its_values(fault):
+    schedule = Schedule("Register", 1, (Inject(0.1, fault), Call(0.2, "c1", "write", {"value": b"\xff"})))
+    text = codec.encode(schedule)
+    assert json.loads(text)["format"] == "killpoint.schedule/6"
+    assert codec.decode(text).schedule == schedule
