@@ -1,4 +1,5 @@
 """The steps that Hypothesis draws for a machine's own rules are repeated with single faults."""
+# ruff: noqa: RUF012
 
 from contextlib import suppress
 from functools import partial

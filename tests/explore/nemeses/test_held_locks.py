@@ -1,4 +1,5 @@
 """`overlaps` holds a thread before each shared lock and a directory during its sync, and a replay names a preemption that missed."""
+# ruff: noqa: RUF012
 
 import sys
 import threading

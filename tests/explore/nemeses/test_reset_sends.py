@@ -1,4 +1,5 @@
 """A reset that is aimed at a send makes that very send fail, also between a client's read and its next write."""
+# ruff: noqa: RUF012
 
 from contextlib import suppress
 
