@@ -31,6 +31,8 @@ def partial_updates(crash: ObservedCrash, trials: CrashTrials) -> Iterator[tuple
         unfinished = _is_unfinished(crash, own[-1], written[node])
         if not unfinished and content == written[node]:
             continue
+        if own[-1].by_sqlite and path.endswith(("-wal", "-journal")) and content == written[node]:
+            continue  # SQLite recovers from an unfinished append.  Undoing it here would also undo the commit before it
         if any(each.name in ("rename", "link") and each.node is node and each.index > own[-1].index for each in crash.operations):
             continue  # it was complete before it got its name
         for update, earlier in _earlier_contents(crash, own, written[node]):

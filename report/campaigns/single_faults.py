@@ -59,7 +59,8 @@ class SingleFaultCounts(msgspec.Struct, omit_defaults=True):
             return ""
         count = f"{len(self.tried):,}"
         if total := len(self.names) + len(self.in_rules):
-            count = f"{total - len(self._list_rest()):,} of {'at least ' if self.is_partial else ''}{total:,}"
+            may_grow = self.is_partial or self.in_rules  # other sequences of rules can reach other points
+            count = f"{total - len(self._list_rest()):,} of {'at least ' if may_grow else ''}{total:,}"
         parts = [f"single faults: {count} tried", *self._describe_shortfalls()]
         if self.omissions and self.reached >= len(self.names):  # until then, the count itself shows that some are missing
             parts.append("left out: " + ", ".join(f"{clean(text, 80)} ({number:,})" for text, number in self.omissions.items()))

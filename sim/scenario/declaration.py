@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from datetime import date
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar, Self
 
 from ...properties.history import Value
 from ...properties.verdict import Property
@@ -236,7 +236,7 @@ class Scenario:
         return load_mutant(cls, name)
 
     @classmethod
-    def sized(cls, hosts: int | None = None, clients: int | None = None) -> type[Scenario]:
+    def sized(cls, hosts: int | None = None, clients: int | None = None) -> type[Self]:
         """Return a subclass with another number of system hosts or clients.  The result is cached.
 
         Hosts are added and removed at the end.  A new host continues the numbering (n4 after n3) and runs the last host's program.  Spares
@@ -254,13 +254,14 @@ class Scenario:
         for name, number in ((HOSTS, hosts), (CLIENTS, clients)):
             if number is not None and (type(number) is not int or not 1 <= number <= MOST):
                 raise ScenarioError(f"{cls.label()}: {name} is a whole number from 1 to {MOST:,}, and not {number!r}")
-        made: dict[tuple[int | None, int | None], type[Scenario]] | None = vars(cls).get("_kp_sizes")
+        made: dict[tuple[int | None, int | None], Any] | None = vars(cls).get("_kp_sizes")
         if made is None:
             made = {}
             cls._kp_sizes = made  # type: ignore[attr-defined]  # cached on the class, so that it is freed with the class
         if (hosts, clients) not in made:
             made[hosts, clients] = cls._kp_resized(hosts, clients)
-        return made[hosts, clients]
+        resized: type[Self] = made[hosts, clients]
+        return resized
 
     @classmethod
     def fitted(cls, settings: Mapping[str, Value]) -> type[Scenario]:

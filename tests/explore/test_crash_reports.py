@@ -274,3 +274,19 @@ def test_a_sync_that_sqlite_omits_gets_a_pragma_as_its_fix(reports):
     main = 'import sqlite3\nsqlite3.connect("db").executescript("pragma synchronous = off; create table t (x)")\nprint(1)'
     report = next(reports(main, 'not printed or os.path.exists("db")', keeps=("none",)))
     assert {"PRAGMA synchronous" in each.fix for each in report.suggestions} == {True}
+
+
+@pytest.mark.medium
+def test_a_kill_between_two_commits_of_sqlite_is_not_called_a_torn_append(reports):
+    main = """
+        import sqlite3
+        database = sqlite3.connect("jobs.db", isolation_level=None)
+        database.executescript("PRAGMA journal_mode = WAL; CREATE TABLE jobs AS SELECT 1 AS id")
+        print("created")
+        database.execute("DELETE FROM jobs")
+        database.execute("INSERT INTO jobs VALUES (2)")
+    """
+    holds = "not printed or __import__('sqlite3').connect('jobs.db').execute('SELECT * FROM jobs').fetchall()"
+    found = list(reports(main, holds, keeps=(None,)))
+    assert found
+    assert [suggestion.problem for report in found for suggestion in report.suggestions] == []

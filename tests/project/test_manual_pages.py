@@ -356,12 +356,11 @@ def test_the_doubt_of_the_marked_test_can_be_removed_or_waived(paste, shell):
 
 
 @pytest.mark.slow
-def test_the_pool_stays_broken_unless_it_drops_a_failed_connection(paste, shell):
-    page = "docs/how-to/test-a-client.md"
-    (failure,) = blocks(page, "console")
-    paste(page)
+def test_the_pool_stays_broken_unless_it_drops_a_failed_connection(shell, tmp_path):
+    (failure,) = blocks("docs/how-to/test-a-client.md", "console")
+    source = (shutil.copytree(ROOT / "examples/guides", tmp_path / "examples/guides") / "pool.py").read_text(encoding="utf-8")
     assert "only when the clients were restarted" in check_search(shell, failure, "NoHang", options="--jobs 1")
-    paste(page, *blocks(page, "py"))
+    (tmp_path / "pool.py").write_text(source.replace("self.idle.append((reader, writer))  # even after an error", "writer.close()"))
     fixed = shell("killpoint explore pool.py:Pooled --examples 20 --jobs 1")
     assert fixed.returncode == 0, fixed.stdout
     assert "stuck-operation" not in fixed.stdout

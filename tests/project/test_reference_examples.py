@@ -4,6 +4,7 @@ import doctest
 import os
 import re
 import shlex
+import shutil
 import subprocess
 import sys
 
@@ -55,6 +56,7 @@ def test_the_check_of_recovery_finds_the_stale_lock(tmp_path):
 @pytest.mark.usefixtures("short_reports")
 @pytest.mark.parametrize(("heading", "failed"), [("Demand service during a fault", "Available"), ("Act on a failed recovery", "NoHang")])
 def test_the_systems_that_stop_serving_fail_as_their_page_shows(heading, failed, tmp_path):
+    shutil.copytree(ROOT / "examples/guides", tmp_path / "examples/guides")
     check_search(read_section("how-to/test-availability.md", heading), tmp_path, failed)
 
 

@@ -391,4 +391,4 @@ def test_a_file_with_a_fork_has_format_6_and_keeps_its_values(fault):
     schedule = Schedule("Register", 1, (Inject(0.1, fault), Call(0.2, "c1", "write", {"value": b"\xff"})))
     text = codec.encode(schedule)
     assert json.loads(text)["format"] == "killpoint.schedule/6"
-    assert codec.decode(text, "new.json").schedule == schedule
+    assert codec.decode(text.encode(), "new.json").schedule == schedule

@@ -77,6 +77,10 @@ class Visits(ClusterMachine):
         assert self.cluster.observed("n1").get("term", 1) > 0
 
 
+class FiveVisits(Visits):
+    scenario = Theatre.sized(hosts=5)
+
+
 class Stack(Specification):
     initial: State = ()
 

@@ -1,22 +1,13 @@
 """Mistakes that type checkers must report.  mypy reports the `type: ignore` comment of a mistake that it misses."""
 
 import killpoint
-from killpoint import (
-    Client,
-    Cluster,
-    ClusterMachine,
-    Host,
-    Scenario,
-    Senario,  # type: ignore[attr-defined]  # noqa: F401
-    earlier,
-    faults,
-    operation,
-)
-from killpoint.properties import (
-    Linearisable,  # type: ignore[attr-defined]  # noqa: F401
-    Linearizable,
-    Register,
-)
+from killpoint import Client, Cluster, ClusterMachine, Host, Scenario, earlier, faults, operation
+from killpoint.properties import Linearizable, Register
+
+
+def import_misspelt_names() -> None:
+    from killpoint import Senario  # type: ignore[attr-defined]  # noqa: F401
+    from killpoint.properties import Linearisable  # type: ignore[attr-defined]  # noqa: F401
 
 
 async def serve(host: Host) -> None:
@@ -55,4 +46,4 @@ def script(cluster: Cluster) -> None:
     cluster.inject(faults.Twin("n1", peers="n2"))  # type: ignore[arg-type]
     cluster.inject(faults.kills())  # type: ignore[arg-type]
     killpoint.laod("failure.json")  # type: ignore[attr-defined]
-    killpoint.load("failure.json").explian()  # type: ignore[attr-defined]
+    killpoint.load("failure.json").explian()  # type: ignore[union-attr]

@@ -3,16 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
+from typing import Any, TypeVar
 
 from hypothesis.stateful import RuleBasedStateMachine
 
 from ..hypothesis_adapter.rules import list_functions, list_rule_signatures
 
-__all__ = ["GENERATED", "is_generated", "is_users", "keeps_rule", "list_member_names", "list_user_checks", "list_user_rules"]
+__all__ = ["GENERATED", "is_generated", "is_users", "keeps_rule", "list_member_names", "list_user_checks", "list_user_rules", "removable"]
 
 GENERATED = "killpoint_generated"
 _ANNOTATORS = ("__annotate__", "__annotate_func__")
+
+F = TypeVar("F", bound=Callable[..., object])
+
+
+def removable(method: F) -> F | Any:
+    """Return a standard rule's method unchanged.  Type checkers then let a subclass set it to None, and still check its calls."""
+    return method
 
 
 def is_users(member: Callable[..., Any]) -> bool:

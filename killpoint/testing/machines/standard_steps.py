@@ -33,7 +33,7 @@ from .cluster_strategies import NUMBERS, Injection, draw_noisy_header, measure, 
 from .core import MachineCore
 from .following import Follower, draw_followed
 from .link import Link, RunPlan
-from .members import is_generated, is_users
+from .members import is_generated, is_users, removable
 from .overrides import create_drawer, has_user_rules, list_standard_operations
 from .run_plans import find_player, find_shares, hands_over, is_long, list_unfollowed, make_lasting_context, plan_run
 
@@ -169,6 +169,7 @@ class StandardSteps(MachineCore):
         contract = find_contract(self.scenario, self.mutant)
         self._kp_follower = Follower(self.cluster, drawn, interleaves=interleaves and has_user_rules(type(self)), contract=contract)
 
+    @removable
     def follow_schedule(self, actions: Sequence[Action]) -> None:
         """Apply actions of the schedule that `start` has named, and check the invariants after each.
 
@@ -188,6 +189,7 @@ class StandardSteps(MachineCore):
                 self._kp_follower.apply(action)
                 run_invariants(self)
 
+    @removable
     def advance(self, seconds: float) -> None:
         """Let virtual time pass.
 
@@ -196,6 +198,7 @@ class StandardSteps(MachineCore):
         """
         self.cluster.advance(seconds)
 
+    @removable
     def kill(self, host: str) -> None:
         """Kill a host.  It stays down until `restart`.
 
@@ -204,6 +207,7 @@ class StandardSteps(MachineCore):
         """
         self._kp_inject_within_limits(faults.Kill(target=host))
 
+    @removable
     def kill_at(self, host: str, point: str) -> None:
         """Kill a host when it next reaches an injection point, and restart it 10 ms later.
 
@@ -213,6 +217,7 @@ class StandardSteps(MachineCore):
         """
         self._kp_inject_within_limits(faults.Kill(target=host, duration=0.01), Boundary(host, point))
 
+    @removable
     def power_loss(self, host: str, keep: str = "none") -> None:
         """Cut a host's power.  It stays down until `restart`.
 
@@ -222,6 +227,7 @@ class StandardSteps(MachineCore):
         """
         self._kp_inject_within_limits(faults.PowerLoss(target=host, keep=keep))
 
+    @removable
     def restart(self, host: str) -> None:
         """Restart a host that is down.
 
@@ -230,6 +236,7 @@ class StandardSteps(MachineCore):
         """
         self.cluster.inject(faults.Restart(target=host))
 
+    @removable
     def pause(self, host: str) -> None:
         """Pause a host until `resume`.
 
@@ -238,6 +245,7 @@ class StandardSteps(MachineCore):
         """
         self._kp_inject_within_limits(faults.Pause(target=host))
 
+    @removable
     def resume(self, host: str) -> None:
         """Resume a paused host.
 
@@ -246,6 +254,7 @@ class StandardSteps(MachineCore):
         """
         self.cluster.inject(faults.Resume(target=host))
 
+    @removable
     def partition(self, host: str, shape: str = "isolate") -> None:
         """Cut a host off from the rest of the system until `heal`.
 
@@ -255,10 +264,12 @@ class StandardSteps(MachineCore):
         """
         self._kp_inject_within_limits(faults.Partition(target=host, shape=shape))
 
+    @removable
     def heal(self) -> None:
         """End all partitions."""
         self.cluster.heal()
 
+    @removable
     def compromise_key(self, key: str) -> None:
         """Simulate the theft of a key.  The theft goes unnoticed until `notice_theft`.
 
@@ -270,6 +281,7 @@ class StandardSteps(MachineCore):
         if key not in self._kp_stolen:
             self._kp_stolen.append(key)
 
+    @removable
     def notice_theft(self, key: str) -> None:
         """Let the system discover that a key was stolen, so that the scenario can revoke it.
 
@@ -279,6 +291,7 @@ class StandardSteps(MachineCore):
         self.cluster.inject(faults.NoticeTheft(issuer=key))
         self._kp_stolen = [other for other in self._kp_stolen if other != key]
 
+    @removable
     def inject(self, fault: Fault) -> None:
         """Inject a fault whose kind has no rule of its own.  It ends after its duration.
 
@@ -287,6 +300,7 @@ class StandardSteps(MachineCore):
         """
         self._kp_inject_within_limits(fault)
 
+    @removable
     def inject_at(self, step: Injection) -> None:
         """Inject a fault at an injection point.  It ends after its duration.
 
@@ -295,6 +309,7 @@ class StandardSteps(MachineCore):
         """
         self._kp_inject_within_limits(*step)
 
+    @removable
     def hand_over(self, phases: int, variant: int, nemesis: str = "hand-overs") -> None:
         """Let impaired hosts return, and then let the director pass the work from one bare majority to the next.
 
@@ -315,6 +330,7 @@ class StandardSteps(MachineCore):
         self._kp_phases += phases
         self.cluster._kp_play(lambda session: play(ctx, session, operations, phases))
 
+    @removable
     def run_long(self, variant: int) -> None:
         """Let impaired hosts return, and then age the system and inject outages of up to ten minutes.
 
@@ -351,6 +367,7 @@ class StandardSteps(MachineCore):
         ctx.calls.collect_examples()
         self._kp_note_nemeses([nemesis])
 
+    @removable
     def inject_chain(self, chain: Sequence[Action]) -> None:
         """Queue faults that follow the events of the run, and make the calls that cause such events.
 
@@ -370,6 +387,7 @@ class StandardSteps(MachineCore):
             elif cluster._kp_session.is_idle(action.client):
                 cluster._kp_start(action.operation, action.client, dict(action.arguments))
 
+    @removable
     def inject_background(self, background: Mapping[str, Fault]) -> None:
         """Inject faults that last through the next rules, such as late messages and a slow disk.  Each ends after its duration.
 
