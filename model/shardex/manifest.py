@@ -118,11 +118,15 @@ def write_manifest(directory: Path, manifest: Manifest) -> None:
 
 def is_written(directory: Path, manifest: Manifest) -> bool:
     """Return whether a manifest may be on disk although writing it failed."""
-    try:
-        paths = [directory / name for name in FILES]
-        return any(read_file(path) == manifest.encode() for path in paths if path.exists())
-    except OSError:
-        return True
+    for name in FILES:
+        try:
+            if read_file(directory / name) == manifest.encode():
+                return True
+        except FileNotFoundError:
+            continue
+        except OSError:
+            return True
+    return False
 
 
 def read_manifest(directory: Path) -> tuple[Manifest, tuple[str, ...]]:

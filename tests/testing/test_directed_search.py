@@ -7,7 +7,7 @@ from functools import partial
 import pytest
 from hypothesis import Phase, seed, settings
 from hypothesis import strategies as st
-from hypothesis.stateful import invariant, rule, run_state_machine_as_test
+from hypothesis.stateful import Bundle, consumes, invariant, rule, run_state_machine_as_test
 
 from killpoint import ClusterMachine, Failed, Scenario, Unknown, faults, operation
 from killpoint.explore.support.options import ExploreOptions, use
@@ -55,6 +55,12 @@ class Bank(Scenario):
 
 class LosingBank(Bank):
     hosts = {"bank": partial(bank, is_atomic=False)}
+
+
+class PausedBank(Bank):
+    """Steps are moved into a pause, because it lasts."""
+
+    faults = faults.pauses()
 
 
 class Saver(ClusterMachine):
@@ -139,6 +145,51 @@ def test_an_invariant_that_makes_calls_raises_no_alarm(tmp_path):
                 assert self.cluster.call("balance") >= self.saved
 
     assert "single faults" in search(Watcher, tmp_path)["single"]
+
+
+@pytest.mark.smoke
+def test_ids_from_arguments_and_from_draws_never_collide(tmp_path):
+    class Naming(Saver):
+        scenario = PausedBank
+        save = nothing_is_lost = None
+
+        def __init__(self):
+            super().__init__()
+            self.names = set()
+
+        @rule(name=st.uuids())
+        def open_account(self, name):
+            self.names.add(name)
+            Saver.save(self, 1)
+
+        @rule(data=st.data())
+        def a_new_name_is_free(self, data):
+            assert data.draw(st.uuids()) not in self.names
+
+    assert "single faults" in search(Naming, tmp_path, 40)["single"]
+
+
+@pytest.mark.smoke
+def test_a_read_of_a_consumed_value_is_left_out(tmp_path):
+    class Spending(Saver):
+        scenario = PausedBank
+        nothing_is_lost = None
+        receipts = Bundle("receipts")
+
+        @rule(target=receipts)
+        def get_receipt(self):
+            self.save(1)
+            return self.saved
+
+        @rule(receipt=consumes(receipts))
+        def discard(self, receipt):
+            self.save(1)
+
+        @rule(receipt=receipts)
+        def is_covered(self, receipt):
+            assert receipt <= self.saved
+
+    assert "rule-not-repeated" not in str(search(Spending, tmp_path, 40))
 
 
 def test_a_machine_without_rules_of_its_own_has_no_turns():

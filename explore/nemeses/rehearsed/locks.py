@@ -4,6 +4,7 @@ A value that is read before a lock, and used under it, may be outdated by then. 
 a whole write must fit between two of its lines.
 
 Only a lock that several calls take is listed.  A thread can really wait there, also with the GIL, because another call may hold it.
+A preemption comes before the whole line, so in a package that line must begin by entering the lock.  Any other line may rely on the GIL.
 """
 
 from __future__ import annotations
@@ -71,6 +72,8 @@ class LockProbe(ThreadObserver):
         place = Place(classify(frame.f_code.co_filename).name, frame.f_lineno)
         point = find_point_after(frame.f_code, frame.f_lasti)
         is_with = point is not None and point.is_entry
+        if place.is_in_package and not (point is not None and is_with and point.call == 1):
+            return
         self._taken.append(_Acquisition(run.world.now, host, place, is_with, lock))
         self._calls[lock].add(run.session.applied)
 

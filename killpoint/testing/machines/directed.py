@@ -184,6 +184,8 @@ class DirectedSearch:
         player = repetitions[0].player
         if player.problem:
             return None, [_make_doubt(player.problem)]
+        if player.has_other_values and record.failure is not None:
+            return None, [_make_doubt(f"{record.failure.name} failed after a strategy had given other values in the new order")]
         return record, player.list_doubts()
 
     def _finish(self, played: _Round, record: Record, position: int, doubts: list[Doubt]) -> Record | None:

@@ -1,8 +1,8 @@
 """Repeat a sequence of steps that Hypothesis has drawn, with one fault inside it.
 
 The steps after the fault are rearranged around it: a few run while it lasts, and reads come first when it is over.  A step runs only if its
-precondition holds, and again only if Hypothesis has drawn it twice, because its arguments may be unique ids.  So Hypothesis could have drawn
-the result too, and the user's assertions must hold in it.
+precondition holds and its variables exist.  It runs again only if Hypothesis has drawn it twice, because its arguments may be unique ids.
+So Hypothesis could have drawn the result too, unless a strategy gives other values in the new order.  `directed.py` checks that.
 """
 
 from __future__ import annotations
@@ -185,7 +185,8 @@ class Repetition:
         if isinstance(item, float):
             self.player.play(Step(round(session.now + item, 6)))
         elif isinstance(item, Step):
-            self.player.play(replace(item, at=session.now))
+            if self.player.has_variables(item):
+                self.player.play(replace(item, at=session.now))
         else:
             session.apply(replace(item, at=session.now))
 

@@ -29,7 +29,7 @@ from ..hypothesis_adapter.rules import Invariant, list_due_invariants, list_stra
 from .core import MachineCore
 from .members import is_users
 from .program import Program
-from .saved_draws import parse_choices, restore_draw
+from .saved_draws import parse_choices, restore_draw, save_draw
 from .violations import make_violation
 
 __all__ = ["StepPlayer"]
@@ -89,6 +89,8 @@ class StepPlayer(Player):
         self._rule_unique = 0
         self._checked_at: float | None = None
         self.invariants_act = False
+        self.has_other_values = False
+        """Whether a strategy that ignores the machine has given another value than the saved one, as `uuids()` does in another order."""
         self._has_ended = False
         self._recover: Callable[[], None] | None = None
         self._violation: Verdict | None = None
@@ -146,6 +148,11 @@ class StepPlayer(Player):
         """Play a step that the schedule lacks, after all others."""
         self._steps.append(step)
         self.play_rest()
+
+    def has_variables(self, step: Step) -> bool:
+        """Return True if the bundles have the variables that a step takes."""
+        names = [self._variables.get(value.text) for value in step.values if value.source == "bundle"]
+        return all(name is not None and self._engine.has_variable(name) for name in names)
 
     @property
     def may_wait(self) -> bool:
@@ -259,6 +266,8 @@ class StepPlayer(Player):
             draw = self._engine.take_variable(strategy, self._variables[saved.text])
         else:
             draw = restore_draw(self._engine, strategy, saved, type(self._machine))
+            if saved.source == "choices" and saved.text and not draw.uses_machine:
+                self.has_other_values |= save_draw(saved.name, draw).text != saved.text
         self._log.note_draw(draw)
         return draw
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import shlex
 import socket
 from argparse import Namespace
+from collections.abc import Iterable
+from contextlib import suppress
 from errno import EACCES, EADDRINUSE
 from pathlib import Path
 from secrets import randbelow
@@ -13,7 +15,7 @@ from ....real.service.auth import new_secret, public_key
 from ....real.service.protocol import Address
 from ..keys import KeyRing
 from .errors import BadInputError
-from .installation import CLUSTER, LOG, NODE, OPERATOR, Cluster, Node, Operator, remove_contents, write
+from .installation import CLUSTER, LOG, NODE, OPERATOR, Cluster, Node, Operator, write
 from .output import show
 
 OPERATOR_NAME = "operator"
@@ -28,14 +30,15 @@ FREE = range(10_240, 32_768)
 def run(options: Namespace) -> int:
     """Create the cluster's files and print its addresses."""
     folder = options.folder
-    if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
+    target = folder.resolve()  # as the writes resolve it, also through a missing folder
+    if target.exists() and (not target.is_dir() or any(target.iterdir())):
         raise BadInputError(f"{folder} is not an empty folder: choose a new or empty one")
     names = [f"n{number}" for number in range(1, options.nodes + 1)]
     addresses = {name: str(Address(options.host, port)) for name, port in zip((LOG, *names), _choose_ports(options), strict=True)}
     try:
         _write_files(folder, addresses, options)
     except OSError:
-        remove_contents(folder)  # so that the command can be repeated
+        _remove_files(folder, addresses)
         raise
     listing = "\n".join(f"{name:6}{address}" for name, address in addresses.items())
     hint = f"next: civictrust serve {shlex.quote(str(folder / LOG))}, then the same for each node"
@@ -71,6 +74,17 @@ def _write_files(folder: Path, addresses: dict[str, str], options: Namespace) ->
     public = {issuer: key.hex() for issuer, key in keys.public.items()}
     registrar = keys.registrar_public.hex()
     write(folder / CLUSTER, Cluster(cluster.hex()[:16], nodes, addresses[LOG], log_key, registrar, public))
+
+
+def _remove_files(folder: Path, names: Iterable[str]) -> None:
+    """Remove what `_write_files` has left, so that the command can be repeated.  Ignore errors, which would hide the first."""
+    for name in names:
+        with suppress(OSError):
+            (folder / name / NODE).unlink(missing_ok=True)
+            (folder / name).rmdir()
+    for name in (OPERATOR, CLUSTER):
+        with suppress(OSError):
+            (folder / name).unlink()
 
 
 def _choose_ports(options: Namespace) -> list[int]:

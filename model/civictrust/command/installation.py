@@ -18,7 +18,6 @@ from __future__ import annotations
 
 import os
 import shlex
-import shutil
 import stat
 import sys
 from collections.abc import Mapping
@@ -60,7 +59,6 @@ __all__ = [
     "read",
     "read_endorsed",
     "refuse_retired",
-    "remove_contents",
     "write",
 ]
 
@@ -225,16 +223,6 @@ def write(path: Path, content: Cluster | Node | Operator | Revocations | Secrets
         os.fsync(folder)  # A power loss must not bring back replaced secrets.
     finally:
         os.close(folder)
-
-
-def remove_contents(folder: Path) -> None:
-    """Remove everything from a folder that was empty before a failed command wrote to it.  Ignore errors, which would hide the first."""
-    with suppress(OSError):
-        for path in sorted(folder.iterdir()):
-            if path.is_dir():
-                shutil.rmtree(path)
-            else:
-                path.unlink()
 
 
 def read(path: Path, kind: type[Kind]) -> Kind:

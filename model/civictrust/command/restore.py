@@ -11,6 +11,7 @@ Everything after the checkpoint is lost, including revocations.  The command war
 
 from __future__ import annotations
 
+import shutil
 from argparse import Namespace
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -49,7 +50,6 @@ from .installation import (
     Node,
     read,
     refuse_retired,
-    remove_contents,
     write,
 )
 from .log_backup import fetch_leaves, find_missing_leaves, read_leaves, write_log
@@ -100,12 +100,14 @@ def run(options: Namespace) -> int:
                 saved = (*snapshot.members, *list_chosen_members(ledger))  # The checkpoint may be from the middle of a repair.
                 members = choose_restored_members(options.cluster, saved, names)
                 plan = plan_restore(options.cluster, checkpoint, names, members, now())
-                with _undoing_after_error([*folders, log] if rebuild else folders):
+                with _undoing_after_error() as written:
                     if rebuild:
                         notes = [*_rebuild_log(log, checkpoint.leaves, ledger), LOST_LEAVES]
+                        written.append(log)
                     for folder in folders:
                         _, documents = read_checkpoint(file)
                         trio.run(_write_data, folder, msgspec.structs.replace(snapshot, members=members), documents, plan.epoch)
+                        written.append(folder)
                     write(options.cluster / RESTORE, plan)
                 if absent := [name for name in members if name not in plan.nodes]:
                     notes.append(f"not restored here: {', '.join(absent)}; a node that returns with its old data is refused, see OLD NODE")
@@ -171,13 +173,17 @@ def _restore_only_log(options: Namespace) -> int:
 
 
 @contextmanager
-def _undoing_after_error(folders: Sequence[Path]) -> Iterator[None]:
-    """Empty the data of these processes again if a write fails, so that the space is free and the command can be repeated."""
+def _undoing_after_error() -> Iterator[list[Path]]:
+    """Yield a list for the folders whose data the block has created.  Empty them after a failed write, so that a repeat can succeed."""
+    written: list[Path] = []
     try:
-        yield
+        yield written
     except OSError:
-        for folder in folders:
-            remove_contents(folder / DATA)
+        for folder in written:
+            if background.find_lock_holder(folder / LOCK) is None:  # a supervisor may have started the process meanwhile
+                data = (folder / DATA).resolve()
+                shutil.rmtree(data, ignore_errors=True)
+                data.mkdir(exist_ok=True)  # a link to another disk must keep its target
         raise
 
 

@@ -13,7 +13,7 @@ __all__ = ["BAD_INPUT", "FAILED", "GOOD", "INTERRUPTED", "parse"]
 
 GOOD, FAILED, BAD_INPUT, INTERRUPTED = 0, 1, 3, 130
 
-_CODES = "exit codes: 0 success, 1 damage or data loss found, 3 bad input or usage, 130 interrupted"
+_CODES = "exit codes: 0 success, 1 damage or data loss found, 3 bad input, usage or a failed write, 130 interrupted"
 _FILE = 'vectors with ids: .npy, .npz, or JSON Lines with objects such as {"id": "a", "vector": [0.1, 0.2]}'
 
 

@@ -19,7 +19,7 @@ from killpoint.sim.session import run
 pytestmark = pytest.mark.medium
 
 LIBRARY = """\
-import threading
+import queue, threading
 class Cached:
     def __init__(self, checks_version):
         self.lock, self.checks_version = threading.Lock(), checks_version
@@ -36,6 +36,12 @@ class Cached:
             if not self.checks_version or value == self.stored:
                 self.cached = [value]
         return value
+class Tickets:
+    def __init__(self):
+        self.last, self.issued = 0, queue.Queue()
+    def issue(self):
+        self.last += 1
+        self.issued.put(self.last)
 """
 library = {}
 exec(compile(LIBRARY, "/env/lib/site-packages/caches/plain.py", "exec"), library)
@@ -99,6 +105,16 @@ def test_the_correction_passes_with_each_lock_held():
 @pytest.mark.parametrize("setting", [{"extra_faults": False}, {"preempt_packages": ()}])
 def test_a_scenario_can_forbid_it(setting):
     drawn = draw(type("Limited", (StaleFill,), setting), 3)
+    assert not any(fault.place.is_in_package for each in drawn for fault in list_preemptions(each.record))
+
+
+def test_a_line_of_a_package_that_relies_on_the_gil_is_not_held():
+    def count(host):
+        tickets = library["Tickets"]()
+        while True:
+            threading.Thread(target=lambda message: message.reply(tickets.issue()), args=(host.receive(),)).start()
+
+    drawn = draw(type("Counting", (StaleFill,), {"hosts": {"web": count}, "properties": ()}), 3)
     assert not any(fault.place.is_in_package for each in drawn for fault in list_preemptions(each.record))
 
 

@@ -47,6 +47,11 @@ def test_init_removes_its_files_if_the_last_one_cannot_be_written(tmp_path, monk
     assert civictrust("init", tmp_path).code == 0
 
 
+def test_init_sees_a_cluster_behind_a_missing_folder(tmp_path):
+    assert civictrust("init", tmp_path).code == 0
+    assert "is not an empty folder" in civictrust("init", tmp_path / "missing" / "..").complaint
+
+
 @pytest.mark.medium
 def test_changes_of_addresses_and_secrets(tmp_path):
     with cluster(tmp_path / "cluster", start=False) as made:
@@ -82,7 +87,16 @@ def test_checkpoints_bundles_revocations_and_restores(tmp_path, monkeypatch):
         with full_disk(10):
             done = made.run("restore", saved / "backup")
         assert (done.code, CAUSE in done.complaint, list(made.folder.glob("*/data.*"))) == (3, True, [])
-        assert made.run("restore", saved / "backup").code == 0
+        check_documents = restore.check_documents
+
+        def let_another_restore_finish(*arguments):
+            monkeypatch.undo()
+            assert made.run("restore", saved / "backup").code == 0
+            return check_documents(*arguments)
+
+        monkeypatch.setattr(restore, "check_documents", let_another_restore_finish)
+        assert made.run("restore", saved / "backup").code == 3
+        assert len(list_sizes(made.folder, "*.wal")) == 2, "the data of the other restore stays"
 
 
 @needs_prlimit
