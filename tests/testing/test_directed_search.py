@@ -189,7 +189,7 @@ def test_a_read_of_a_consumed_value_is_left_out(tmp_path):
         def is_covered(self, receipt):
             assert receipt <= self.saved
 
-    assert "rule-not-repeated" not in str(search(Spending, tmp_path, 40))
+    assert "rule-not-repeated" not in str(search(Spending, tmp_path, 80))
 
 
 def test_a_machine_without_rules_of_its_own_has_no_turns():
