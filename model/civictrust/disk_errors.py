@@ -18,7 +18,7 @@ __all__ = ["describe_disk_error", "wait_for_disk"]
 PAUSE = 1.0
 """Seconds before the node restarts."""
 
-TROUBLE = frozenset({errno.EIO, errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EROFS, errno.EMFILE, errno.ENFILE})
+TROUBLE = frozenset({errno.EIO, errno.ENOSPC, errno.EDQUOT, errno.EROFS, errno.EMFILE, errno.ENFILE})
 """The disk errors that may be temporary.  Any other error is treated as a bug."""
 
 

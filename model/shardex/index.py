@@ -463,10 +463,9 @@ class Shardex:
         try:
             self.publish(manifest)
         except OSError as error:
-            harmless = not self.may_count(manifest)
-            if harmless:
+            if not is_written(self.directory, manifest):
                 flush.discard()
-            raise self._handle_write_error(error, harmless=harmless) from error
+            raise self._handle_write_error(error, harmless=not self.may_count(manifest)) from error
         self.manifest, self._number, self._view = manifest, number, view
         self._changes = self.changes_type(self.config.vector_size)
         self._flush_at = self.config.pending

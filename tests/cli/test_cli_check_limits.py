@@ -142,9 +142,7 @@ def test_an_error_in_standard_input_does_not_name_the_temporary_copy(killpoint: 
 
 
 def test_the_specification_in_the_documentation_works(killpoint: Killpoint) -> None:
-    page = (Path(__file__).parents[2] / "docs" / "how-to" / "extend.md").read_text(encoding="utf-8")
-    block = page.split("## A checker", 1)[1].split("```python\n", 1)[1].split("```", 1)[0]
-    Path("highest.py").write_text(block)
+    Path("highest.py").write_text((Path(__file__).parents[2] / "examples/extension/acme_checker.py").read_text(encoding="utf-8"))
     text = HISTORY.replace(":write", ":offer").replace(":read", ":best")
     Path("h.edn").write_text(text)
     assert killpoint("check", "h.edn", "--model", "highest.py:Highest").code == 0

@@ -2,6 +2,7 @@
 
 import re
 import shlex
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -23,14 +24,13 @@ FAILURES = {"threads": r"^E +assert 1 == 2", "tasks": r"^E +assert not True", "h
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("source", "transcript", "failure"), list(zip(blocks("python"), TRANSCRIPTS, FAILURES.values(), strict=True)), ids=list(FAILURES)
-)
-def test_a_command_finds_the_failure_that_the_page_shows(source, transcript, failure, folder, monkeypatch):
+@pytest.mark.parametrize(("transcript", "failure"), list(zip(TRANSCRIPTS, FAILURES.values(), strict=True)), ids=list(FAILURES))
+def test_a_command_finds_the_failure_that_the_page_shows(transcript, failure, folder, monkeypatch):
     monkeypatch.setenv("KILLPOINT_SHRINKING", "0")
     command = transcript.removeprefix("$ ").partition("\n")[0]
     words = shlex.split(command)
-    (folder / words[1]).write_text(source)
+    (folder / "test_bank.py").write_text(blocks("python")[0])
+    shutil.copytree(ROOT / "examples/guides", folder / "examples/guides")
     ended = subprocess.run([sys.executable, "-m", *words], capture_output=True, text=True, check=False)
     assert ended.returncode == 1, ended.stdout + ended.stderr
     assert re.search(failure, ended.stdout, re.MULTILINE), ended.stdout + ended.stderr

@@ -23,7 +23,7 @@ SHOWN |= {
 def test_the_guide_quotes_the_example():
     source = " ".join(EXAMPLE.read_text(encoding="utf-8").split())
     blocks = re.findall(r"```py\n(.*?)```", GUIDE, re.DOTALL)
-    assert [" ".join(block.split()) in source for block in blocks] == [True, True]
+    assert [" ".join(block.split()) in source for block in blocks] == [True]
 
 
 @pytest.mark.slow

@@ -1,8 +1,8 @@
 """Another package can add a checker, a fault kind, a nemesis and a scenario, as docs/how-to/extend.md shows."""
 
 import os
-import re
 import shlex
+import shutil
 import subprocess
 import sys
 import tomllib
@@ -18,12 +18,18 @@ from killpoint.properties.registry import BUILT_IN
 from killpoint.sim.fault import FaultError
 from killpoint.sim.scenario import ScenarioError
 
-PAGE = (ROOT / "docs/how-to/extend.md").read_text(encoding="utf-8")
+EXAMPLE = ROOT / "examples/extension"
 BROKEN = {"broken": "acme_missing:Thing", "unsuitable": "math:pi"}
-
-
-def blocks(language):
-    return re.findall(rf"^```{language}\n(.*?)^```$", PAGE, re.DOTALL | re.MULTILINE)
+COMMANDS = {
+    "killpoint scenarios": "forgetful      One register in the memory of one server.",
+    "killpoint faults": "reboot           The process is killed and restarts at once.",
+    "killpoint explore forgetful --faults reboot --seed 1": "reboot n1",
+    "killpoint nemeses": "Write, crash a host, and read after it has restarted.",
+    "killpoint explore forgetful --nemesis crash-then-read --seed 1": "kill n1",
+    "killpoint check --list": "highest          An auction: `offer(n)`, and `best()`, which returns the highest offer.",
+    "killpoint check auction.jsonl --model highest": "the best is 5, not 7",
+    "killpoint check auction.jsonl --model highest --option initial=7": "Linearizable(Highest) holds",
+}
 
 
 def install(folder, groups):
@@ -37,11 +43,9 @@ def install(folder, groups):
 
 @pytest.fixture
 def shell(tmp_path):
-    """Install the page's package, plus broken entry points in each group, and return a function that runs a command."""
-    for block in blocks("python"):
-        (tmp_path / re.match(r"# (\w+\.py)\n", block)[1]).write_text(block)
-    (tmp_path / "auction.jsonl").write_text(blocks("json")[0])
-    groups = tomllib.loads(blocks("toml")[0])["project"]["entry-points"]
+    """Install the example's package, plus broken entry points in each group, and return a function that runs a command."""
+    shutil.copytree(EXAMPLE, tmp_path, dirs_exist_ok=True)
+    groups = tomllib.loads((EXAMPLE / "pyproject.toml").read_text(encoding="utf-8"))["project"]["entry-points"]
     install(tmp_path, {group: points | BROKEN for group, points in groups.items()})
 
     def run(line):
@@ -53,9 +57,8 @@ def shell(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("session", "".join(blocks("console")).split("$ ")[1:], ids=lambda session: session.splitlines()[0])
-def test_each_command_of_the_page_prints_what_it_shows(shell, session, tmp_path):
-    command, shown = session.splitlines()
+@pytest.mark.parametrize(("command", "shown"), COMMANDS.items(), ids=list(COMMANDS))
+def test_each_command_finds_its_extension(shell, command, shown, tmp_path):
     done = shell(command)
     assert shown in done.stdout, done.stderr
     assert "Traceback" not in done.stderr
@@ -84,7 +87,7 @@ def test_naming_a_broken_entry_point_raises_one_sentence(tmp_path, monkeypatch):
 
 
 def test_an_installed_checker_can_split_by_key_but_cannot_replace_a_built_in_one(tmp_path, monkeypatch):
-    source = next(block for block in blocks("python") if "class Highest" in block)
+    source = (EXAMPLE / "acme_checker.py").read_text(encoding="utf-8")
     entry = 'from killpoint.properties.registry import Checker\nkeyed = Checker("highest", Highest, keyless=["best"])\n'
     (tmp_path / "acme_keyed.py").write_text(source + entry)
     install(tmp_path, {"killpoint.checkers": {"highest": "acme_keyed:keyed", "register": "acme_keyed:keyed"}})

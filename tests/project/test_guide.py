@@ -215,7 +215,8 @@ def test_a_schedule_written_by_hand_is_quorum_safe_unless_it_says_otherwise(tmp_
 
 def test_the_override_of_the_guide_delivers_the_put_twice(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     store = pasted(tmp_path, monkeypatch, EXAMPLE)
-    (override,) = re.findall(r'`("overrides": .*)`', GUIDE)
+    (message,) = re.findall(r'(?m)^\{"noise": "message".*', GUIDE)
+    override = f'"overrides": [{message}]'
     path = tmp_path / "mine.json"
     path.write_text(SCHEDULE.replace('"seed": 1,', f'"seed": 1, {override},'), encoding="utf-8")
     trace = run(codec.read(path, store).schedule, store, trace=True).trace

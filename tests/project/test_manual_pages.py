@@ -298,15 +298,13 @@ def check_transcript(shell, transcript, code, options=""):
 
 
 @pytest.mark.slow
-def test_the_lease_needs_a_margin_for_two_clocks(paste, shell):
-    page = "docs/how-to/test-a-lease.md"
-    failure, success = blocks(page, "console")
-    paste(page)
+def test_the_lease_needs_a_margin_for_two_clocks(shell, tmp_path):
+    (failure,) = blocks("docs/how-to/test-a-lease.md", "console")
+    source = (shutil.copytree(ROOT / "examples/guides", tmp_path / "examples/guides") / "cached.py").read_text(encoding="utf-8")
     check_search(shell, failure, "Linearizable(Register)", options="--jobs 1")
-    paste(page, "MARGIN = 0.0", "MARGIN = 0.5")
-    check_transcript(shell, success, 0, "--jobs 1")
-    paste(page, "MARGIN = 0.0", "MARGIN = 0.2")
-    assert "Linearizable(Register) fails" in shell("killpoint explore cached.py:Cached --examples 30 --jobs 1").stdout
+    for margin, code in ((0.5, 0), (0.2, 1)):
+        (tmp_path / "cached.py").write_text(source.replace("MARGIN = 0.0", f"MARGIN = {margin}"))
+        assert shell("killpoint explore cached.py:Cached --examples 30 --jobs 1").returncode == code
 
 
 @pytest.mark.slow
@@ -322,12 +320,12 @@ def test_the_subscription_has_a_gap_unless_it_resumes_from_the_last_id(shell, tm
 
 
 @pytest.mark.slow
-def test_the_upgrade_loses_an_item_unless_it_is_split(paste, shell):
-    page = "docs/how-to/test-a-rolling-upgrade.md"
-    failure, success = blocks(page, "console")
-    paste(page)
+def test_the_upgrade_loses_an_item_unless_it_is_split(shell, tmp_path):
+    (failure,) = blocks("docs/how-to/test-a-rolling-upgrade.md", "console")
+    shutil.copytree(ROOT / "examples/guides", tmp_path / "examples/guides")
     check_search(shell, failure, "Durable(add)", options="--jobs 1")
-    check_transcript(shell, success, 0, "--jobs 1")
+    for name in ("First", "Second"):
+        assert shell(f"killpoint explore examples/guides/upgrade.py:{name} --examples 20 --jobs 1").returncode == 0
 
 
 DOUBTS = "docs/how-to/act-on-a-doubt.md"

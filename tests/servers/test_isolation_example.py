@@ -38,7 +38,7 @@ def folder(tmp_path, needs_postgres):
 
 
 def test_the_page_quotes_the_example():
-    assert [quote in EXAMPLE.read_text() for quote in find_blocks("py")] == [True, True]
+    assert [quote in EXAMPLE.read_text() for quote in find_blocks("py")] == [True]
 
 
 @pytest.mark.slow

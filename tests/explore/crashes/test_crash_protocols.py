@@ -14,7 +14,7 @@ from killpoint.explore.crashes.workload import workload
 
 DOCS = Path(__file__).parents[3] / "docs"
 PAGE = (DOCS / "how-to" / "update-files-safely.md").read_text(encoding="utf-8")
-ROW = re.compile(r"^\| \[(\w+)\.py\]\(\.\./protocols/\1\.py\) \| [^|]+" + r"\| \**(passes|fails)\** " * 3 + r"\|$", re.MULTILINE)
+ROW = re.compile(r"^\| \[(\w+)\.py\]\(\.\./protocols/\1\.py\) " + r"\| \**(passes|fails)\** " * 3 + r"\|$", re.MULTILINE)
 TABLE = {name: dict(zip((KILL, "posix", "ext4"), results, strict=True)) for name, *results in ROW.findall(PAGE)}
 
 

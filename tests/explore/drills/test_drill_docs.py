@@ -63,7 +63,7 @@ def test_the_results_have_the_fields_that_the_page_lists() -> None:
     page = (ROOT / "docs" / "how-to" / "drills.md").read_text(encoding="utf-8")
     for name, result in RESULTS.items():
         (row,) = [line for line in page.splitlines() if line.startswith(f"| `{name}` |")]
-        listed = re.findall(r"`(\w+)`", row.split("|")[3])
+        listed = re.findall(r"`(\w+)`", row.split("|")[2])
         own = [field for field in result.__struct_fields__ if field not in DrillResult.__struct_fields__]
         assert listed == own
 

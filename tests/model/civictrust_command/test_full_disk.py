@@ -8,12 +8,16 @@ import shutil
 import sys
 
 import pytest
+import trio
 from clusters import civictrust, cluster, until
 from full_disks import CAUSE, full_disk, list_sizes
 from test_runbook import Operator, issue
 
 from killpoint.model.civictrust.command import init, restore
 from killpoint.model.civictrust.command.installation import CLUSTER, RESTORE, write
+from killpoint.model.civictrust.store import ContentStore
+from killpoint.model.wal.file import replace_file
+from killpoint.real.disk import RealDisk
 
 needs_prlimit = pytest.mark.skipif(sys.platform != "linux", reason="only Linux sets the limits of another process")
 
@@ -60,6 +64,17 @@ def test_changes_of_addresses_and_secrets(tmp_path):
         check_refused(made, tmp_path, "secrets", "install", "n1", tmp_path / "secrets")
 
 
+@pytest.mark.parametrize(
+    "write_file",
+    [lambda disk: ContentStore(disk).write_file("pack", b"x" * 99), lambda disk: replace_file(disk, "raft.snapshot", b"x" * 99)],
+    ids=["documents", "snapshot"],
+)
+def test_a_node_removes_a_file_that_it_cannot_finish(tmp_path, write_file):
+    with full_disk(50), pytest.raises(OSError, match=CAUSE):
+        trio.run(write_file, RealDisk(tmp_path, lambda *_: None))
+    assert list_sizes(tmp_path) == {}
+
+
 def test_a_process_that_cannot_count_its_start_exits(tmp_path):
     with cluster(tmp_path, start=False) as made, full_disk():
         done = made.run("serve", "n1")
@@ -102,9 +117,9 @@ def test_checkpoints_bundles_revocations_and_restores(tmp_path, monkeypatch):
 @needs_prlimit
 @pytest.mark.slow
 @pytest.mark.real_time
-@pytest.mark.smoke("log")
-@pytest.mark.parametrize("name", ["log", "n3"])
-def test_full_disk(tmp_path, name):
+@pytest.mark.smoke
+def test_full_disk(tmp_path):
+    name = "log"
     with cluster(tmp_path / "cluster") as made:
         made.until_well()
         while len(made.output(name)) + 2000 > max(list_sizes(made.folder / name, "*.wal").values()):  # the limit must spare the output

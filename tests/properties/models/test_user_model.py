@@ -201,9 +201,8 @@ def test_an_error_writes_a_call_with_several_arguments_as_evidence_does() -> Non
     history = [operation(7, "write", ("x", 4), None, (3, 8), process="c1")]
     with pytest.raises(SpecificationError, match=r"BadPure.pure\(write\('x', 4\) -> None\) failed"):
         Linearizable(BadPure()).judge(history)
-    with pytest.raises(KeyError) as error:
+    with pytest.raises(SpecificationError, match=r"Raises.step failed, asked for c1 write\('x', 4\) -> None"):
         analyse(Raises(), history)
-    assert error.value.__notes__ == ["Raises.step was asked for write('x', 4) -> None in the state None"]
 
 
 @pytest.mark.parametrize(
