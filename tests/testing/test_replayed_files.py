@@ -83,7 +83,7 @@ def save_failure(fault, folder, name="Idle"):
 def run_test(*phases, database=None, **options):
     """Return `passed`, `skipped`, or the class of the machine's error."""
     case = machine(Idle).TestCase
-    case.settings = settings(database=database, deadline=None, phases=phases)
+    case.settings = settings(database=database, deadline=None, phases=phases, derandomize=False)  # the profile `ci` turns reuse off
     try:
         with use(ExploreOptions(examples=1, seed_source="default", **options)):
             case().runTest()
