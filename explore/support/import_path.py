@@ -69,6 +69,8 @@ def add_folders(folders: Iterable[Path]) -> None:
     """Put a test's folders first on the import path, as pytest does.  Leave out those that this machine lacks."""
     entries = [os.path.normpath(folder.absolute()) for folder in folders if os.access(folder, os.R_OK)]
     _added.update(entries)
+    # A folder of an editable installation stays behind `PYTHONPATH`.  But a command has put the working folder last.
+    entries = [entry for entry in entries if entry not in sys.path or entry == str(Path.cwd())]
     sys.path[:] = [*entries, *(entry for entry in sys.path if entry not in entries)]
 
 

@@ -1,4 +1,4 @@
-"""The examples of docs/how-to/analyze-runs.md run as one script."""
+"""The program of docs/how-to/analyze-runs.md runs."""
 
 import os
 import re
@@ -8,13 +8,14 @@ from pathlib import Path
 
 import pytest
 
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "how-to" / "analyze-runs.md"
+PROGRAM = Path(__file__).resolve().parents[2] / "examples/guides/ticket_analysis.py"
 
 
 @pytest.mark.slow
 def test_the_examples_run_in_an_empty_folder(tmp_path: Path) -> None:
-    blocks = re.findall(r"^```python\n(.*?)^```$", PAGE.read_text(encoding="utf-8"), re.DOTALL | re.MULTILINE)
-    (tmp_path / "tickets.py").write_text("\n".join([*blocks, "print(killpoint.check(run.history, tickets_rise))"]), encoding="utf-8")
+    (tmp_path / "tickets.py").write_text(
+        PROGRAM.read_text(encoding="utf-8") + "    print(killpoint.check(run.history, tickets_rise))", encoding="utf-8"
+    )
     command, environment = [sys.executable, "tickets.py"], {**os.environ, "MPLBACKEND": "agg"}
     done = subprocess.run(command, cwd=tmp_path, env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr

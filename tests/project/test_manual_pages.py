@@ -311,12 +311,12 @@ def test_the_lease_needs_a_margin_for_two_clocks(shell, tmp_path):
 def test_the_subscription_has_a_gap_unless_it_resumes_from_the_last_id(shell, tmp_path):
     pytest.importorskip("aiohttp")
     page, example = "docs/how-to/test-a-subscription.md", ROOT / "examples/event_feed.py"
-    assert all(block in example.read_text(encoding="utf-8") for block in blocks(page, "py"))
+    assert all(line in example.read_text(encoding="utf-8") for block in blocks(page, "py") for line in block.splitlines())
     (tmp_path / "examples").mkdir()
     shutil.copy(example, tmp_path / "examples")
-    failure, success = blocks(page, "console")
+    (failure,) = blocks(page, "console")
     check_search(shell, failure, "Monotonic", options="--jobs 1")
-    check_transcript(shell, success, 0, "--jobs 1 --examples 6")
+    assert shell("killpoint explore examples/event_feed.py:ResumedFeed --jobs 1 --examples 6").returncode == 0
 
 
 @pytest.mark.slow

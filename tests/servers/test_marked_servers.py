@@ -24,7 +24,7 @@ from killpoint.sim.session import run
 pytest_plugins = ["pytester"]
 pytestmark = pytest.mark.slow
 
-PAGE = Path(__file__).resolve().parents[2] / "docs/how-to/find-races.md"
+EXAMPLE = Path(__file__).parents[2] / "examples/guides/lost_update.py"
 CACHE = os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache"
 """pytester moves the home folder, and a new cache would cost a compilation and an `initdb`."""
 IMPORTS = "from concurrent.futures import ThreadPoolExecutor\nimport pytest\nfrom killpoint import servers\n"
@@ -68,7 +68,7 @@ def run_in_threads(function, *arguments):
 @pytest.mark.usefixtures("needs_postgres")
 def test_the_lost_update_of_the_manual_is_reported_with_its_statements_and_replayed(run_tests):
     pytest.importorskip("psycopg")
-    source = "import psycopg\n" + re.search(r"```py\n(SCHEMA = .*?)```", PAGE.read_text(), re.DOTALL)[1]
+    source = EXAMPLE.read_text(encoding="utf-8")
     table = ["Statements on db:", "*test#1 *SELECT n FROM counter *-> n=0", "*test#2 *SELECT n FROM counter *-> n=0"]
     result = run_tests(source)
     result.stdout.fnmatch_lines(["E * assert [[]1, 1] == [[]1, 2]", *table])

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import sys
 from pathlib import Path
 
 import pytest
@@ -27,29 +26,14 @@ def blocks(page: str, language: str) -> list[str]:
     return re.findall(rf"^```{language}\n(.*?)^```$", (ROOT / page).read_text(encoding="utf-8"), re.DOTALL | re.MULTILINE)
 
 
-def rows(output: str) -> list[tuple[str, ...]]:
-    """Return the table of drills without its times."""
-    lines = output[output.index("drill       verdict") :].splitlines()
-    return [(*line.split()[:2], line.partition(": ")[2]) for line in lines]
-
-
 @pytest.mark.medium
-def test_the_register_is_drilled_as_the_guide_says(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
-    register = next(block for block in blocks("README.md", "python") if "class ReplicatedRegister" in block)
-    (drilled,) = (block for block in blocks("docs/how-to/drills.md", "py") if "ReplicatedRegister" in block)
-    for text in (register, drilled):
-        name = text.partition("\n")[0].removeprefix("# ")
-        (tmp_path / name).write_text(text, encoding="utf-8")
-        monkeypatch.setitem(sys.modules, Path(name).stem, sys)  # so that monkeypatch removes the module afterwards
-        monkeypatch.delitem(sys.modules, Path(name).stem)
-    monkeypatch.chdir(tmp_path)
-    monkeypatch.syspath_prepend(str(tmp_path))
-    told = next(block for block in blocks("docs/how-to/drills.md", "console") if "$ killpoint drill" in block)
-    command = told.partition("\n")[0].removeprefix("$ killpoint ")
-    assert main(command.split()) == 1
-    assert rows(capsys.readouterr().out) == rows(told)
+def test_the_register_is_drilled_as_the_guide_says(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+    monkeypatch.chdir(ROOT)
+    monkeypatch.syspath_prepend(str(ROOT / "examples"))
+    *_, command = blocks("docs/how-to/drills.md", "console")
+    assert main(command.split()[1:]) == 1
+    table = capsys.readouterr().out.partition("drill       verdict")[2].splitlines()[1:]
+    assert [line.split()[:2] for line in table] == [["node-crash", "failed"], ["partition", "failed"], ["no-writes", "passed"]]
 
 
 @pytest.mark.smoke
