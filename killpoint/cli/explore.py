@@ -570,6 +570,8 @@ def _print_text(campaign: _Campaign, finding: Finding | SavedFailure | None, *, 
 def _print_json(campaign: _Campaign, finding: Finding | SavedFailure | None, *, stopped: bool) -> None:
     options = campaign.options
     recent, novel = campaign.state.novelty.lately
+    # Workers also report suspects beyond the first failure, which one process would not have reached.
+    deferred = sorted(number for number in campaign.state.deferred if finding is None or number < campaign.next)
     print_json(
         {
             "scenario": options.scenario,
@@ -578,7 +580,7 @@ def _print_json(campaign: _Campaign, finding: Finding | SavedFailure | None, *, 
             "start": options.start,
             "next": campaign.next,
             "interrupted": stopped,
-            **({"deferred": sorted(campaign.state.deferred)} if campaign.state.deferred else {}),
+            **({"deferred": deferred} if deferred else {}),
             **({} if campaign.unfinished is None else {"unfinished": campaign.unfinished._asdict()}),
             "stale": campaign.stale,
             "verdict": (Status.INVALID if finding is not None else campaign.tally.status).value,

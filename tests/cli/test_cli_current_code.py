@@ -95,10 +95,24 @@ def test_a_second_campaign_on_a_cluster_runs_the_edited_helper(killpoint: Killpo
 
 
 @pytest.mark.parametrize("helper", HELPERS)
-def test_a_worker_with_another_copy_of_a_helper_is_refused(killpoint: Killpoint, cluster: tuple[str, Path], helper: str) -> None:
+def test_a_worker_runs_the_helper_beside_the_scenario(killpoint: Killpoint, cluster: tuple[str, Path], helper: str) -> None:
     address, preferred = cluster
     copy = Path(shutil.copy(f"{helper}.py", preferred))
     Path(f"{helper}.py").write_text("STORES = False\n")
+    ended = killpoint(*EXPLORE, "--dask", address)
+    copy.unlink()
+    assert ended.code == 1
+
+
+@pytest.mark.parametrize("helper", HELPERS)
+def test_a_worker_with_another_copy_of_a_helper_is_refused(
+    killpoint: Killpoint, cluster: tuple[str, Path], helper: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    address, preferred = cluster
+    copy = Path(shutil.move(f"{helper}.py", preferred))
+    Path("library").mkdir()
+    Path(f"library/{helper}.py").write_text("STORES = False\n")
+    monkeypatch.syspath_prepend(Path("library").absolute())
     ended = killpoint(*EXPLORE, "--dask", address)
     copy.unlink()
     assert ended.code == 3

@@ -89,8 +89,8 @@ class NeverStarts(Forgetful):
 def test_a_failure_without_actions_is_reported_as_such(tmp_path: Path) -> None:
     done = shrink_and_save(NeverStarts, Shrinker(NeverStarts, search(NeverStarts, seed=1, examples=1)), folder=tmp_path, name="TestIt")
     lines = done.lines()
-    (story,) = [place for place, line in enumerate(lines) if line.startswith("Story")]
-    assert lines[story - 1] == "    (no action is needed)"
+    (shrunk,) = [place for place, line in enumerate(lines) if line.startswith("Where to look")]
+    assert lines[shrunk - 1] == "    (no action is needed)"
 
 
 SHRINKS_FOR_EVER = """
@@ -101,9 +101,9 @@ sys.path.insert(0, sys.argv[1])
 import pytest
 from explore_scenarios import Forgetful
 from killpoint.cli import main
-from killpoint.explore import trials
+from killpoint.explore.shrink import runner
 
-real = trials.run
+real = runner.execute
 
 
 def slow(*given, **named):
@@ -112,7 +112,7 @@ def slow(*given, **named):
     return real(*given, **named)
 
 
-trials.run = slow
+runner.execute = slow
 
 if sys.argv[2] == "explore":
     sys.exit(main(["explore", f"{sys.argv[1]}/explore_scenarios.py:Forgetful", "--seed", "1"]))

@@ -214,6 +214,8 @@ def adapt(engine, subject):
             settings = {"faults": faults.chosen(kinds, engine.cast())}
         case [_, "leader-churn" | "leader-pause" | "single-failover" | "stale-leader"]:
             settings = {"hosts": ROTATING[engine]}
+        case [_, "contested-elections"]:
+            settings = {"hosts": ROTATING[engine], "write": None, "read": None, "run_for": 3.0}
         case [_, "key-theft"]:
             settings = {"faults": engine.faults | faults.key_compromise()}
         case [_, "forks"]:

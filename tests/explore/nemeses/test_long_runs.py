@@ -3,6 +3,7 @@
 import json
 from contextlib import closing, suppress
 from dataclasses import dataclass
+from itertools import count, islice
 from types import SimpleNamespace
 from typing import ClassVar
 
@@ -272,7 +273,7 @@ def test_a_planned_round_finds_its_snapshot_bug(monkeypatch, bug, place):
 @pytest.mark.parametrize("chosen", [None, "long-runs"])
 @pytest.mark.slow
 def test_consecutive_long_runs_take_the_plans_in_turn(monkeypatch, chosen):
-    numbers = [number for number in range(113) if chosen or find_turn(Log, 5, number).name == "long-runs"][:3]
+    numbers = list(islice((number for number in count() if chosen or find_turn(Log, 5, number).name == "long-runs"), 3))
     turns = []
 
     def note_turn(_random, turn):

@@ -10,7 +10,7 @@ from explore_scenarios import OneServer
 
 from killpoint import Scenario, Unknown, faults, operation, unique
 from killpoint.explore.catalog import with_faults
-from killpoint.explore.generate import generate
+from killpoint.explore.generate import generate, generate_named
 from killpoint.explore.nemeses.default import find_share
 from killpoint.explore.nemeses.plans import Intent
 from killpoint.explore.nemeses.quorum_contention import LEAST, MOST, draw_lateness, plan_contention
@@ -103,7 +103,9 @@ class AcceptDoesNotPromise(Paxos):
 
 
 def partial_faults(scenario):
-    actions = [action for number in range(120) for action in generate(scenario, 3, number).actions]
+    """Return those that the background nemesis adds.  `quorum-contention` has its own."""
+    drawn = [generate_named(scenario, 3, number) for number in range(120)]
+    actions = [action for each in drawn if "quorum-contention" not in each.nemeses for action in each.schedule.actions]
     return [action.fault for action in actions if isinstance(action, Inject) and isinstance(action.fault, PartialBroadcast)]
 
 
@@ -111,7 +113,8 @@ def partial_faults(scenario):
 @pytest.mark.usefixtures("without_director")
 def test_a_share_of_the_schedules_has_partial_broadcasts():
     found = partial_faults(Paxos)
-    assert 120 * find_share("partial-broadcasts").share / 2 < len(found) < 120 * find_share("partial-broadcasts").share * 2
+    others = sum("quorum-contention" not in generate_named(Paxos, 3, number).nemeses for number in range(120))
+    assert find_share("partial-broadcasts").share / 2 < len(found) / others < find_share("partial-broadcasts").share * 2
     assert all(LEAST <= fault.seconds <= MOST for fault in found)
 
 

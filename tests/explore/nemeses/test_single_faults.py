@@ -97,7 +97,7 @@ def test_a_service_begins_with_each_kind_on_each_host_and_then_the_outages():
     counts = count(records[:7])
     counts.names = list_single_faults(scenario, 1)
     assert counts.describe() == f"single faults: 7 of {len(counts.names)} tried"
-    assert counts.describe_rest().startswith("not tried: pause b for 120 s; kill ")
+    assert counts.describe_rest().startswith("not tried: pause b for 120 s; pause a at send 2 of a; kill ")
 
 
 def test_a_protocol_alternates_them_with_the_director():
