@@ -105,7 +105,7 @@ def test_numbers_continue_after_a_kill(script):
 
 def test_the_exceptions_of_a_report_include_processes(script):
     scenario = declare({"a": script(f"{BANK}    pay(9)")})
-    assert [error.kind for error in list_first_errors(run(Schedule("hosts", 0, ()), scenario), scenario, 5)] == ["ValueError"]
+    assert [error.kind for error in list_first_errors(run(Schedule("hosts", 0, ()), scenario), scenario)] == ["ValueError"]
 
 
 def test_a_program_without_python_is_named(script):

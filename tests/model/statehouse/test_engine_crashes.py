@@ -84,6 +84,9 @@ class CutsBeforeArchiving(ShortLog):
 class TrustsLeftovers(ShortLog):
     """A buggy log that assumes that archived events are no longer in the log."""
 
+    def skips_archived(self, _log, _archived):
+        return False
+
     def unarchived(self, transactions, archived):
         return transactions
 
