@@ -5,9 +5,10 @@ from process_runs import declare
 
 from killpoint import Inject, Schedule, faults
 from killpoint.explore.explain.questions.calls import answer_calls
-from killpoint.explore.explain.questions.errors import answer_errors, list_first_errors
+from killpoint.explore.explain.questions.errors import answer_errors
 from killpoint.explore.explain.questions.lines import answer_lines
 from killpoint.explore.explain.questions.question import Question, QuestionError
+from killpoint.explore.explain.story.places import examine_code
 from killpoint.report.answers.text import format_rows
 from killpoint.sim.session import run
 
@@ -104,8 +105,10 @@ def test_numbers_continue_after_a_kill(script):
 
 
 def test_the_exceptions_of_a_report_include_processes(script):
-    scenario = declare({"a": script(f"{BANK}    pay(9)")})
-    assert [error.kind for error in list_first_errors(run(Schedule("hosts", 0, ()), scenario), scenario)] == ["ValueError"]
+    scenario = declare({"a": script(f"{BANK}    pay(9); os._exit(1)")})
+    record = run(Schedule("hosts", 0, ()), scenario)
+    story, _ = examine_code(record, scenario, float("inf"), lambda: False)
+    assert [error.kind for error in story.exceptions] == ["ValueError"]
 
 
 def test_a_program_without_python_is_named(script):
