@@ -44,7 +44,7 @@ async def retry_for_ever(_host):
     task = asyncio.create_task(idle())
     while task:
         try:
-            await asyncio.wait_for(fail(), 5)
+            await asyncio.wait_for(asyncio.create_task(fail()), 5)  # from Python 3.12 on, a bare coroutine would fail without yielding
         except TimeoutError:
             print("again")
 
