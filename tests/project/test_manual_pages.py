@@ -304,7 +304,9 @@ def test_the_lease_needs_a_margin_for_two_clocks(shell, tmp_path):
     check_search(shell, failure, "Linearizable(Register)", options="--jobs 1")
     for margin, code in ((0.5, 0), (0.2, 1)):
         (tmp_path / "cached.py").write_text(source.replace("MARGIN = 0.0", f"MARGIN = {margin}"))
-        assert shell("killpoint explore cached.py:Cached --examples 30 --jobs 1").returncode == code
+        result = shell("killpoint explore cached.py:Cached --examples 30 --jobs 1")
+        assert result.returncode == code
+        assert ("Linearizable(Register) fails" in result.stdout) == bool(code)
 
 
 @pytest.mark.slow
