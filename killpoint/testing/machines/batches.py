@@ -58,7 +58,7 @@ class BatchSearch:
             if config.settings.backend != "hypothesis":
                 jobs.use_one_job("Hypothesis's backend may learn from each run")
             batch = self._plan(0, 0)
-            while not config.is_enough(batch.done, progress.seconds) or jobs.has_begun(batch):
+            while not progress.is_enough(batch.done) or jobs.has_begun(batch):
                 found = self._complete(batch)
                 if found is not None:
                     return found
@@ -93,7 +93,7 @@ class BatchSearch:
             return None
         if self._config.is_default_search:
             self._config.options.extend_timeout()  # the first period has used up the room in pytest-timeout's limit
-        return self._progress.state.give_last_turns(self._config.limit, self._run_deferred)
+        return self._progress.state.give_last_turns(self._config.length.limit, self._run_deferred)
 
     def _run_deferred(self, number: int) -> FailedRun | Record | None:
         deferred = self._progress.state.deferred
@@ -102,7 +102,7 @@ class BatchSearch:
         return found
 
     def _predict(self, batch: Batch) -> Iterator[Batch]:
-        while not self._config.is_enough(batch.done + batch.size, self._progress.seconds):
+        while not self._progress.is_enough(batch.done + batch.size):
             batch = self._plan(batch.done + batch.size, batch.next_number)
             yield batch
 

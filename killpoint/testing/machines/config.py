@@ -10,10 +10,11 @@ from math import inf
 from hypothesis import HealthCheck, Phase, settings
 from hypothesis.database import ExampleDatabase
 
-from ...explore.support.options import DEFAULT_LIMIT, DEFAULT_MOST, DEFAULT_SECONDS, PROFILES, ExploreOptions, as_seed
+from ...explore.support.options import DEFAULT_LIMIT, DEFAULT_MOST, DEFAULT_SECONDS, DEFAULT_WORK, PROFILES, ExploreOptions, as_seed
 from ..errors import KillpointWarning, warn_without_failing
 from ..hypothesis_adapter.machine_tests import get_seed, has_own_profile, has_reproduce_failure
 from .core import MachineCore
+from .length import Length
 from .source import MachineSource
 
 __all__ = ["NO_SETTINGS", "Config", "configure"]
@@ -30,23 +31,17 @@ class Config:
     """The settings of one test's exploration.
 
     Attributes:
-        least: The minimum number of schedules to run.
-        most: The maximum number of schedules.  After `least`, the test continues only until `seconds` of real time have passed.
         database: The example database from Hypothesis's settings, in which failures are stored.
         reuses_database: False if a seed was given, because a seed must repeat a test exactly.
-        limit: The seconds of real time after which the test stops before `least` schedules.
     """
 
     options: ExploreOptions
     name: str
     settings: settings
     seed: int
-    least: int
-    most: int
-    seconds: float
+    length: Length
     database: ExampleDatabase | None
     reuses_database: bool
-    limit: float
     source: MachineSource
 
     @property
@@ -57,21 +52,15 @@ class Config:
     @property
     def is_default_search(self) -> bool:
         """True if the user has not chosen the length of the search."""
-        return self.limit < inf
+        return self.length.limit < inf
 
     def has_phase(self, phase: Phase) -> bool:
         """Return True if the settings enable the phase."""
         return phase in self.settings.phases
 
-    def is_enough(self, schedules: int, seconds: float) -> bool:
-        """Return True if the test may stop after this many schedules and seconds of real time."""
-        if schedules >= self.least:
-            return schedules >= self.most or seconds >= self.seconds
-        return schedules > 0 and seconds >= self.limit
-
     def again(self, schedules: int, seconds: float = 0.0) -> str:
         """Return the pytest options that run the first `schedules` schedules again.  They took `seconds` on this machine."""
-        depends_on_time = schedules > self.least or seconds > self.limit / 4
+        depends_on_time = schedules > self.length.least or seconds > self.length.limit / 4
         count = self.options.examples or (schedules if depends_on_time else None)
         profile = f" --killpoint-profile={self.options.profile}" if self.options.profile_given else ""
         return self.options.again or f"--killpoint-seed={self.seed}{f' --killpoint-examples={count}' if count else profile}"
@@ -95,10 +84,10 @@ def configure(kind: type[MachineCore], assigned: settings, options: ExploreOptio
     is_random = options.seed_source == "default" and decorated is None and not chosen.derandomize
 
     count = _count(kind, chosen, options, own=own)
-    least, most = (PROFILES["default"], DEFAULT_MOST) if count is None else (count, count)
+    default = Length(PROFILES["default"], DEFAULT_MOST, DEFAULT_WORK, DEFAULT_SECONDS, DEFAULT_LIMIT)
+    length = default if count is None else Length(count, count)
     reuses = is_random and Phase.reuse in chosen.phases
-    limit = DEFAULT_LIMIT if count is None else inf
-    return Config(options, name, chosen, as_seed(seed), least, most, DEFAULT_SECONDS, chosen.database, reuses, limit, source)
+    return Config(options, name, chosen, as_seed(seed), length, chosen.database, reuses, source)
 
 
 def _count(kind: type[MachineCore], chosen: settings, options: ExploreOptions, *, own: bool) -> int | None:

@@ -32,15 +32,16 @@ _LARGEST_BATCH, _ROUNDS = 8, 16
 
 def explore_numbered(kind: type[MachineCore], progress: Progress) -> FailedRun | Record | None:
     """Run schedules until the configuration is satisfied.  Return the first failing run, or None."""
-    config, jobs = progress.config, progress.config.options.jobs
+    config = progress.config
+    jobs, most = config.options.jobs, config.length.most
 
     def plan(done: int, _number: int) -> Batch:
-        size = config.most if jobs == 1 else min(done // (_ROUNDS * jobs) + 1, _LARGEST_BATCH)
-        return Batch(done, min(size, config.most - done))
+        size = most if jobs == 1 else min(done // (_ROUNDS * jobs) + 1, _LARGEST_BATCH)
+        return Batch(done, min(size, most - done))
 
     def is_over() -> bool:
         # A worker's failure must be repeated even if the time is up.
-        return jobs == 1 and config.is_enough(progress.position, progress.seconds)
+        return jobs == 1 and progress.is_enough(progress.position)
 
     def run(batch: Batch, counts: Progress) -> Record | None:
         numbers = range(batch.done, batch.done + batch.size)

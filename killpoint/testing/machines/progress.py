@@ -6,6 +6,7 @@ import time
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
+from math import floor
 from pathlib import Path
 from typing import NamedTuple
 
@@ -106,6 +107,15 @@ class Progress:
         """The number of schedules that have been counted or deferred."""
         return self.tally.schedules + self._count_deferred()
 
+    @property
+    def work(self) -> int:
+        """The work of the counted runs."""
+        return sum(self.tally.work.values())
+
+    def is_enough(self, schedules: int) -> bool:
+        """Return True if the test may stop after this many schedules, with its work and its time so far."""
+        return self.config.length.is_enough(schedules, self.work, self.seconds)
+
     def _count_deferred(self) -> int:
         return sum(batch.size - batch.counted for batch in self.state.deferred.values())
 
@@ -160,7 +170,8 @@ class Progress:
         if not config.options.has_terminal or self.seconds < self._next_line:
             return
         self._next_line = self.seconds + min(self.seconds, LOG_INTERVAL)
-        goal = f"{config.least:,}" if done <= config.least else f"at most {config.most:,}"
+        length = config.length
+        goal = f"{length.least:,}" if done <= length.least else f"at most {length.most:,}"
         config.options.tell(escape_line(f"{config.name}: {done:,} of {goal} schedules after {self.seconds:.0f} s"))
 
     def write_notes(self, *, failed: bool) -> None:
@@ -179,6 +190,8 @@ class Progress:
             parts.append(f"extra faults: {' '.join(tally.background_kinds)}")
         if self.state.deferred and not failed:
             parts.append(describe_deferred(self._count_deferred()))
+        if self._is_short_of_work() and not failed:
+            parts.append(f"stopped at {self._measure_completion():.0%} of the minimum of work")
         if undecided and not failed:
             parts.append(f"{format_count(undecided, 'verdict')} unknown")
         self._add_own_doubts()
@@ -203,12 +216,21 @@ class Progress:
         options.notes.update({key: text for key, text in notes.items() if text})
 
     def _is_out_of_time(self) -> bool:
-        return self.tally.schedules < self.config.least and self.seconds >= self.config.limit
+        return self.tally.schedules < self.config.length.least and self.seconds >= self.config.length.limit
+
+    def _is_short_of_work(self) -> bool:
+        """Return True if the time has ended a search between its two minimums."""
+        has_schedules = self.position >= self.config.length.least
+        return has_schedules and self.is_enough(self.position) and self._measure_completion() < 1
+
+    def _measure_completion(self) -> float:
+        """Return the part of the minimum of work, rounded down to a percent."""
+        return floor(100 * self.config.length.measure_completion(self.position, self.work)) / 100
 
     def _add_own_doubts(self) -> None:
         """Give the tally what only the test knows: its rules and invariants, and its time limit."""
-        tally, config = self.tally, self.config
-        kind = config.source.kind
+        tally, length = self.tally, self.config.length
+        kind = self.config.source.kind
         if self.rule_calls or is_users(kind.teardown) or is_users(kind.check_invariants):  # the user's code may assert and inject faults
             answered = ("no-properties", "no-faults") if any(tally.struck.values()) else ("no-properties",)
             tally.given_doubts = [doubt for doubt in tally.given_doubts if doubt.code not in answered]
@@ -220,7 +242,7 @@ class Progress:
                 tally.given_doubts.append(Doubt("rule-never-ran", Severity.WARNING, f"{name}() never ran.", remedy))
         tally.given_doubts += check_sought_names(self.sought, tally.observed, self._scenario)
         if self._is_out_of_time():
-            message = f"Only {tally.schedules:,} of the usual {config.least:,} schedules ran within the time limit of {config.limit:g} s."
+            message = f"Only {tally.schedules:,} of the usual {length.least:,} schedules ran within the time limit of {length.limit:g} s."
             remedy = "Set examples= or --killpoint-examples to run more, or --killpoint-jobs to use more cores."
             tally.given_doubts.append(Doubt("few-schedules", Severity.WARNING, message, remedy))
 
@@ -233,14 +255,16 @@ class Progress:
         return f"still meeting new situations: {fresh:,} of the last {later:,} schedules did, so more schedules may find more"
 
     def _stop_reason(self, *, failed: bool) -> str:
-        config = self.config
+        length = self.config.length
         if failed:
             return "a failure was found"
-        if self.tally.schedules >= config.most:
-            return f"settings.max_examples={config.most}"
+        if self.tally.schedules >= length.most:
+            return f"settings.max_examples={length.most}"
         if self._is_out_of_time():
-            return f"{config.limit:g} seconds had passed"
-        return f"{config.seconds:g} seconds had passed" if self.seconds >= config.seconds else "nothing left to do"
+            return f"{length.limit:g} seconds had passed"
+        if self._is_short_of_work():
+            return f"the minimum of work would take more than {length.limit:g} seconds"
+        return f"{length.seconds:g} seconds had passed" if self.seconds >= length.seconds else "nothing left to do"
 
 
 class WorkerProgress(Progress):

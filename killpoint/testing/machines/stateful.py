@@ -159,7 +159,7 @@ def _repeat_failure(kind: type[MachineCore], progress: Progress, found: FailedRu
 
 
 def _plan_batch(kind: type[MachineCore], progress: Progress, done: int, number: int) -> Batch:
-    remaining = progress.config.most - done
+    remaining = progress.config.length.most - done
     if progress.statistics.has_targets:
         return Batch(done, min(TARGETED_BATCH, remaining), number)
     if not kind._kp_plans_runs():
