@@ -1,4 +1,4 @@
-"""Choose a fault that holds one message or one thread while later ones pass, within the scenario's limits.
+"""Choose a fault that holds one message, one sync or one thread while later ones pass, within the scenario's limits.
 
 `Hold` would stop the later messages too.  A `Delay` that lasts for an instant affects only that instant's messages, and the later bytes of
 their connections.  A loss or a partition does the same to TCP, which retransmits some time after the fault has ended.
@@ -7,17 +7,21 @@ their connections.  A loss or a partition does the same to TCP, which retransmit
 from __future__ import annotations
 
 from ....sim.fault import Fault, vary_fault
-from ....sim.faults import Delay, Hold, Loss, Partition, Pause, Preemption, Reorder
+from ....sim.faults import Delay, Hold, Loss, Partition, Pause, Preemption, Reorder, SlowDisk
 from ....sim.noise import LATENCY
 from ....sim.schedule import Inject, Place
 from ..context import Context
 from ..late_messages import MOST
 from .rehearsal import Rehearsal, Site, sample_faults
 
-__all__ = ["INSTANT", "can_hold_back", "draw_delay", "draw_loss", "hold_thread"]
+__all__ = ["INSTANT", "MARGIN", "can_hold_back", "draw_delay", "draw_loss", "fit_hold", "hold_sync", "hold_thread", "prolong"]
 
 INSTANT = LATENCY / 10
 """The duration of the fault that delays a message.  It ends before any reply is sent."""
+MARGIN = LATENCY / 4
+"""The seconds by which a hold that is injected by time precedes its step."""
+_MOST_DRAWN = 1.0
+"""The most seconds of a `Reorder` or a `SlowDisk`.  Their mixes promise that."""
 _THREAD_SECONDS = 0.05
 """The longest random preemption.  A longer one could break a program whose mix has no pauses."""
 
@@ -26,6 +30,35 @@ def hold_thread(host: str, place: Place, hit: int) -> Preemption:
     """Return a fault that holds a thread beside a call that releases the GIL, so that it can stop there in a package too."""
     in_package = place.is_in_package
     return Preemption(host, place.file, place.line, _THREAD_SECONDS, hit, place.call, free_threaded=in_package, under_lock=in_package)
+
+
+def hold_sync(rehearsal: Rehearsal, host: str, seconds: float) -> SlowDisk | None:
+    """Return a fault that slows the next disk operation of a host by up to `seconds`, or None if the scenario allows none."""
+    ctx = rehearsal.ctx
+    if host not in ctx.hosts or host in rehearsal.servers:
+        return None
+    if any(isinstance(each, SlowDisk) for each in rehearsal.list_faults(host)):
+        return SlowDisk(target=host, seconds=seconds, duration=INSTANT)
+    if ctx.adds_faults:
+        return SlowDisk(target=host, seconds=round(min(seconds, ctx.scenario.calm / 3), 4), duration=INSTANT)
+    return None
+
+
+def fit_hold(ctx: Context, fault: Fault | None) -> Fault | None:
+    """Return a hold within the limits of the mix, or None if they spare its host."""
+    if fault is None:
+        return None
+    if isinstance(fault, Reorder | SlowDisk):
+        fault = vary_fault(fault, seconds=min(fault.seconds, _MOST_DRAWN))
+    fitted = ctx.contract.fit(Inject(0.0, fault))
+    if fitted is None or fitted.fault._kp_list_targets() != fault._kp_list_targets():
+        return None
+    return fitted.fault
+
+
+def prolong(fault: Fault, seconds: float) -> Fault:
+    """Return a fault that is still active for a hit after this many seconds."""
+    return fault if seconds < INSTANT / 2 else vary_fault(fault, duration=round(fault.duration + seconds + MARGIN, 5))
 
 
 def can_hold_back(ctx: Context) -> bool:

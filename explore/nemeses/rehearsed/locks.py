@@ -10,7 +10,7 @@ A preemption comes before the whole line, so in a package that line must begin b
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
@@ -23,7 +23,7 @@ from .holds import hold_thread
 from .rehearsal import Rehearsal
 from .steps import Sample
 
-__all__ = ["LockProbe", "LockStep"]
+__all__ = ["LockHold", "LockProbe", "LockStep"]
 
 _MOST_HITS = 2
 """The most acquisitions at one line that are listed for an operation."""
@@ -38,6 +38,14 @@ class LockStep:
     name: str
     sample: Sample
     fault: Preemption
+
+
+class LockHold(NamedTuple):
+    """A fault that holds a thread before a lock, which the thread reaches at the virtual `time`."""
+
+    name: str
+    fault: Preemption
+    time: float
 
 
 class _Acquisition(NamedTuple):
@@ -77,21 +85,32 @@ class LockProbe(ThreadObserver):
         self._taken.append(_Acquisition(run.world.now, host, place, is_with, lock))
         self._calls[lock].add(run.session.applied)
 
+    @property
+    def count(self) -> int:
+        """The number of acquisitions so far."""
+        return len(self._taken)
+
     def list_steps(self, samples: Sequence[Sample]) -> Iterator[LockStep]:
         """Yield a step for each shared lock that was taken during each sample.  The names have no hosts."""
         for sample in samples:
-            steps = list({step.name: step for step in self._list_all(sample)}.values())
-            del steps[_MOST_LOCKS // 2 : -_MOST_LOCKS // 2]
-            yield from steps
+            end = sample.began + sample.seconds
+            during = [number for number, each in enumerate(self._taken) if sample.began <= each.time <= end]
+            for hold in self.list_holds(during):
+                yield LockStep(f"{hold.name} in {sample.spec.name}", sample, hold.fault)
 
-    def _list_all(self, sample: Sample) -> Iterator[LockStep]:
+    def list_holds(self, numbers: Iterable[int]) -> list[LockHold]:
+        """Return the holds for the acquisitions with these numbers.  Each fault must be injected just before the first of them."""
         counts: Counter[tuple[str, Place]] = Counter()
-        for time, host, place, is_with, lock in self._taken:
-            if not sample.began <= time <= sample.began + sample.seconds:
-                continue
+        holds = {}
+        for number in numbers:
+            time, host, place, is_with, lock = self._taken[number]
             counts[host, place] += 1
             count = counts[host, place]
             if count > _MOST_HITS or len(self._calls[lock]) < 2:
                 continue
             hit = 2 * count - 1 if is_with else count  # the end of a `with` block returns to its first line
-            yield LockStep(f"lock {count} at {place.file}:{place.line} in {sample.spec.name}", sample, hold_thread(host, place, hit))
+            name = f"lock {count} at {place.file}:{place.line}"
+            holds[name] = LockHold(name, hold_thread(host, place, hit), time)
+        kept = list(holds.values())
+        del kept[_MOST_LOCKS // 2 : -_MOST_LOCKS // 2]
+        return kept

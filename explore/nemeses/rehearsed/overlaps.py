@@ -15,15 +15,15 @@ from random import Random
 
 from ....sim.budget import affords
 from ....sim.fault import AT_ONCE, Fault, vary_fault
-from ....sim.faults import Pause, Reorder, SlowDisk
+from ....sim.faults import Pause, Reorder
 from ....sim.noise import LATENCY
 from ....sim.record import HeldSteps
 from ....sim.scenario import OperationSpec
-from ....sim.schedule import Boundary, Inject
+from ....sim.schedule import Boundary
 from ...calibration import log_uniform
 from ..context import Context
 from ..director.calls import Attempt, divide_operations
-from .holds import INSTANT, draw_delay
+from .holds import INSTANT, MARGIN, draw_delay, fit_hold, hold_sync, prolong
 from .locks import LockProbe, LockStep
 from .rehearsal import CLIENT, Rehearsal, Site
 from .steps import REST, Hit, Sample, Step, list_steps, sample_operations, warm_up
@@ -38,10 +38,6 @@ _TIE_BREAK = 0.02
 """The latency noise of a run with held steps.  It only reorders simultaneous messages, so that each quorum can be the first."""
 _SHORTEST_LONG, _LONGEST = 0.2, 120.0
 """The range of a long hold, in seconds.  It should pass leases and timeouts, which are not known."""
-_MOST_DRAWN = 1.0
-"""The most seconds of a `Reorder` or a `SlowDisk`.  Their mixes promise that."""
-_MARGIN = LATENCY / 4
-"""The seconds by which a hold that is injected by time precedes its step."""
 _IDLE_SITES = 2000
 """The most heartbeats and polls for which a long hold waits."""
 _CRASH_AFTER_SYNC, _CRASH = 0.7, 0.2
@@ -179,17 +175,10 @@ class _Player:
             pauses = [each for each in rehearsal.list_faults(site.host) if isinstance(each, Pause)]
             if fault is None and pauses and hit.offset > INSTANT:
                 fault = vary_fault(pauses[0], duration=seconds)
-        elif site.host in ctx.hosts and site.host not in rehearsal.servers:
-            if any(isinstance(each, SlowDisk) for each in rehearsal.list_faults(site.host)):
-                fault = SlowDisk(target=site.host, seconds=seconds, duration=INSTANT)
-            elif ctx.adds_faults:
-                fault = SlowDisk(target=site.host, seconds=round(min(seconds, ctx.scenario.calm / 3), 4), duration=INSTANT)
-        if isinstance(fault, Reorder | SlowDisk):
-            fault = vary_fault(fault, seconds=min(fault.seconds, _MOST_DRAWN))
-        fitted = None if fault is None else ctx.contract.fit(Inject(0.0, fault))
-        if fault is None or fitted is None or fitted.fault._kp_list_targets() != fault._kp_list_targets():
-            return None
-        return fitted.fault, getattr(fitted.fault, "seconds", fitted.fault.duration)
+        else:
+            fault = hold_sync(rehearsal, site.host, seconds)
+        fitted = fit_hold(ctx, fault)
+        return None if fitted is None else (fitted, getattr(fitted, "seconds", fitted.duration))
 
     def play(self, step: Step | LockStep) -> bool:
         """Play one round.  Return True if the step was held while another call began."""
@@ -219,9 +208,9 @@ class _Player:
         held = self._repeat(sample, client)
         began = run.world.now
         for offset, fault, length in sorted(timed, key=lambda each: each[0]):
-            run.wait(max(began + offset - _MARGIN - run.world.now, 0.0))
-            run.inject(_prolong(fault, _MARGIN))
-            self._release = run.world.now + _MARGIN + length
+            run.wait(max(began + offset - MARGIN - run.world.now, 0.0))
+            run.inject(prolong(fault, MARGIN))
+            self._release = run.world.now + MARGIN + length
         run.wait(self._window, lambda: self._release is not None)
         release = self._release
         if held is None or release is None or len(run.session.strikes) == struck:
@@ -292,13 +281,13 @@ class _Player:
             # A disk takes its time before the operation's own site, so the fault must begin at the host's previous one.
             trigger = hit if hit.site.event == "send" else next(reversed(earlier), None)
             if trigger is None or trigger.offset <= INSTANT / 2:  # in a replay, a fault that follows the call would come too late
-                run.inject(_prolong(fault, hit.offset))
+                run.inject(prolong(fault, hit.offset))
                 self._release = world.now + hit.offset + length
             elif self._ctx.contract.is_limited:
                 timed.append((hit.offset, fault, length))
             else:
                 lead = hit.offset - trigger.offset
-                due.setdefault(trigger.key, []).append((_prolong(fault, lead), lead + length))
+                due.setdefault(trigger.key, []).append((prolong(fault, lead), lead + length))
         counts: Counter[tuple[str, str, str]] = Counter()
 
         def inject_if_due(site: Site, boundary: Boundary) -> bool:
@@ -348,8 +337,3 @@ class _Player:
             rehearsal.finish(call)
         if self._readers:
             rehearsal.finish(self._call(random.choice(self._readers), random.choice(self._ctx.clients)))
-
-
-def _prolong(fault: Fault, seconds: float) -> Fault:
-    """Return a fault that is still active for a hit after this many seconds."""
-    return fault if seconds < INSTANT / 2 else vary_fault(fault, duration=round(fault.duration + seconds + _MARGIN, 5))

@@ -1,4 +1,4 @@
-"""Give the user's rules the single faults and the held messages that a search gives to a scenario's calls.
+"""Give the user's rules the single faults and the held steps that a search gives to a scenario's calls.
 
 The turns come in rounds.  In the first turn of a round, Hypothesis draws a sequence of steps without faults.  The second repeats it, finds
 its injection points, and adds a fault between two steps.  Each further turn repeats it with one fault at the point that has been tried least.
@@ -12,6 +12,7 @@ from collections import Counter
 from collections.abc import Callable, Hashable
 from contextlib import suppress
 from functools import partial
+from math import inf
 from random import Random
 
 from msgspec.structs import replace
@@ -25,16 +26,17 @@ from ...explore.nemeses.rehearsed.rehearsal import sample_faults
 from ...explore.nemeses.single_faults.cases import OUTAGE_SECONDS, Case, list_timed_cases
 from ...explore.nemeses.single_faults.nemesis import guess_impaired, single_faults
 from ...explore.nemeses.single_faults.player import measure_unit
-from ...properties.history import Invoke
 from ...sim.base.doubts import Doubt, Severity
 from ...sim.fault import AT_ONCE, Fault, vary_fault
+from ...sim.faults import SlowDisk
 from ...sim.noise import LATENCY, keyed_integer
 from ...sim.record import HeldSteps, Record, SingleFault
 from ...sim.recovery import AllowanceSpent, grant_allowance, pause_allowance
 from ...sim.schedule import QUORUM_SAFE, UNLIMITED, Inject, Schedule, is_rule_action
 from ...sim.session import Session, run, run_with
 from ..hypothesis_adapter.rules import list_initializers
-from .aims import Aim, AimSurvey
+from .aim_survey import AimSurvey
+from .aims import Aim
 from .overrides import create_drawer
 from .run_plans import ROUND
 from .sequences import Repetition, read_sequence
@@ -46,7 +48,7 @@ __all__ = ["DirectedSearch"]
 __tracebackhide__ = True  # pytest shows the user's frames only
 
 _FAULT_UNITS = 3
-"""The least units for which a host is paused or cut off, or a message is held.  That is long enough for a failover."""
+"""The least units for which a host is paused or cut off, or a step is held.  That is long enough for a failover."""
 _WAIT_WORK = 20_000
 """The most work of a longer fault, at the rate of the sequence."""
 
@@ -144,7 +146,7 @@ class DirectedSearch:
     def _keep_aims(self, played: _Round, found: list[Aim]) -> None:
         aims: dict[Hashable, Aim] = {}
         for aim in found:
-            name = aim.name if aim.boundary is None else self._names.setdefault(aim.key, f"{aim.name} in sequence {len(self._rounds)}")
+            name = aim.name if aim.time is None else self._names.setdefault(aim.key, f"{aim.name} in sequence {len(self._rounds)}")
             aims.setdefault(aim.key, aim._replace(name=name))
         played.listed = list(aims.values())
         played.aims = self._take_least_tried(list(aims.values()), ROUND - 2)
@@ -156,13 +158,14 @@ class DirectedSearch:
         ctx.budget_is_free = kind.budget is None
         ctx.header = ctx.header.replace(budget=kind.budget or QUORUM_SAFE)
         unit = played.unit
-        is_tolerated = guess_impaired(ctx, Case("", aim.fault)) <= kind.scenario.mutant(kind.mutant)._kp_count_tolerated(None)
+        impaired = 1 if isinstance(aim.fault, SlowDisk) else guess_impaired(ctx, Case("", aim.fault))
+        is_tolerated = impaired <= kind.scenario.mutant(kind.mutant)._kp_count_tolerated(None)
         budget = kind.budget or (QUORUM_SAFE if is_tolerated and not is_harsh else UNLIMITED)
         seconds = _FAULT_UNITS * unit + min(aim.timeout or 0.0, played.patience)
-        if is_harsh and aim.boundary is not None:
+        if is_harsh and aim.time is not None:
             seconds = log_uniform(Random(f"{played.seed} {aim.name}"), seconds, max(played.patience, seconds))
         fault, seconds = _set_length(aim, round(seconds, 4))
-        header = played.sequence.header.replace(budget=budget, calm_at=round(aim.time + seconds + LATENCY, 4))
+        header = played.sequence.header.replace(budget=budget, calm_at=round((aim.time or 0.0) + seconds + LATENCY, 4))
         repetitions = []
 
         def play(session: Session) -> None:
@@ -176,7 +179,7 @@ class DirectedSearch:
                     repetition.prepare()
                     repetition.play_next()
             repetition.prepare()
-            repetition.play_fault(fault, aim.boundary, ctx.contract, seconds, unit)
+            repetition.play_fault(aim._replace(fault=fault), ctx.contract, seconds, unit, crashes_early=is_harsh)
             if aim.timeout is None or not played.reads_last:  # a further write would hide the effect of a late message
                 repetition.play_rest()
 
@@ -220,7 +223,7 @@ class DirectedSearch:
             fault = SingleFault(aim.name, "it could not be injected" if strike is None else "", faults)
             labels = Generated(record.schedule, (single_faults.name,), single_fault=fault, held_steps=HeldSteps(holds))
         else:
-            is_tried = strike is not None and strike.effective and _has_call_within(record, strike.time, strike.action)
+            is_tried = strike is not None and strike.effective and _has_other_call(record, aim, strike.action)
             labels = Generated(record.schedule, (overlaps.name,), held_steps=HeldSteps((aim.name,), (aim.name,) if is_tried else ()))
         return label_run(record, self._kind.scenario, labels.nemeses, labels)
 
@@ -231,15 +234,17 @@ def _set_length(aim: Aim, seconds: float) -> tuple[Fault, float]:
     if aim.timeout is not None:
         seconds = min(seconds, getattr(fault, "seconds", 0.0))  # the limits of the mix allow no more
         return vary_fault(fault, seconds=seconds), seconds
-    if "halt" in fault.tagged() or ("crash" in fault.tagged() and aim.boundary is None):
+    if "halt" in fault.tagged() or ("crash" in fault.tagged() and aim.time is None):
         return vary_fault(fault, duration=seconds), seconds
     return fault, max(fault.duration, AT_ONCE)
 
 
-def _has_call_within(record: Record, start: float, action: int) -> bool:
-    """Return True if a call has begun while the action at this position held a message."""
+def _has_other_call(record: Record, aim: Aim, action: int) -> bool:
+    """Return True if a call has begun while the action at this position held a step, or two calls were open then."""
+    start = aim.time or 0.0
     end = start + getattr(getattr(record.schedule.actions[action], "fault", None), "seconds", 0.0)
-    return any(isinstance(event, Invoke) and start < event.time < end for event in record.history)
+    calls = [call for call in record.history.operations if call.invoked_at < end and (call.completed_at or inf) > start]
+    return len(calls) > 1 or any(call.invoked_at > start for call in calls)
 
 
 def _make_doubt(problem: str) -> Doubt:

@@ -13,10 +13,11 @@ from typing import NamedTuple, TypeAlias
 
 from msgspec.structs import replace
 
-from ...sim.fault import AT_ONCE, Fault
+from ...sim.fault import AT_ONCE
 from ...sim.faults.contract import Contract
-from ...sim.schedule import Action, Boundary, Call, Inject, Schedule, Step, is_rule_action
+from ...sim.schedule import Action, Call, Inject, Schedule, Step, is_rule_action
 from ...sim.session import Session
+from .aims import Aim
 from .step_player import StepPlayer
 
 __all__ = ["Repetition", "Sequence", "read_sequence"]
@@ -121,24 +122,49 @@ class Repetition:
             self.player.play(Step(self._session.now))
         self._play(self._items.popleft())
 
-    def play_fault(self, fault: Fault, boundary: Boundary | None, contract: Contract, seconds: float, unit: float) -> None:
+    def play_fault(self, aim: Aim, contract: Contract, seconds: float, unit: float, *, crashes_early: bool) -> None:
         """Inject a fault within the next item, after `prepare`, and read afterwards.
 
-        The fault lasts for `seconds`, and the system should have recovered `unit` seconds later.
+        The fault lasts for `seconds`, and the system should have recovered `unit` seconds later.  The aim's crashes come then.  With
+        `crashes_early`, the last of them comes just after the first write that has passed the held step.
         """
         session = self._session
-        action = contract.fit(Inject(session.now, fault, boundary), session.schedule.actions)
         number = session.applied
-        if action is not None:
-            session.apply(action)
-        if boundary is not None:
-            self._play(self._items.popleft())
-        end = next((strike.time for strike in session.strikes if strike.action == number), session.now) + seconds
+        self._inject(Inject(session.now, aim.fault, aim.boundary), contract)
+        began = session.now
+        if aim.time is not None:
+            self._play_up_to(aim.time)
+            began = max([aim.time, *(strike.time for strike in session.strikes if strike.action == number)])
+        end = began + seconds
+        crashes = aim.crashes
+        if crashes and crashes_early:
+            self._write_before(end)
+            crashes = crashes[-1:]
+        else:
+            self._outlast(end, seconds, unit)
+        for crash in crashes:
+            self._inject(Inject(session.now, crash), contract)
+            self._outlast(session.now + crash.duration, 0.0, unit)
+
+    def _inject(self, action: Inject, contract: Contract) -> None:
+        fitted = contract.fit(action, self._session.schedule.actions)
+        if fitted is not None and not self._session.stopped:
+            self._session.apply(fitted)
+
+    def _play_up_to(self, time: float) -> None:
+        """Play the next item.  A wait ends just after `time`, so that the fault does not pass within it."""
+        item = self._items.popleft()
+        if isinstance(item, float):
+            item = min(item, max(time - self._session.now, 0.0) + _TICK)
+        self._play(item)
+
+    def _outlast(self, end: float, seconds: float, unit: float) -> None:
+        """Write and read at both ends of a fault that lasts for `seconds` until `end`.  Then read before and after the recovery."""
         if seconds > AT_ONCE:
             self._play_until(end)
-            self._wait(end - min(seconds / 4, unit) - session.now)
+            self._wait(end - min(seconds / 4, unit) - self._session.now)
             self._play_until(end)
-        self._wait(end + AT_ONCE - session.now)
+        self._wait(end + AT_ONCE - self._session.now)
         self._read()  # before a write can hide a loss
         self._wait(unit)
         self._read()
@@ -150,14 +176,15 @@ class Repetition:
 
     def _play_until(self, end: float) -> None:
         """Play the next writing step and some reads, unless it is too late."""
-        if self._session.now >= end:
-            return
-        for item in self._items:
-            if _is_write(item, self._reading):
-                self._items.remove(item)
-                self._play(item)
-                break
-        self._read()
+        if self._session.now < end:
+            self._write_before(end)
+            self._read()
+
+    def _write_before(self, end: float) -> None:
+        write = next((item for item in self._items if _is_write(item, self._reading)), None)
+        if write is not None and self._session.now < end:
+            self._items.remove(write)
+            self._play(write)
 
     def _read(self) -> None:
         """Play each reading rule once with each of its arguments."""

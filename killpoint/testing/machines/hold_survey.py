@@ -1,0 +1,113 @@
+"""List the steps that can be held in a sequence: its messages, its syncs and its locks."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Hashable, Iterator
+from itertools import pairwise
+
+from ...explore.nemeses.rehearsed.holds import INSTANT, draw_delay, fit_hold, hold_sync, prolong
+from ...explore.nemeses.rehearsed.locks import LockProbe
+from ...explore.nemeses.rehearsed.rehearsal import CLIENT, Rehearsal, Site
+from ...explore.nemeses.single_faults.cases import OUTAGE_SECONDS, interleave
+from ...sim.fault import AT_ONCE, Fault, vary_fault
+from ...sim.faults import Kill
+from ...sim.scenario import OperationSpec
+from .aims import Aim, Hit
+
+__all__ = ["HoldSurvey"]
+
+_MOST_MESSAGES = 200
+"""The kinds of message that can be held in one sequence.  Encrypted messages all differ."""
+
+
+class HoldSurvey:
+    """Collects the holds while a repetition plays.  The caller attaches `locks` to the run."""
+
+    def __init__(self, rehearsal: Rehearsal) -> None:
+        self.locks = LockProbe(rehearsal)
+        self._rehearsal = rehearsal
+        self._session = rehearsal.run.session
+        self._starts: dict[int, tuple[float, int]] = {}
+        """For each item, the virtual time and the number of acquisitions before it."""
+        self._previous: dict[str, Hit] = {}
+        self._kinds: set[Hashable] = set()
+        self._messages: list[Aim] = []
+        self._syncs: dict[Hashable, Aim] = {}
+        self._passes: Counter[Hashable] = Counter()
+        self._has_overlap = False
+
+    def begin(self, item: int) -> None:
+        """Note that the item at this position is about to be played."""
+        self._starts[item] = self._session.now, self.locks.count
+        self._previous.clear()
+        self._has_overlap |= self._count_open() > 0
+
+    def visit(self, site: Site, hit: Hit, spec: OperationSpec | None, *, is_first: bool) -> None:
+        """Take a hit during a call of `spec`, if any.  `is_first` is False for the later copies of a broadcast."""
+        self._has_overlap |= self._count_open() > 1
+        if site.event == "send":
+            self._messages += self._list_messages(site, hit, spec, is_first=is_first)
+        elif site.event.startswith("disk:fsync"):
+            self._visit_sync(hit, spec)
+        self._previous[site.host] = hit
+
+    def list_aims(self) -> list[Aim]:
+        """Return the holds of each sort in turn.  A rare sync comes first, because it belongs to work in the background."""
+        syncs = sorted(self._syncs.values(), key=lambda aim: self._passes[aim.key])
+        return interleave([self._messages, syncs, list(self._list_locks())])
+
+    def _count_open(self) -> int:
+        return sum(not self._session.is_idle(client) for client in self._rehearsal.ctx.clients)
+
+    def _list_messages(self, site: Site, hit: Hit, spec: OperationSpec | None, *, is_first: bool) -> Iterator[Aim]:
+        """Yield the ways to hold a message of a new kind: alone, or with the remaining copies of its broadcast."""
+        key = site, spec and spec.name
+        if key in self._kinds or len(self._kinds) >= _MOST_MESSAGES:
+            return
+        self._kinds.add(key)
+        delay = draw_delay(self._rehearsal, site, OUTAGE_SECONDS)
+        if delay is None:
+            return
+        name = f"message {len(self._kinds)} from {site.host} to {site.peer}" + ("" if spec is None else f" in {spec.name}")
+        aim = Aim(key, (hit.place, "one"), name, delay, hit.item, hit.boundary, hit.time, 0.0 if spec is None else spec.timeout)
+        yield aim
+        if not is_first and site.peer != CLIENT and not self._rehearsal.ctx.contract.is_limited:
+            yield aim._replace(
+                key=(key, "all"), family=(hit.place, "all"), name=f"{name}, with the later copies", fault=vary_fault(delay, target="all")
+            )
+
+    def _visit_sync(self, hit: Hit, spec: OperationSpec | None) -> None:
+        rehearsal, host = self._rehearsal, hit.place.host
+        key = hit.place.event, hit.place.lines  # replicas share their steps
+        self._passes[key] += 1
+        if key in self._syncs:
+            return
+        # A disk takes its time before the operation's own site, so the fault must begin at the host's previous one.
+        trigger = self._previous.get(host)
+        began = self._starts[hit.item][0] if trigger is None else trigger.time
+        slow = hold_sync(rehearsal, host, OUTAGE_SECONDS)
+        fault = fit_hold(rehearsal.ctx, None if slow is None else prolong(slow, hit.time - began))
+        if fault is None:
+            return
+        name = f"sync {len(self._syncs) + 1} of {host}" + ("" if spec is None else f" in {spec.name}")
+        boundary, timeout = None if trigger is None else trigger.boundary, 0.0 if spec is None else spec.timeout
+        self._syncs[key] = Aim(key, key, name, fault, hit.item, boundary, hit.time, timeout, self._list_crashes(host))
+
+    def _list_crashes(self, host: str) -> tuple[Fault, ...]:
+        """Return a kill, which keeps the unsynced changes, and a power loss, which drops them, as far as the mix has them."""
+        kills = [vary_fault(fault, duration=AT_ONCE) for fault in self._rehearsal.list_faults(host) if type(fault) is Kill]
+        harshest = self._rehearsal.choose_crash(host, "none")
+        if harshest is None:
+            return ()
+        return (harshest,) if type(harshest) is Kill else (*kills[:1], harshest)
+
+    def _list_locks(self) -> Iterator[Aim]:
+        """Yield the holds before locks, unless every call of the sequence is awaited alone.  Nothing could pass its thread then."""
+        if not self._has_overlap or not self._rehearsal.ctx.adds_faults:
+            return
+        bounds = [*(count for _, count in self._starts.values()), self.locks.count]
+        for (item, (began, _)), numbers in zip(self._starts.items(), pairwise(bounds), strict=True):
+            for name, fault, time in self.locks.list_holds(range(*numbers)):
+                watching = vary_fault(fault, duration=round(time - began + INSTANT, 5))
+                yield Aim(name, fault.place, name, watching, item, None, time, 0.0)
