@@ -27,7 +27,7 @@ from .cases import OUTAGE_SECONDS, Case, Rank, choose_plainest, group_by_kind, i
 from .commits import Commits
 from .player import Player
 
-__all__ = ["Points"]
+__all__ = ["Points", "merge_repeats"]
 
 _STATES = 8
 """A point with more disk states than this gets the sweep's sample of them."""
@@ -168,9 +168,7 @@ class Points:
         role, phase = machine.observed.get("role"), machine.observed.get("phase")
         actor = role if role in self._ctx.cast.roles else site.host
         known = self._messages.setdefault(site.host, set())
-        content = site.content
-        if isinstance(content, tuple):  # a reply that lists more items is not another kind
-            content = tuple(dict.fromkeys(content))
+        content = merge_repeats(site.content)
         if len(known) < _MOST_MESSAGES:
             known.add(content)
         if content not in known:
@@ -255,6 +253,11 @@ class Points:
         return [
             case._replace(name=f"{_name(fault)} {_locate(point)}", fault=fault, key=(self._identity, _name(fault))) for fault in allowed
         ]
+
+
+def merge_repeats(content: Hashable) -> Hashable:
+    """Return the content of a site without repeated parts.  A reply that lists more items is not another kind."""
+    return tuple(dict.fromkeys(content)) if isinstance(content, tuple) else content
 
 
 def _locate(point: Point) -> str:

@@ -43,7 +43,7 @@ class AimSurvey:
                 repetition.prepare()
                 rehearsal.passes.clear()
                 if self._item in exposed:
-                    self._holds.begin(self._item)
+                    self._holds.begin(self._item, is_wait=repetition.is_wait_next())
                     rehearsal.aim(self._visit)
                 repetition.play_next()
         faults = []

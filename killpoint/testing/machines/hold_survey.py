@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Hashable, Iterator
-from itertools import pairwise
+from dataclasses import dataclass
 
 from ...explore.nemeses.rehearsed.holds import INSTANT, draw_delay, fit_hold, hold_sync, prolong
 from ...explore.nemeses.rehearsed.locks import LockProbe
 from ...explore.nemeses.rehearsed.rehearsal import CLIENT, Rehearsal, Site
 from ...explore.nemeses.single_faults.cases import OUTAGE_SECONDS, interleave
+from ...explore.nemeses.single_faults.points import merge_repeats
 from ...sim.fault import AT_ONCE, Fault, vary_fault
 from ...sim.faults import Kill
 from ...sim.scenario import OperationSpec
@@ -21,6 +22,20 @@ _MOST_MESSAGES = 200
 """The kinds of message that can be held in one sequence.  Encrypted messages all differ."""
 
 
+@dataclass
+class _Item:
+    """An item of the sequence, with the virtual time and the number of acquisitions before it.
+
+    Attributes:
+        may_overlap: False if the item awaits each of its calls alone.  No other call could pass a held thread then.
+    """
+
+    position: int
+    began: float
+    first_lock: int
+    may_overlap: bool
+
+
 class HoldSurvey:
     """Collects the holds while a repetition plays.  The caller attaches `locks` to the run."""
 
@@ -28,24 +43,21 @@ class HoldSurvey:
         self.locks = LockProbe(rehearsal)
         self._rehearsal = rehearsal
         self._session = rehearsal.run.session
-        self._starts: dict[int, tuple[float, int]] = {}
-        """For each item, the virtual time and the number of acquisitions before it."""
+        self._items: list[_Item] = []
         self._previous: dict[str, Hit] = {}
         self._kinds: set[Hashable] = set()
         self._messages: list[Aim] = []
         self._syncs: dict[Hashable, Aim] = {}
         self._passes: Counter[Hashable] = Counter()
-        self._has_overlap = False
 
-    def begin(self, item: int) -> None:
+    def begin(self, item: int, *, is_wait: bool) -> None:
         """Note that the item at this position is about to be played."""
-        self._starts[item] = self._session.now, self.locks.count
+        self._items.append(_Item(item, self._session.now, self.locks.count, may_overlap=is_wait or self._count_open() > 0))
         self._previous.clear()
-        self._has_overlap |= self._count_open() > 0
 
     def visit(self, site: Site, hit: Hit, spec: OperationSpec | None, *, is_first: bool) -> None:
         """Take a hit during a call of `spec`, if any.  `is_first` is False for the later copies of a broadcast."""
-        self._has_overlap |= self._count_open() > 1
+        self._items[-1].may_overlap |= self._count_open() > 1
         if site.event == "send":
             self._messages += self._list_messages(site, hit, spec, is_first=is_first)
         elif site.event.startswith("disk:fsync"):
@@ -62,7 +74,7 @@ class HoldSurvey:
 
     def _list_messages(self, site: Site, hit: Hit, spec: OperationSpec | None, *, is_first: bool) -> Iterator[Aim]:
         """Yield the ways to hold a message of a new kind: alone, or with the remaining copies of its broadcast."""
-        key = site, spec and spec.name
+        key = site._replace(content=merge_repeats(site.content)), spec and spec.name
         if key in self._kinds or len(self._kinds) >= _MOST_MESSAGES:
             return
         self._kinds.add(key)
@@ -85,7 +97,7 @@ class HoldSurvey:
             return
         # A disk takes its time before the operation's own site, so the fault must begin at the host's previous one.
         trigger = self._previous.get(host)
-        began = self._starts[hit.item][0] if trigger is None else trigger.time
+        began = self._items[-1].began if trigger is None else trigger.time
         slow = hold_sync(rehearsal, host, OUTAGE_SECONDS)
         fault = fit_hold(rehearsal.ctx, None if slow is None else prolong(slow, hit.time - began))
         if fault is None:
@@ -103,11 +115,12 @@ class HoldSurvey:
         return (harshest,) if type(harshest) is Kill else (*kills[:1], harshest)
 
     def _list_locks(self) -> Iterator[Aim]:
-        """Yield the holds before locks, unless every call of the sequence is awaited alone.  Nothing could pass its thread then."""
-        if not self._has_overlap or not self._rehearsal.ctx.adds_faults:
+        if not self._rehearsal.ctx.adds_faults:
             return
-        bounds = [*(count for _, count in self._starts.values()), self.locks.count]
-        for (item, (began, _)), numbers in zip(self._starts.items(), pairwise(bounds), strict=True):
-            for name, fault, time in self.locks.list_holds(range(*numbers)):
-                watching = vary_fault(fault, duration=round(time - began + INSTANT, 5))
-                yield Aim(name, fault.place, name, watching, item, None, time, 0.0)
+        ends = [*(item.first_lock for item in self._items[1:]), self.locks.count]
+        for item, end in zip(self._items, ends, strict=False):
+            if not item.may_overlap:
+                continue
+            for name, fault, time in self.locks.list_holds(range(item.first_lock, end)):
+                watching = vary_fault(fault, duration=round(time - item.began + INSTANT, 5))
+                yield Aim(name, fault.place, name, watching, item.position, None, time, 0.0)

@@ -116,6 +116,10 @@ class Repetition:
         if self.player.invariants_act:
             self._session.advance_to(round(self._session.now + _TICK, 6))
 
+    def is_wait_next(self) -> bool:
+        """Return True if the next item only lets time pass."""
+        return isinstance(self._items[0], float)
+
     def play_next(self) -> None:
         """Play the next item without a fault, after `prepare`."""
         if self.player.invariants_act:  # arming a fault is an action, after which the invariants would make their calls
