@@ -22,8 +22,8 @@ PROFILES = {"quick": 25, "default": 150, "nightly": 5000}
 DEFAULT_MOST, DEFAULT_SECONDS = 1000, 30.0
 """Under the default profile, a test continues to this many schedules or seconds of real time."""
 
-DEFAULT_WORK = 750_000
-"""Under the default profile, a cheap system does at least this work.  A small protocol needs about 20 seconds for it on an idle core."""
+DEFAULT_WORK = 1_000_000
+"""Under the default profile, a cheap system does at least this work.  A small protocol needs about 30 seconds for it on an idle core."""
 
 DEFAULT_LIMIT = 60.0
 """Under the default profile, a test stops after this many seconds of real time, even short of its minimum of schedules or of work."""

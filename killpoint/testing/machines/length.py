@@ -1,8 +1,8 @@
 """Decide when the search of a machine has run enough schedules.
 
 A default search has a minimum of schedules and a minimum of work.  Neither depends on a clock, so a busy computer reaches the same
-schedules later.  Work leaves out the system's own computations, though, and a web application would need minutes for it.  So a search
-takes more than its usual time only while it can still reach the minimum of work within the time limit.
+schedules later.  Work leaves out the system's own computations, though, and a web application would need minutes for it.  So only a cheap
+system gets more than the usual time.
 """
 
 from __future__ import annotations
@@ -11,6 +11,12 @@ from dataclasses import dataclass
 from math import inf
 
 __all__ = ["Length"]
+
+_CHEAP = 1 / 4
+"""The part of the minimum of work that a cheap system does within each period of the usual time.
+
+On an idle core, small protocols do more than half of it, and HTTP services less than a fifth.
+"""
 
 
 @dataclass(frozen=True)
@@ -21,7 +27,7 @@ class Length:
         least: The minimum of schedules.
         most: The maximum of schedules.  It also ends a search that is short of its work.
         work: The minimum of work.
-        seconds: The real time for which a search continues beyond both minimums.
+        seconds: The usual real time.  A search uses all of it, also beyond both minimums.
         limit: The seconds of real time after which it stops short of either minimum.
     """
 
@@ -39,10 +45,17 @@ class Length:
         """Return True if a search may stop after these schedules, this work and these seconds of real time."""
         if schedules >= self.most:
             return True
-        if schedules < self.least:
-            return schedules > 0 and seconds >= self.limit
-        if seconds < self.seconds:
+        if seconds >= self.limit:
+            return schedules > 0
+        if schedules < self.least or seconds < self.seconds:
             return False
+        return not self._owes_work(schedules, work, seconds)
+
+    def is_short_of_work(self, schedules: int, work: int, seconds: float) -> bool:
+        """Return True if the limit has ended the search of a cheap system between its two minimums."""
+        return schedules >= self.least and seconds >= self.limit and self._owes_work(schedules, work, seconds)
+
+    def _owes_work(self, schedules: int, work: int, seconds: float) -> bool:
         completion = self.measure_completion(schedules, work)
-        is_on_time = completion * self.limit > seconds
-        return completion >= 1 or not is_on_time
+        is_cheap = completion * self.seconds >= _CHEAP * seconds
+        return is_cheap and completion < 1

@@ -191,7 +191,7 @@ class Progress:
         if self.state.deferred and not failed:
             parts.append(describe_deferred(self._count_deferred()))
         if self._is_short_of_work() and not failed:
-            parts.append(f"stopped at {self._measure_completion():.0%} of the minimum of work")
+            parts.append(self._describe_completion())
         if undecided and not failed:
             parts.append(f"{format_count(undecided, 'verdict')} unknown")
         self._add_own_doubts()
@@ -219,13 +219,12 @@ class Progress:
         return self.tally.schedules < self.config.length.least and self.seconds >= self.config.length.limit
 
     def _is_short_of_work(self) -> bool:
-        """Return True if the time has ended a search between its two minimums."""
-        has_schedules = self.position >= self.config.length.least
-        return has_schedules and self.is_enough(self.position) and self._measure_completion() < 1
+        return self.config.length.is_short_of_work(self.position, self.work, self.seconds)
 
-    def _measure_completion(self) -> float:
-        """Return the part of the minimum of work, rounded down to a percent."""
-        return floor(100 * self.config.length.measure_completion(self.position, self.work)) / 100
+    def _describe_completion(self) -> str:
+        length = self.config.length
+        percent = floor(100 * length.measure_completion(self.position, self.work))
+        return f"stopped by the limit of {length.limit:g} s at {percent}% of the usual work"
 
     def _add_own_doubts(self) -> None:
         """Give the tally what only the test knows: its rules and invariants, and its time limit."""
@@ -260,11 +259,13 @@ class Progress:
             return "a failure was found"
         if self.tally.schedules >= length.most:
             return f"settings.max_examples={length.most}"
-        if self._is_out_of_time():
+        if self.seconds >= length.limit:
             return f"{length.limit:g} seconds had passed"
-        if self._is_short_of_work():
-            return f"the minimum of work would take more than {length.limit:g} seconds"
-        return f"{length.seconds:g} seconds had passed" if self.seconds >= length.seconds else "nothing left to do"
+        if not self.is_enough(self.position):
+            return "nothing left to do"
+        if self.work >= length.work:
+            return f"{length.seconds:g} seconds had passed, and the minimum of work was done"
+        return f"{length.seconds:g} seconds had passed"
 
 
 class WorkerProgress(Progress):

@@ -1,0 +1,189 @@
+"""The directed search holds the syncs and the locks that a machine's rules reach, and runs other rules meanwhile."""
+# ruff: noqa: RUF012
+
+import threading
+from contextlib import nullcontext, suppress
+from functools import partial
+
+import pytest
+import trio
+from hypothesis import Phase, seed, settings
+from hypothesis.stateful import rule, run_state_machine_as_test
+
+from killpoint import ClusterMachine, Failed, Scenario, Unknown, faults, operation
+from killpoint.explore.support.options import ExploreOptions, use
+from killpoint.sim.faults import Preemption, SlowDisk
+from killpoint.sim.schedule import Inject
+from killpoint.testing.machines.directed import DirectedSearch
+
+pytestmark = pytest.mark.medium
+
+BATCH = 3
+"""The letters after which the mailbox is archived."""
+
+
+async def mailbox(host, *, stops_deliveries):
+    """Keep one byte for each letter.  Without `stops_deliveries`, archiving drops the letters that arrive during its sync."""
+    disk, lock = host.disk, trio.Lock()
+    for path in ("inbox", "archive"):
+        await disk.append(path, b"")
+    count = len(await disk.read("inbox") + await disk.read("archive"))
+
+    async def archive():
+        async with lock if stops_deliveries else nullcontext():
+            await disk.append("archive", await disk.read("inbox"))
+            await disk.fsync("archive")
+            await disk.truncate("inbox", 0)
+
+    async with trio.open_nursery() as nursery:
+        while True:
+            message = await host.receive()
+            if message.body == "deliver":
+                async with lock:
+                    await disk.append("inbox", b"l")
+                count += 1
+                if count % BATCH == 0:
+                    nursery.start_soon(archive)
+            message.reply(count)
+
+
+class Mailbox(Scenario):
+    hosts = {"box": partial(mailbox, stops_deliveries=True)}
+    tolerates = 1
+    faults = faults.kills()
+    message_noise = ()
+
+    @operation()
+    async def deliver(self, client):
+        await client.request("box", "deliver", timeout=2.0)
+
+    @operation(effect="read")
+    async def count(self, client):
+        return await client.request("box", "count", timeout=2.0)
+
+
+class LosingMailbox(Mailbox):
+    hosts = {"box": partial(mailbox, stops_deliveries=False)}
+
+
+class Sender(ClusterMachine):
+    scenario = Mailbox
+    call_deliver = call_count = None
+
+    def __init__(self):
+        super().__init__()
+        self.delivered = 0
+
+    @rule()
+    def deliver_one(self):
+        with suppress(Failed, Unknown):
+            self.cluster.call("deliver")
+            self.delivered += 1
+
+    @rule()
+    def nothing_is_lost(self):
+        with suppress(Failed, Unknown):
+            assert self.cluster.call("count") >= self.delivered, "a letter was lost"
+
+
+def counter(host, *, reads_under_lock):
+    """Count in a thread for each request.  Without `reads_under_lock`, a thread can store an outdated count."""
+    lock, total = threading.Lock(), [0]
+
+    def serve(message):
+        seen = total[0]
+        with lock:
+            total[0] = (total[0] if reads_under_lock else seen) + (message.body == "deliver")
+            message.reply(total[0])
+
+    while True:
+        threading.Thread(target=serve, args=(host.receive(),)).start()
+
+
+class Counter(Mailbox):
+    hosts = {"box": partial(counter, reads_under_lock=True)}
+    faults = faults.pauses()
+
+
+class RacingCounter(Counter):
+    hosts = {"box": partial(counter, reads_under_lock=False)}
+
+
+class PairSender(Sender):
+    @rule()
+    def deliver_two(self):
+        for call in [self.cluster.start("deliver"), self.cluster.start("deliver")]:
+            with suppress(Failed, Unknown):
+                call.wait()
+                self.delivered += 1
+
+
+@pytest.fixture
+def directed(monkeypatch):
+    """Collect the directed runs.  The failure of any other run would end the search too early, so there are none."""
+    records = []
+    run = DirectedSearch.run
+
+    def keep(search, turn, position):
+        record, doubts = run(search, turn, position)
+        records.extend([record] if record else [])
+        return record, doubts
+
+    monkeypatch.setattr(DirectedSearch, "run", keep)
+    monkeypatch.setattr("killpoint.testing.machines.run_plans._count_directed", lambda _cls, end, _step=1: end)
+    return records
+
+
+def search(rules, system, tmp_path, examples=30):
+    """Run a machine, and return the notes of its summary."""
+    options = ExploreOptions(folder=tmp_path)
+    machine = seed(1)(type("Rules", (rules,), {"scenario": system}))
+    with use(options):
+        run_state_machine_as_test(machine, settings=settings(max_examples=examples, database=None, phases=[Phase.generate]))
+    return options.notes
+
+
+def list_faults(record):
+    return [action.fault for action in record.schedule.actions if isinstance(action, Inject)]
+
+
+def has_hold(records, kind):
+    return any(isinstance(fault, kind) for record in records for fault in list_faults(record))
+
+
+@pytest.mark.smoke
+def test_a_write_passes_a_held_sync_and_a_kill_shows_its_loss(tmp_path, directed):
+    with pytest.raises(AssertionError, match="a letter was lost"):
+        search(Sender, LosingMailbox, tmp_path)
+    assert [fault.kind() for fault in list_faults(directed[-1])] == ["slow-disk", "kill"]
+
+
+@pytest.mark.smoke
+def test_a_correct_store_survives_its_held_sync_and_the_pass_counts_it(tmp_path, directed):
+    assert "held steps: 1 of" in search(Sender, Mailbox, tmp_path)["single"]
+    assert has_hold(directed, SlowDisk)
+
+
+def test_no_sync_is_held_without_extra_faults(tmp_path, directed):
+    search(Sender, type("Strict", (Mailbox,), {"extra_faults": False}), tmp_path, 20)
+    assert directed
+    assert not has_hold(directed, SlowDisk)
+
+
+@pytest.mark.smoke
+def test_one_call_of_a_rule_passes_another_that_is_held_before_a_lock(tmp_path, directed):
+    with pytest.raises(AssertionError, match="a letter was lost"):
+        search(PairSender, RacingCounter, tmp_path)
+    assert has_hold(directed[-1:], Preemption)
+
+
+@pytest.mark.smoke
+def test_a_correct_counter_survives_its_held_lock(tmp_path, directed):
+    assert "held steps: 2 of 2" in search(PairSender, Counter, tmp_path, 15)["single"]
+    assert has_hold(directed, Preemption)
+
+
+def test_no_lock_is_held_in_a_call_that_is_awaited_alone(tmp_path, directed):
+    search(Sender, RacingCounter, tmp_path, 15)
+    assert directed
+    assert not has_hold(directed, Preemption)
