@@ -1,4 +1,4 @@
-"""Type-check programs as users write them: those of the README and the tutorials, and the cases in `tests/type_checks/`.
+"""Type-check programs as users write them: the README's, the tutorials', and the cases in `tests/type_checks/`.
 
 Usage: python .ci/check_types.py [--cache-dir FOLDER] [PATH ...]
 

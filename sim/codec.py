@@ -100,7 +100,7 @@ FORMAT_WITH_MACHINE = "killpoint.schedule/4"
 FORMAT_WITH_VALUES = "killpoint.schedule/5"
 """The format of a file with values that plain JSON would change, or with `wall_clock_start`."""
 FORMAT_WITH_FORKS = "killpoint.schedule/6"
-"""The format of a file with a twin or a disk rollback.  Its values are those of format 5."""
+"""The format of a file with a twin or a disk rollback.  It encodes values as format 5 does."""
 BEHAVIOUR = 19
 """The version of the simulator's behaviour.  Increase it with every change that gives an existing schedule another run digest."""
 

@@ -1,4 +1,4 @@
-"""A default search has minimums of schedules and of work.  They give way to a time limit, and the summary says so."""
+"""A default search has minimums of schedules and of work.  They give way to a time limit, and the summary reports that."""
 
 from __future__ import annotations
 

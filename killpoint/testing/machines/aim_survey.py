@@ -26,7 +26,7 @@ class AimSurvey:
 
     def __init__(self, ctx: Context, session: Session, unit: float) -> None:
         self._session = session
-        self._player = Player(ctx, session, unit)  # it makes no calls, and only tells `Points` about those of the rules
+        self._player = Player(ctx, session, unit)  # it makes no calls, and only passes the rules' calls to `Points`
         self._player.has_served = True
         self._points = Points(self._player)
         self._item = 0
