@@ -95,7 +95,7 @@ def work_of_twelve(monkeypatch):
 def test_a_cheap_system_does_the_same_work_on_a_busy_computer(monkeypatch, step):
     schedules, _, summary = explore_slowly(monkeypatch, step, profile_given=True)
     assert schedules == 12
-    assert "usual work" not in summary
+    assert "full search" not in summary
 
 
 @pytest.mark.medium
@@ -103,7 +103,14 @@ def test_a_cheap_system_does_the_same_work_on_a_busy_computer(monkeypatch, step)
 def test_the_summary_says_how_much_work_the_time_limit_has_left_out(monkeypatch):
     schedules, work, summary = explore_slowly(monkeypatch, 6.0, profile_given=True)
     assert schedules == 10
-    assert f"stopped by the limit of 60 s at {100 * work // config.DEFAULT_WORK}% of the usual work" in summary
+    assert summary.startswith(f"10 schedules, {100 * work // config.DEFAULT_WORK}% of the work of a full search")
+
+
+@pytest.mark.medium
+def test_a_costly_system_stops_after_the_usual_time_and_reports_its_part_of_the_work(monkeypatch):
+    schedules, _, summary = explore_slowly(monkeypatch, 6.0, profile_given=True)
+    assert schedules == 5
+    assert summary.startswith("5 schedules, 0% of the work of a full search")
 
 
 @pytest.mark.medium
@@ -111,4 +118,4 @@ def test_the_summary_says_how_much_work_the_time_limit_has_left_out(monkeypatch)
 def test_a_given_number_is_exact_whatever_its_work(monkeypatch):
     schedules, _, summary = explore_slowly(monkeypatch, 7.0, examples=9)
     assert schedules == 9
-    assert "usual work" not in summary
+    assert "full search" not in summary

@@ -14,7 +14,18 @@ from ..context import Context
 from ..late_messages import MOST
 from .rehearsal import Rehearsal, Site, sample_faults
 
-__all__ = ["INSTANT", "MARGIN", "can_hold_back", "draw_delay", "draw_loss", "fit_hold", "hold_sync", "hold_thread", "prolong"]
+__all__ = [
+    "INSTANT",
+    "MARGIN",
+    "can_hold_back",
+    "draw_delay",
+    "draw_loss",
+    "fit_hold",
+    "hold_sync",
+    "hold_thread",
+    "is_held_at_site",
+    "prolong",
+]
 
 INSTANT = LATENCY / 10
 """The duration of the fault that delays a message.  It ends before any reply is sent."""
@@ -42,6 +53,15 @@ def hold_sync(rehearsal: Rehearsal, host: str, seconds: float) -> SlowDisk | Non
     if ctx.adds_faults:
         return SlowDisk(target=host, seconds=round(min(seconds, ctx.scenario.calm / 3), 4), duration=INSTANT)
     return None
+
+
+def is_held_at_site(rehearsal: Rehearsal, site: Site) -> bool:
+    """Return True if a hold can begin at a site itself.
+
+    An in-process disk takes its time before the operation's own site, so its fault must begin at the host's previous one.  That is too
+    late if another task has passed a site since the sync began.  The caller must therefore check that the sync has not passed.
+    """
+    return site.event == "send" or rehearsal.run.world.machines[site.host].processes is not None
 
 
 def fit_hold(ctx: Context, fault: Fault | None) -> Fault | None:

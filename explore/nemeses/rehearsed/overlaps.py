@@ -23,7 +23,7 @@ from ....sim.schedule import Boundary
 from ...calibration import log_uniform
 from ..context import Context
 from ..director.calls import Attempt, divide_operations
-from .holds import INSTANT, MARGIN, draw_delay, fit_hold, hold_sync, prolong
+from .holds import INSTANT, MARGIN, draw_delay, fit_hold, hold_sync, is_held_at_site, prolong
 from .locks import LockProbe, LockStep
 from .rehearsal import CLIENT, Rehearsal, Site
 from .steps import REST, Hit, Sample, Step, list_steps, sample_operations, warm_up
@@ -204,7 +204,9 @@ class _Player:
             seconds += round(log_uniform(random, min(_SHORTEST_LONG, self._longest), self._longest), 3)
         struck = len(run.session.strikes)
         count = {"all": len(step.copies), "one": 1, "all but one": len(step.copies) - 1}[step.held]
-        timed = self._arm(sample, random.sample(step.copies, count), seconds)
+        hits = random.sample(step.copies, count)
+        timed = self._arm(sample, hits, seconds)
+        first_site = len(rehearsal.sites)
         held = self._repeat(sample, client)
         began = run.world.now
         for offset, fault, length in sorted(timed, key=lambda each: each[0]):
@@ -222,10 +224,17 @@ class _Player:
         made = len(self.calls)
         self.strikes = range(struck, struck + count)
         is_held = len(run.session.strikes) >= struck + count and run.world.now < release
+        has_passed = any(self._has_passed(hit, rehearsal.sites[first_site:]) for hit in hits)
         last = self._call_inside(sample.spec, others, release)
-        is_tried = is_held and len(self.calls) > made
+        is_tried = is_held and not has_passed and len(self.calls) > made
         self._finish(step, last, others, release)
         return is_tried
+
+    def _has_passed(self, hit: Hit, sites: Sequence[Site]) -> bool:
+        """Return True if a sync is among the sites of a call, although its hold should keep it from its site."""
+        if is_held_at_site(self._rehearsal, hit.site):
+            return False
+        return sum(site[:3] == hit.site[:3] and site not in self._idle for site in sites) >= hit.ordinal
 
     def _write_before_lock(self, step: LockStep) -> bool:
         """Hold a thread before a lock, write once, and read after the release."""
@@ -278,8 +287,7 @@ class _Player:
                 continue
             fault, length = hold
             earlier = [each for each in sample.hits[: sample.hits.index(hit)] if each.site.host == hit.site.host]
-            # A disk takes its time before the operation's own site, so the fault must begin at the host's previous one.
-            trigger = hit if hit.site.event == "send" else next(reversed(earlier), None)
+            trigger = hit if is_held_at_site(self._rehearsal, hit.site) else next(reversed(earlier), None)
             if trigger is None or trigger.offset <= INSTANT / 2:  # in a replay, a fault that follows the call would come too late
                 run.inject(prolong(fault, hit.offset))
                 self._release = world.now + hit.offset + length

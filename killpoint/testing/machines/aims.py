@@ -23,6 +23,8 @@ class Aim(NamedTuple):
         time: The virtual time at which it takes effect, or None for a fault between two items.
         timeout: For a held step, the time limit of the open call in seconds, or else 0.  None for any other fault.
         crashes: The crashes that follow a held sync, the mildest first.  Only a restart shows the state of the files.
+        crashes_early: Whether they come just after the first write that meets the hold, and not after the recovery.
+        kept_from: The point that a held sync must not pass at `time`, counted like `boundary`.
     """
 
     key: Hashable
@@ -34,6 +36,8 @@ class Aim(NamedTuple):
     time: float | None = None
     timeout: float | None = None
     crashes: tuple[Fault, ...] = ()
+    crashes_early: bool = False
+    kept_from: Boundary | None = None
 
 
 class Hit(NamedTuple):

@@ -14,6 +14,7 @@ from contextlib import suppress
 from functools import partial
 from math import inf
 from random import Random
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -51,6 +52,14 @@ _FAULT_UNITS = 3
 """The least units for which a host is paused or cut off, or a step is held.  That is long enough for a failover."""
 _WAIT_WORK = 20_000
 """The most work of a longer fault, at the rate of the sequence."""
+
+
+class _Result(NamedTuple):
+    """A repetition.  It has no record if its steps did not repeat.  With `has_missed`, the step that it should hold has passed."""
+
+    record: Record | None
+    doubts: list[Doubt]
+    has_missed: bool = False
 
 
 class _Round:
@@ -115,10 +124,12 @@ class DirectedSearch:
             aim, tries = (played.aims or [])[place - 2]
         else:
             return None, []
-        record, doubts = self._repeat(played, aim, tries, surveys=place == 1)
+        record, doubts, has_missed = self._repeat(played, aim, tries, surveys=place == 1)
         if record is not None:
             record = self._finish(played, record, position, doubts)
-        return None if record is None else self._label(record, aim, played.listed if place == 1 else []), doubts
+        if record is None:
+            return None, doubts
+        return self._label(record, aim, played.listed if place == 1 else [], has_missed=has_missed), doubts
 
     def _choose_between(self, played: _Round) -> tuple[Aim, int]:
         """Return the fault between two steps that has been tried least, and its earlier tries."""
@@ -151,7 +162,7 @@ class DirectedSearch:
         played.listed = list(aims.values())
         played.aims = self._take_least_tried(list(aims.values()), ROUND - 2)
 
-    def _repeat(self, played: _Round, aim: Aim, tries: int, *, surveys: bool) -> tuple[Record | None, list[Doubt]]:
+    def _repeat(self, played: _Round, aim: Aim, tries: int, *, surveys: bool) -> _Result:
         """Run the sequence with one fault.  Every second try of a fault lasts longer, and may exceed the budget."""
         kind, is_harsh = self._kind, tries % 2 == 1
         ctx = create_drawer(kind).make_context(played.seed)
@@ -179,17 +190,17 @@ class DirectedSearch:
                     repetition.prepare()
                     repetition.play_next()
             repetition.prepare()
-            repetition.play_fault(aim._replace(fault=fault), ctx.contract, seconds, unit, crashes_early=is_harsh)
+            repetition.play_fault(aim._replace(fault=fault), ctx.contract, seconds, unit)
             if aim.timeout is None or not played.reads_last:  # a further write would hide the effect of a late message
                 repetition.play_rest()
 
         record = run_with(play, header, kind.scenario, [*sample_faults(ctx), fault])
         player = repetitions[0].player
         if player.problem:
-            return None, [_make_doubt(player.problem)]
+            return _Result(None, [_make_doubt(player.problem)])
         if player.has_other_values and record.failure is not None:
-            return None, [_make_doubt(f"{record.failure.name} failed after a strategy had given other values in the new order")]
-        return record, player.list_doubts()
+            return _Result(None, [_make_doubt(f"{record.failure.name} failed after a strategy had given other values in the new order")])
+        return _Result(record, player.list_doubts(), repetitions[0].has_missed)
 
     def _finish(self, played: _Round, record: Record, position: int, doubts: list[Doubt]) -> Record | None:
         """Return the record to count, or None for a failure that the repetition itself may have caused."""
@@ -213,7 +224,7 @@ class DirectedSearch:
                 return again
         return None
 
-    def _label(self, record: Record, aim: Aim, listed: list[Aim]) -> Record:
+    def _label(self, record: Record, aim: Aim, listed: list[Aim], *, has_missed: bool) -> Record:
         """Return a run with the name of its fault, and with the names that its survey has listed."""
         own = [place for place, action in enumerate(record.schedule.actions) if isinstance(action, Inject) and not is_rule_action(action)]
         strike = next((strike for strike in record.strikes if strike.action in own and strike.struck), None)
@@ -223,7 +234,7 @@ class DirectedSearch:
             fault = SingleFault(aim.name, "it could not be injected" if strike is None else "", faults)
             labels = Generated(record.schedule, (single_faults.name,), single_fault=fault, held_steps=HeldSteps(holds))
         else:
-            is_tried = strike is not None and strike.effective and _has_other_call(record, aim, strike.action)
+            is_tried = strike is not None and strike.effective and not has_missed and _has_other_call(record, aim, strike.action)
             labels = Generated(record.schedule, (overlaps.name,), held_steps=HeldSteps((aim.name,), (aim.name,) if is_tried else ()))
         return label_run(record, self._kind.scenario, labels.nemeses, labels)
 

@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Hashable, Iterator
 from dataclasses import dataclass
+from typing import NamedTuple
 
-from ...explore.nemeses.rehearsed.holds import INSTANT, draw_delay, fit_hold, hold_sync, prolong
+from ...explore.nemeses.rehearsed.holds import INSTANT, draw_delay, fit_hold, hold_sync, is_held_at_site, prolong
 from ...explore.nemeses.rehearsed.locks import LockProbe
 from ...explore.nemeses.rehearsed.rehearsal import CLIENT, Rehearsal, Site
 from ...explore.nemeses.single_faults.cases import OUTAGE_SECONDS, interleave
 from ...explore.nemeses.single_faults.points import merge_repeats
 from ...sim.fault import AT_ONCE, Fault, vary_fault
 from ...sim.faults import Kill
+from ...sim.noise import LATENCY
 from ...sim.scenario import OperationSpec
 from .aims import Aim, Hit
 
@@ -20,6 +21,8 @@ __all__ = ["HoldSurvey"]
 
 _MOST_MESSAGES = 200
 """The kinds of message that can be held in one sequence.  Encrypted messages all differ."""
+_BRIEF = 20 * LATENCY
+"""The seconds of a brief hold.  Several calls can begin meanwhile, and they are acknowledged before they time out."""
 
 
 @dataclass
@@ -36,6 +39,15 @@ class _Item:
     may_overlap: bool
 
 
+class _Sync(NamedTuple):
+    """One pass through a sync during a call of `spec`, if any.  Its hold begins at `trigger`, or else with the item."""
+
+    hit: Hit
+    trigger: Hit | None
+    item: _Item
+    spec: OperationSpec | None
+
+
 class HoldSurvey:
     """Collects the holds while a repetition plays.  The caller attaches `locks` to the run."""
 
@@ -47,8 +59,7 @@ class HoldSurvey:
         self._previous: dict[str, Hit] = {}
         self._kinds: set[Hashable] = set()
         self._messages: list[Aim] = []
-        self._syncs: dict[Hashable, Aim] = {}
-        self._passes: Counter[Hashable] = Counter()
+        self._syncs: dict[Hashable, list[_Sync]] = {}
 
     def begin(self, item: int, *, is_wait: bool) -> None:
         """Note that the item at this position is about to be played."""
@@ -61,13 +72,12 @@ class HoldSurvey:
         if site.event == "send":
             self._messages += self._list_messages(site, hit, spec, is_first=is_first)
         elif site.event.startswith("disk:fsync"):
-            self._visit_sync(hit, spec)
+            self._visit_sync(site, hit, spec)
         self._previous[site.host] = hit
 
     def list_aims(self) -> list[Aim]:
-        """Return the holds of each sort in turn.  A rare sync comes first, because it belongs to work in the background."""
-        syncs = sorted(self._syncs.values(), key=lambda aim: self._passes[aim.key])
-        return interleave([self._messages, syncs, list(self._list_locks())])
+        """Return the holds of each sort in turn."""
+        return interleave([self._messages, self._list_syncs(), list(self._list_locks())])
 
     def _count_open(self) -> int:
         return sum(not self._session.is_idle(client) for client in self._rehearsal.ctx.clients)
@@ -89,22 +99,39 @@ class HoldSurvey:
                 key=(key, "all"), family=(hit.place, "all"), name=f"{name}, with the later copies", fault=vary_fault(delay, target="all")
             )
 
-    def _visit_sync(self, hit: Hit, spec: OperationSpec | None) -> None:
-        rehearsal, host = self._rehearsal, hit.place.host
-        key = hit.place.event, hit.place.lines  # replicas share their steps
-        self._passes[key] += 1
-        if key in self._syncs:
-            return
-        # A disk takes its time before the operation's own site, so the fault must begin at the host's previous one.
-        trigger = self._previous.get(host)
-        began = self._items[-1].began if trigger is None else trigger.time
-        slow = hold_sync(rehearsal, host, OUTAGE_SECONDS)
-        fault = fit_hold(rehearsal.ctx, None if slow is None else prolong(slow, hit.time - began))
+    def _visit_sync(self, site: Site, hit: Hit, spec: OperationSpec | None) -> None:
+        trigger = hit if is_held_at_site(self._rehearsal, site) else self._previous.get(site.host)
+        key = site.event, hit.place.lines  # replicas share their steps
+        self._syncs.setdefault(key, []).append(_Sync(hit, trigger, self._items[-1], spec))
+
+    def _list_syncs(self) -> list[Aim]:
+        """Return a long and a brief hold of each sync.
+
+        A rare sync belongs to work in the background, which later writes can pass, so its long hold comes first.  A frequent sync belongs
+        to calls, which may share it, so its brief hold comes first.
+        """
+        long, brief = [], []
+        for number, (key, passes) in sorted(enumerate(self._syncs.items(), 1), key=lambda each: len(each[1][1])):
+            sync = next((each for each in passes if each.item.may_overlap), passes[0])
+            name = f"sync {number} of {sync.hit.place.host}" + ("" if sync.spec is None else f" in {sync.spec.name}")
+            long += self._aim_at_sync(sync, key, f"{name}, long", is_brief=False)
+            brief += self._aim_at_sync(sync, key, name, is_brief=True)
+        return interleave([long, brief[::-1]])
+
+    def _aim_at_sync(self, sync: _Sync, key: Hashable, name: str, *, is_brief: bool) -> list[Aim]:
+        """Return the hold, unless the scenario allows none."""
+        hit, trigger, item, spec = sync
+        slow = hold_sync(self._rehearsal, hit.place.host, _BRIEF if is_brief else OUTAGE_SECONDS)
+        began = item.began if trigger is None else trigger.time
+        fault = fit_hold(self._rehearsal.ctx, None if slow is None else prolong(slow, hit.time - began))
         if fault is None:
-            return
-        name = f"sync {len(self._syncs) + 1} of {host}" + ("" if spec is None else f" in {spec.name}")
-        boundary, timeout = None if trigger is None else trigger.boundary, 0.0 if spec is None else spec.timeout
-        self._syncs[key] = Aim(key, key, name, fault, hit.item, boundary, hit.time, timeout, self._list_crashes(host))
+            return []
+        boundary = None if trigger is None else trigger.boundary
+        aim = Aim((key, is_brief), (key, is_brief), name, fault, hit.item, boundary, hit.time, 0.0 if spec is None else spec.timeout)
+        crashes = self._list_crashes(hit.place.host)
+        kept_from = None if trigger is hit else hit.boundary
+        # The recovery after a kill could sync what a power loss should drop.
+        return [aim._replace(crashes=crashes[-1:] if is_brief else crashes, crashes_early=is_brief, kept_from=kept_from)]
 
     def _list_crashes(self, host: str) -> tuple[Fault, ...]:
         """Return a kill, which keeps the unsynced changes, and a power loss, which drops them, as far as the mix has them."""

@@ -2,7 +2,7 @@
 
 A default search has a minimum of schedules and a minimum of work.  Neither depends on a clock, so a busy computer reaches the same
 schedules later.  Work leaves out the system's own computations, though, and a web application would need minutes for it.  So only a cheap
-system gets more than the usual time.
+system gets more than the usual time.  Real time decides which system is cheap, so the summary reports any work that was left out.
 """
 
 from __future__ import annotations
@@ -49,13 +49,6 @@ class Length:
             return schedules > 0
         if schedules < self.least or seconds < self.seconds:
             return False
-        return not self._owes_work(schedules, work, seconds)
-
-    def is_short_of_work(self, schedules: int, work: int, seconds: float) -> bool:
-        """Return True if the limit has ended the search of a cheap system between its two minimums."""
-        return schedules >= self.least and seconds >= self.limit and self._owes_work(schedules, work, seconds)
-
-    def _owes_work(self, schedules: int, work: int, seconds: float) -> bool:
         completion = self.measure_completion(schedules, work)
         is_cheap = completion * self.seconds >= _CHEAP * seconds
-        return is_cheap and completion < 1
+        return completion >= 1 or not is_cheap

@@ -181,6 +181,7 @@ class Progress:
         undecided = sum(counts.get("unknown", 0) for counts in tally.properties.values())
         parts = [
             format_count(tally.schedules, "schedule") + (f" ({format_count(repeats, 'repeat')})" if repeats else ""),
+            *([] if failed else self._describe_completion()),
             f"{tally.virtual_seconds:,.0f} virtual seconds",
             tally.faults_text,
         ]
@@ -190,8 +191,6 @@ class Progress:
             parts.append(f"extra faults: {' '.join(tally.background_kinds)}")
         if self.state.deferred and not failed:
             parts.append(describe_deferred(self._count_deferred()))
-        if self._is_short_of_work() and not failed:
-            parts.append(self._describe_completion())
         if undecided and not failed:
             parts.append(f"{format_count(undecided, 'verdict')} unknown")
         self._add_own_doubts()
@@ -218,13 +217,12 @@ class Progress:
     def _is_out_of_time(self) -> bool:
         return self.tally.schedules < self.config.length.least and self.seconds >= self.config.length.limit
 
-    def _is_short_of_work(self) -> bool:
-        return self.config.length.is_short_of_work(self.position, self.work, self.seconds)
-
-    def _describe_completion(self) -> str:
-        length = self.config.length
-        percent = floor(100 * length.measure_completion(self.position, self.work))
-        return f"stopped by the limit of {length.limit:g} s at {percent}% of the usual work"
+    def _describe_completion(self) -> list[str]:
+        """Return the part of the minimum of work, if the time has ended the search before it."""
+        completion = self.config.length.measure_completion(self.position, self.work)
+        if completion >= 1 or not self.is_enough(self.position):
+            return []
+        return [f"{floor(100 * completion)}% of the work of a full search"]
 
     def _add_own_doubts(self) -> None:
         """Give the tally what only the test knows: its rules and invariants, and its time limit."""

@@ -15,7 +15,8 @@ from msgspec.structs import replace
 
 from ...sim.fault import AT_ONCE
 from ...sim.faults.contract import Contract
-from ...sim.schedule import Action, Call, Inject, Schedule, Step, is_rule_action
+from ...sim.machine import Machine
+from ...sim.schedule import Action, Boundary, Call, Inject, Schedule, Step, is_rule_action
 from ...sim.session import Session
 from .aims import Aim
 from .step_player import StepPlayer
@@ -98,11 +99,16 @@ def _list_reading(drawn: Schedule, steps: Collection[Step], readers: Collection[
 
 
 class Repetition:
-    """Plays a sequence in a session that has its header.  Two repetitions are the same run until one of them arms a fault."""
+    """Plays a sequence in a session that has its header.  Two repetitions are the same run until one of them arms a fault.
+
+    Attributes:
+        has_missed: Whether the step that the fault should hold has passed.
+    """
 
     def __init__(self, sequence: Sequence, session: Session) -> None:
         assert isinstance(session._player, StepPlayer)
         self.player = session._player
+        self.has_missed = False
         self._session = session
         self._items = deque(sequence.items)
         self._reading = sequence.reading
@@ -126,27 +132,24 @@ class Repetition:
             self.player.play(Step(self._session.now))
         self._play(self._items.popleft())
 
-    def play_fault(self, aim: Aim, contract: Contract, seconds: float, unit: float, *, crashes_early: bool) -> None:
+    def play_fault(self, aim: Aim, contract: Contract, seconds: float, unit: float) -> None:
         """Inject a fault within the next item, after `prepare`, and read afterwards.
 
-        The fault lasts for `seconds`, and the system should have recovered `unit` seconds later.  The aim's crashes come then.  With
-        `crashes_early`, the last of them comes just after the first write that has passed the held step.
+        The fault lasts for `seconds`, and the system should have recovered `unit` seconds later.
         """
         session = self._session
         number = session.applied
         self._inject(Inject(session.now, aim.fault, aim.boundary), contract)
         began = session.now
         if aim.time is not None:
-            self._play_up_to(aim.time)
+            self._play_up_to(aim.time, aim.kept_from)
             began = max([aim.time, *(strike.time for strike in session.strikes if strike.action == number)])
         end = began + seconds
-        crashes = aim.crashes
-        if crashes and crashes_early:
+        if aim.crashes and aim.crashes_early:
             self._write_before(end)
-            crashes = crashes[-1:]
         else:
             self._outlast(end, seconds, unit)
-        for crash in crashes:
+        for crash in aim.crashes:
             self._inject(Inject(session.now, crash), contract)
             self._outlast(session.now + crash.duration, 0.0, unit)
 
@@ -155,12 +158,22 @@ class Repetition:
         if fitted is not None and not self._session.stopped:
             self._session.apply(fitted)
 
-    def _play_up_to(self, time: float) -> None:
+    def _play_up_to(self, time: float, kept_from: Boundary | None) -> None:
         """Play the next item.  A wait ends just after `time`, so that the fault does not pass within it."""
         item = self._items.popleft()
         if isinstance(item, float):
             item = min(item, max(time - self._session.now, 0.0) + _TICK)
-        self._play(item)
+        if kept_from is None:
+            self._play(item)
+            return
+        passes: Counter[tuple[str, str]] = Counter()
+
+        def count(machine: Machine, event: str, _peer: str, _body: object) -> None:
+            passes[machine.name, event] += self._session.now <= time
+
+        with self._session.report_events(count, lambda _client, _outcome: None):
+            self._play(item)
+        self.has_missed = passes[kept_from.host, kept_from.event] >= kept_from.ordinal
 
     def _outlast(self, end: float, seconds: float, unit: float) -> None:
         """Write and read at both ends of a fault that lasts for `seconds` until `end`.  Then read before and after the recovery."""
