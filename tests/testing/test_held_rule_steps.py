@@ -118,6 +118,68 @@ class PairSender(Sender):
                 self.delivered += 1
 
 
+async def journal(host, *, joins_sync):
+    """With `joins_sync`, a letter that arrives during a sync only waits for that sync.  A start syncs whatever a kill has left."""
+    disk, syncing = host.disk, trio.Lock()
+    await disk.append("log", b"")
+    await disk.fsync("log")
+    await disk.fsync_directory()
+
+    async def serve(message):
+        if message.body == "deliver":
+            await disk.append("log", b"l")
+            is_covered = joins_sync and syncing.locked()
+            async with syncing:
+                if not is_covered:
+                    await disk.fsync("log")
+        message.reply((await disk.read("log")).count(b"l"))
+
+    async with trio.open_nursery() as nursery:
+        while True:
+            nursery.start_soon(serve, await host.receive())
+
+
+class Journal(Mailbox):
+    hosts = {"box": partial(journal, joins_sync=False)}
+    faults = faults.kills() | faults.power_losses()
+
+
+class JoiningJournal(Journal):
+    hosts = {"box": partial(journal, joins_sync=True)}
+
+
+class StaggeredSender(Sender):
+    @rule()
+    def deliver_one(self):
+        """Begin the second call when the first would have ended."""
+        calls = [self.cluster.start("deliver")]
+        self.cluster.advance(0.0015)
+        for call in [*calls, self.cluster.start("deliver")]:
+            with suppress(Failed, Unknown):
+                call.wait()
+                self.delivered += 1
+
+
+async def busy_disk(host):
+    """Pass further sites between the begin of a sync and its own site."""
+    disk = host.disk
+    await disk.append("inbox", b"")
+
+    async def flush():
+        await disk.fsync("inbox")
+        began = trio.current_time()
+        await disk.append("marks", b"m")
+        host.sometimes("a later write was slow", trio.current_time() > began)
+
+    async with trio.open_nursery() as nursery:
+        while True:
+            message = await host.receive()
+            nursery.start_soon(flush)
+            await trio.lowlevel.checkpoint()
+            await trio.lowlevel.checkpoint()
+            message.reply(10**6)
+
+
 @pytest.fixture
 def directed(monkeypatch):
     """Collect the directed runs.  The failure of any other run would end the search too early, so there are none."""
@@ -160,7 +222,7 @@ def test_a_write_passes_a_held_sync_and_a_kill_shows_its_loss(tmp_path, directed
 
 @pytest.mark.smoke
 def test_a_correct_store_survives_its_held_sync_and_the_pass_counts_it(tmp_path, directed):
-    assert "held steps: 1 of" in search(Sender, Mailbox, tmp_path)["single"]
+    assert "held steps: 2 of 2" in search(Sender, Mailbox, tmp_path)["single"]
     assert has_hold(directed, SlowDisk)
 
 
@@ -187,3 +249,25 @@ def test_no_lock_is_held_in_a_call_that_is_awaited_alone(tmp_path, directed):
     search(Sender, RacingCounter, tmp_path, 15)
     assert directed
     assert not has_hold(directed, Preemption)
+
+
+@pytest.mark.smoke
+def test_a_power_loss_follows_the_acknowledgement_of_a_write_that_has_joined_a_held_sync(tmp_path, directed):
+    with pytest.raises(AssertionError, match="a letter was lost"):
+        search(StaggeredSender, JoiningJournal, tmp_path)
+    assert [fault.kind() for fault in list_faults(directed[-1])] == ["slow-disk", "power-loss"]
+
+
+@pytest.mark.nightly
+def test_a_journal_that_syncs_each_write_survives_that(tmp_path, directed):
+    assert "held steps: 2 of 2" in search(StaggeredSender, Journal, tmp_path)["single"]
+    assert has_hold(directed, SlowDisk)
+
+
+@pytest.mark.smoke
+def test_a_sync_that_has_escaped_its_hold_is_not_counted(tmp_path, directed):
+    search(Sender, type("Busy", (Mailbox,), {"hosts": {"box": busy_disk}}), tmp_path, 20)
+    holds = [record for record in directed if has_hold([record], SlowDisk)]
+    escaped = [record for record in holds if record.statistics.conditions["a later write was slow"]]
+    assert escaped
+    assert not any(record.held_steps.tried for record in escaped)

@@ -12,7 +12,7 @@ from killpoint import ClusterMachine, Scenario, Unknown, faults, operation, uniq
 from killpoint.explore.generate import generate_named
 from killpoint.properties import Linearizable, Register
 from killpoint.testing.errors import PropertyFailedError
-from killpoint.testing.machines import aims
+from killpoint.testing.machines import hold_survey
 from killpoint.testing.machines.following import Follower
 
 pytestmark = pytest.mark.medium
@@ -77,7 +77,7 @@ def test_a_held_request_of_a_rule_lands_after_later_calls():
 
 @pytest.mark.nightly
 def test_only_the_hold_finds_that(monkeypatch):
-    monkeypatch.setattr(aims, "draw_delay", lambda *_: None)
+    monkeypatch.setattr(hold_survey, "draw_delay", lambda *_: None)
     search(Retrying)
 
 

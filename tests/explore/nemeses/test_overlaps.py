@@ -3,6 +3,7 @@
 import os
 import threading
 import time
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -149,3 +150,31 @@ def test_a_limited_mix_gets_a_hold_in_each_counted_round():
 def test_a_slow_disk_stays_within_the_second_that_its_mix_promises():
     slow = [fault for fault in list_faults(group_commit.Good) if isinstance(fault, faults.SlowDisk)]
     assert max(fault.seconds for fault in slow) == 1.0
+
+
+async def flush_and_reply(host, turns):
+    """Reply after `turns` checkpoints, while another task syncs and then reports whether its next write was slow."""
+
+    async def flush():
+        await host.disk.fsync_directory()
+        began = trio.current_time()
+        await host.disk.append("marks", b"m")
+        host.sometimes("slow write", trio.current_time() > began)
+
+    async with trio.open_nursery() as nursery:
+        while True:
+            message = await host.receive()
+            nursery.start_soon(flush)
+            for _ in range(turns):
+                await trio.lowlevel.checkpoint()
+            message.reply("yes")
+            await trio.sleep(0.01)
+
+
+@pytest.mark.parametrize(("turns", "has_escaped"), [(0, False), (2, True)])
+def test_a_sync_is_counted_unless_it_has_escaped_its_hold(turns, has_escaped):
+    hosts = {"db": partial(flush_and_reply, turns=turns)}
+    scenario = type("Flushes", (Once,), {"hosts": hosts, "faults": faults.slow_disks(), "message_noise": (), "tolerates": 1})
+    drawn = generate_named(scenario, 1, 0, nemesis="overlaps")
+    assert drawn.record.statistics.conditions["slow write"] == has_escaped
+    assert bool(drawn.held_steps.tried) != has_escaped
