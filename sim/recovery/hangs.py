@@ -31,6 +31,7 @@ from ..record import Doubt, Record, Severity
 from ..schedule import Schedule
 from ..workload.awaited import Awaited
 from ..workload.clients import Overdue
+from .backlog import count_catch_up_calls, is_intermittent
 from .caller import Caller, Probe, Result
 from .control import CONFIRMATIONS, Excuses, call_control_rounds, call_suspects, list_due_keys, list_thefts, make_control
 from .horizon import UNJUDGED, limit_probes
@@ -562,6 +563,8 @@ class HangCheck:
         problem = f"{subject} within {last.start:,.0f} virtual seconds after the faults had ended"
         if doubt := self._doubt_failure(f"{problem} ({errors[0]})", is_certain=is_compared and self._has_reached_deadline(last)):
             return doubt
+        if doubt := self._doubt_backlog(stall, results, errors[0]):
+            return doubt
         # The stall is proved.  The remaining cases find its cause, and the least drastic cure comes first.
         if enough := next(filter(excuses.is_whole, stall.overtime), None):
             advice = _advise_deadline(enough.start)
@@ -573,6 +576,17 @@ class HangCheck:
             advice = _advise_declaration(results[0], stall.overtime[-1].start if stall.overtime else None)
         calls = [call for call in self._probes.calls if last.is_dead or self._probes.copy(call).identity == results[0].probe.identity]
         return self._fail("no-recovery", problem, [errors[0], *results[0].describe_reply(), *errors[1:], advice, *stall.symptoms], calls)
+
+    def _doubt_backlog(self, stall: _Stall, stalled: Sequence[Result], error: str) -> Doubt | None:
+        """Return a warning if more calls than the rounds have made end the stall within the deadline."""
+        if self._options.brief or not is_intermittent(stalled, [*stall.rounds, *stall.overtime]):
+            return None
+        with self._replay(self._record.schedule, False) as again, again.detach():
+            calls = count_catch_up_calls(again, self._rounds, stalled, self._excuses.is_whole, self._terms.deadline)
+        if calls is None:
+            return None
+        message = f"After faults, the system recovered only under steady calls, after {calls:,} of them ({error})."
+        return Doubt("stuck-operation", Severity.WARNING, message, "Let the operation retry, or let the system catch up by itself.")
 
     def _check_keys(self, missing: Sequence[Value]) -> Finding:
         """Return an invalid verdict if a key stays unreadable, although it is readable after the same calls without faults."""
