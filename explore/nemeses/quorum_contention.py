@@ -72,14 +72,17 @@ def plan_contention(start: float, clients: Sequence[str], late: float, calm: flo
     """Plan rounds from `start` seconds on.  Clients write one key at about the same time, and read when that has settled.
 
     `late` is the longest broadcast delay, and `calm` the length of the recovery phase.  In half of the plans some messages arrive again
-    several protocol rounds later, so that a host can get a broadcast that it had missed.
+    several protocol rounds later, so that a host can get a broadcast that it had missed.  Half of their rounds space the writes so that a
+    copy arrives during the next write.  In all other rounds, the writes begin within one broadcast delay.
     """
     copies = round(min(late * random.uniform(2.0, 6.0), calm / 3), 3) if random.random() < 0.5 else 0.0
     plan: Plan = []
     at = start
     for subject in range(random.randint(3, 6)):
-        gap = copies * random.uniform(0.1, 0.7) if copies else late * log_uniform(random, 0.01, 0.5)
-        for client in random.sample(clients, min(2 if copies else 3, len(clients))):
+        gap = late * log_uniform(random, 0.01, 0.5)
+        if copies and random.random() < 0.5:
+            gap = copies * random.uniform(0.1, 0.7)
+        for client in random.sample(clients, min(3, len(clients))):
             plan.append(Intent(round(at, 4), client, True, subject))
             at += gap
         at += copies + late * random.uniform(2.0, 8.0)
