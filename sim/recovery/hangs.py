@@ -582,10 +582,10 @@ class HangCheck:
         if self._options.brief or not is_intermittent(stalled, [*stall.rounds, *stall.overtime]):
             return None
         with self._replay(self._record.schedule, False) as again, again.detach():
-            calls = count_catch_up_calls(again, self._rounds, stalled, self._excuses.is_whole, self._terms.deadline)
+            calls = count_catch_up_calls(again, self._rounds, stalled, self._excuses.is_whole, self._starts)
         if calls is None:
             return None
-        message = f"After faults, the system recovered only under steady calls, after {calls:,} of them ({error})."
+        message = f"After faults, calls kept failing at the pace of the probes ({error}), but succeeded after {calls:,} calls in a row."
         return Doubt("stuck-operation", Severity.WARNING, message, "Let the operation retry, or let the system catch up by itself.")
 
     def _check_keys(self, missing: Sequence[Value]) -> Finding:

@@ -103,14 +103,14 @@ def test_a_cheap_system_does_the_same_work_on_a_busy_computer(monkeypatch, step)
 def test_the_summary_says_how_much_work_the_time_limit_has_left_out(monkeypatch):
     schedules, work, summary = explore_slowly(monkeypatch, 6.0, profile_given=True)
     assert schedules == 10
-    assert summary.startswith(f"10 schedules, {100 * work // config.DEFAULT_WORK}% of the work of a full search")
+    assert summary.startswith(f"10 schedules, {100 * work // config.DEFAULT_WORK}% of a full search")
 
 
 @pytest.mark.medium
 def test_a_costly_system_stops_after_the_usual_time_and_reports_its_part_of_the_work(monkeypatch):
     schedules, _, summary = explore_slowly(monkeypatch, 6.0, profile_given=True)
     assert schedules == 5
-    assert summary.startswith("5 schedules, 0% of the work of a full search")
+    assert summary.startswith("5 schedules, 0% of a full search")
 
 
 @pytest.mark.medium

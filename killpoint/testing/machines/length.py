@@ -38,7 +38,7 @@ class Length:
     limit: float = inf
 
     def measure_completion(self, schedules: int, work: int) -> float:
-        """Return the part of the minimum of work that a search has done.  It is at least 1 once the search owes no more."""
+        """Return the larger of a search's parts of `work` and of `most`.  It is at least 1 once the search owes no more."""
         return max(work / self.work, schedules / self.most)
 
     def is_enough(self, schedules: int, work: int, seconds: float) -> bool:

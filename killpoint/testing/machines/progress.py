@@ -218,11 +218,11 @@ class Progress:
         return self.tally.schedules < self.config.length.least and self.seconds >= self.config.length.limit
 
     def _describe_completion(self) -> list[str]:
-        """Return the part of the minimum of work, if the time has ended the search before it."""
+        """Return how far the search got, if the time has ended it before its work or its most schedules."""
         completion = self.config.length.measure_completion(self.position, self.work)
         if completion >= 1 or not self.is_enough(self.position):
             return []
-        return [f"{floor(100 * completion)}% of the work of a full search"]
+        return [f"{floor(100 * completion)}% of a full search"]
 
     def _add_own_doubts(self) -> None:
         """Give the tally what only the test knows: its rules and invariants, and its time limit."""

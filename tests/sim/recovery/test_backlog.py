@@ -24,6 +24,11 @@ async def serve(host, choose_reply):
         message.reply(choose_reply(next(numbers), trio.current_time() - began) if is_behind else "done")
 
 
+def lag(choose_reply):
+    """Return a function that first replies like a proposer which needs three calls for each slot."""
+    return lambda number, seconds: choose_reply(number, seconds) if number >= LAG else ("behind", "behind", "done")[number % 3]
+
+
 def play(choose_reply):
     class Lagging(Scenario):
         hosts = {"n1": partial(serve, choose_reply=choose_reply)}  # noqa: RUF012
@@ -33,8 +38,12 @@ def play(choose_reply):
 
         @operation()
         async def ask(self, client):
+            if client.memory.get("is_closed"):
+                return
             reply = await client.request("n1", "ask", timeout=0.2)
-            if reply != "done":
+            if reply == "closed":
+                client.memory["is_closed"] = True
+            elif reply != "done":
                 raise Failed(reply) if reply == "refused" else Unknown(reply)
 
     actions = Call(0.1, "c2", "ask"), Inject(0.5, faults.Kill(target="n1", duration=0.1)), Call(0.7, "c2", "ask")
@@ -42,20 +51,22 @@ def play(choose_reply):
 
 
 def test_a_client_that_catches_up_by_its_calls_gets_a_warning():
-    record = play(lambda number, _seconds: "behind" if number < LAG else "done")
+    record = play(lag(lambda _number, _seconds: "done"))
     assert record.failure is None
     [doubt] = record.doubts
     assert doubt.code == "stuck-operation"
-    assert "recovered only under steady calls" in doubt.message
+    assert "succeeded after" in doubt.message
 
 
 @pytest.mark.parametrize(
     "choose_reply",
     [
         pytest.param(lambda _number, _seconds: "behind", id="never"),
-        pytest.param(lambda _number, seconds: "behind" if seconds < 9.5 else "done", id="after the deadline"),
-        pytest.param(lambda number, _seconds: "behind" if number < LAG else "refused", id="refused"),
-        pytest.param(lambda number, _seconds: "done" if LAG <= number < LAG + 30 else "behind", id="briefly"),
+        pytest.param(lag(lambda _number, _seconds: "behind"), id="at times"),
+        pytest.param(lag(lambda _number, seconds: "behind" if seconds < 9.5 else "done"), id="after the deadline"),
+        pytest.param(lag(lambda _number, _seconds: "refused"), id="refused"),
+        pytest.param(lag(lambda _number, _seconds: "closed"), id="without a host"),
+        pytest.param(lag(lambda _number, seconds: "done" if seconds < 7.0 else "behind"), id="for some time"),
     ],
 )
 def test_a_client_that_does_not_catch_up_in_time_fails(choose_reply):
