@@ -585,7 +585,7 @@ class HangCheck:
             calls = count_catch_up_calls(again, self._rounds, stalled, self._excuses.is_whole, self._starts)
         if calls is None:
             return None
-        message = f"After faults, calls kept failing at the pace of the probes ({error}), but succeeded after {calls:,} calls in a row."
+        message = f"After faults, calls kept failing at the pace of the probes ({error}), but a burst of {calls:,} calls repaired that."
         return Doubt("stuck-operation", Severity.WARNING, message, "Let the operation retry, or let the system catch up by itself.")
 
     def _check_keys(self, missing: Sequence[Value]) -> Finding:

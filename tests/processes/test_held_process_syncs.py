@@ -32,11 +32,12 @@ while True:
 """
 
 
-def test_the_hold_slows_the_sync_itself(script):
+@pytest.mark.parametrize("mix", [faults.slow_disks(), faults.slow_disks(max_delay=0.5)], ids=["unlimited", "limited"])
+def test_the_hold_slows_the_sync_itself(script, mix):
     class Log(Scenario):
         hosts = {"log": script(SERVER)}  # noqa: RUF012
         tolerates = 1
-        faults = faults.slow_disks()
+        faults = mix
         message_noise = ()
 
         @operation(timeout=3)

@@ -276,7 +276,8 @@ class _Player:
     def _arm(self, sample: Sample, hits: Sequence[Hit], seconds: float) -> list[tuple[float, Fault, float]]:
         """Arrange for these hits of the next call to be held.  Return the holds that the caller must inject, each after its offset.
 
-        In a mix with limits, a fault that waits for a boundary would rule out all later ones.  So those are injected by time.
+        In a mix with limits, a fault that waits for a boundary would rule out all later ones.  So messages are held by time there.
+        A sync needs its boundary in any case, because a hold by time would slow the write before it.
         """
         run, world = self._run, self._run.world
         self._release = None
@@ -291,7 +292,7 @@ class _Player:
             if trigger is None or trigger.offset <= INSTANT / 2:  # in a replay, a fault that follows the call would come too late
                 run.inject(prolong(fault, hit.offset))
                 self._release = world.now + hit.offset + length
-            elif self._ctx.contract.is_limited:
+            elif self._ctx.contract.is_limited and hit.site.event == "send":
                 timed.append((hit.offset, fault, length))
             else:
                 lead = hit.offset - trigger.offset

@@ -178,3 +178,23 @@ def test_a_sync_is_counted_unless_it_has_escaped_its_hold(turns, has_escaped):
     drawn = generate_named(scenario, 1, 0, nemesis="overlaps")
     assert drawn.record.statistics.conditions["slow write"] == has_escaped
     assert bool(drawn.held_steps.tried) != has_escaped
+
+
+async def append_and_sync(host):
+    async def report_if_slow(name, call):
+        began = trio.current_time()
+        await call
+        host.sometimes(name, trio.current_time() > began)
+
+    while True:
+        message = await host.receive()
+        await report_if_slow("slow write", host.disk.append("log", b"x"))
+        await report_if_slow("slow sync", host.disk.fsync("log"))
+        message.reply("yes")
+
+
+def test_a_limited_mix_holds_the_sync_and_not_the_write_before_it():
+    members = {"hosts": {"db": append_and_sync}, "faults": faults.slow_disks(max_delay=0.5), "message_noise": (), "tolerates": 1}
+    drawn = generate_named(type("Limited", (Once,), members), 1, 0, nemesis="overlaps")
+    assert drawn.record.statistics.conditions == {"slow write": False, "slow sync": True}
+    assert drawn.held_steps.tried

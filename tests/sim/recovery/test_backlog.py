@@ -55,7 +55,7 @@ def test_a_client_that_catches_up_by_its_calls_gets_a_warning():
     assert record.failure is None
     [doubt] = record.doubts
     assert doubt.code == "stuck-operation"
-    assert "succeeded after" in doubt.message
+    assert "a burst of" in doubt.message
 
 
 @pytest.mark.parametrize(
