@@ -14,7 +14,7 @@ import file_programs  # noqa: F401  # registers its programs
 import socket_and_clock_programs  # noqa: F401
 from both_kernels import DIFFERENT, SAME, Host, run_on_linux
 
-PAGE = Path(__file__).parents[2] / "sim/interpose/LIMITS.md"
+PAGE = Path(__file__).parents[2] / "docs/reference/file-system.md"
 
 NOT_EVERYWHERE = {
     "access_time": "the real file system is mounted with noatime",
@@ -51,6 +51,6 @@ def test_an_intended_difference_exists(name, tmp_path):
 
 
 def test_the_manual_lists_exactly_the_intended_differences():
-    table = PAGE.read_text(encoding="utf-8").partition("## Files\n")[2].partition("\n## ")[0]
+    table = PAGE.read_text(encoding="utf-8").partition("## Differences from Linux\n")[2].partition("\n## ")[0]
     rows = [line for line in table.splitlines() if line.startswith("|")][2:]
     assert sorted(re.fullmatch(r"\|.+\|.+\| `(\w+)` \|", row)[1] for row in rows) == sorted(DIFFERENT)

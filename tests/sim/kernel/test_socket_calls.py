@@ -22,7 +22,7 @@ from socket_programs import PROGRAMS, attempt, connection
 
 from killpoint.sim.kernel import options
 
-PAGE = Path(__file__).parents[3] / "sim/interpose/LIMITS.md"
+PAGE = Path(__file__).parents[3] / "docs/reference/limits/sockets.md"
 
 
 def find_crashes(world):
