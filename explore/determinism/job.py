@@ -20,6 +20,7 @@ import msgspec
 from ...sim import codec
 from ...sim.activation.patching import rebind_imported_names
 from ...sim.base.frames import is_module, is_program
+from ...sim.engines.driving import driven
 from ...sim.processes import find_process_hosts
 from ...sim.record import Record
 from ...sim.recording.trace import TraceEvent
@@ -177,11 +178,12 @@ class _TraceWithStacks(list[TraceEvent]):
         self._stacks: dict[int, int] = {}
         self.id_callers: dict[str, int] = {}
 
-    def note_id_call(self, frame: FrameType | None) -> None:
-        """Keep the program's function that has called the simulator's `id`, if that is what runs in `frame`."""
-        if frame is None or frame.f_back is None or frame.f_globals.get("__name__") != _SIMULATED_ID:
+    def note_id_call(self, caller: FrameType | None) -> None:
+        """Keep the program's function that has called `id` during the run, directly or through the simulator's replacement."""
+        if caller is not None and caller.f_globals.get("__name__") == _SIMULATED_ID:
+            caller = caller.f_back
+        if caller is None or not driven():
             return
-        caller = frame.f_back
         module = str(caller.f_globals.get("__name__"))
         package = module.partition(".")[0]
         if package not in sys.stdlib_module_names and package != "killpoint" and is_program(caller.f_code.co_filename):

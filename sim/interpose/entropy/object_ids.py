@@ -3,24 +3,29 @@
 Such a call returns a number that depends on the seed, the incarnation, the calling function and how many objects that function has numbered.
 An object keeps its number, and no other object of the incarnation gets it.  All other callers get the address.
 
-Cost: about 0.3 microseconds for each call of `id` while a world is driven.
+The replacement makes each call of `id` many times as slow.  It is therefore installed only if the scenario has `repeatable_ids`, or
+once a module with a known caller is imported.  It replaces the built-in, because a new global in the callers' modules would look like a
+change of shared state, and would miss scripts and other code outside `sys.modules`.
 """
 
 from __future__ import annotations
 
 import builtins
+import copy
+import pprint
 import sys
 import weakref
 from collections import Counter
 from collections.abc import Callable
 from functools import cache, wraps
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from ...base.frames import is_program
-from ...engines.patches import Patch
+from ...engines.patches import Installer, Patch, Toggle
 from ...engines.process_state import state_of
 from ...noise import keyed_integer
 from .. import current as running
+from ..imported_names import Replacements
 
 if TYPE_CHECKING:
     from ...machine import Machine
@@ -30,10 +35,14 @@ __all__ = ["PATCHES", "ObjectNumbers"]
 _KNOWN = ("kombu.common.generate_oid", "kombu.asynchronous.timer.Entry.__lt__", "celery.beat.ScheduleEntry.__lt__")
 """The first hashes the result into the name of a queue.  The others order two entries with the same time."""
 
+_KNOWN_MODULES = ("kombu.common", "kombu.asynchronous.timer", "celery.beat")
+
 _FIRST_NUMBER, _NUMBERS, _ALIGNMENT = 1 << 44, 1 << 40, 16
 """The numbers look like addresses, in a range that Linux does not use."""
 
 _address_of = id
+_BOOTSTRAP = sys.modules["_frozen_importlib"]
+_init_module = _BOOTSTRAP._init_module_attrs
 
 
 class ObjectNumbers:
@@ -97,5 +106,46 @@ def _identify(thing: object, /) -> int:
     return _number_object(machine, thing, frame.f_code.co_qualname)
 
 
-PATCHES = (Patch(builtins, "id", staticmethod(_identify)),)
-"""Like the built-in function, the replacement does not become a method in a class."""
+class _Switch:
+    """Installs the replacement of `id` if a run needs it, until the outermost world is no longer driven."""
+
+    def __init__(self) -> None:
+        builtin = Patch(builtins, "id", staticmethod(_identify))  # like the built-in function, it does not become a method in a class
+        # The standard library always gets addresses, and these two modules ask for one for each object that they visit.
+        self._installer = Installer([builtin, Patch(copy, "id", _address_of), Patch(pprint, "id", _address_of)])
+        self._aliases = Replacements([(builtins, "id", builtin.replacement)])
+        self._is_installed = False
+        self._has_known_callers = False
+        """Stays true, because an app's own modules are in `sys.modules` only while its host runs."""
+
+    def begin(self) -> None:
+        """Install the replacement if the world that is about to be driven needs it."""
+        world = running.find_world()
+        if world is not None and world.config.repeatable_ids:
+            self._aliases.install()
+            self._install()
+        elif self._has_known_callers or not sys.modules.keys().isdisjoint(_KNOWN_MODULES):
+            self._install()
+
+    def init_module(self, spec: Any, *arguments: Any, **options: Any) -> Any:
+        """Replace the step of an import that precedes the module's body."""
+        if spec.name in _KNOWN_MODULES:
+            self._has_known_callers = True
+            self._install()
+        return _init_module(spec, *arguments, **options)
+
+    def _install(self) -> None:
+        if not self._is_installed:
+            self._is_installed = True
+            self._installer.install()
+
+    def end(self) -> None:
+        """Restore the built-in."""
+        if self._is_installed:
+            self._is_installed = False
+            self._installer.undo()
+
+
+_switch = _Switch()
+
+PATCHES = (Toggle(_switch.begin, _switch.end), Patch(_BOOTSTRAP, "_init_module_attrs", _switch.init_module))

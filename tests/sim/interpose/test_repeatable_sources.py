@@ -1,7 +1,9 @@
 """Results of `id`, generators that were created at import and lines that are logged once do not make runs differ."""
 
+import copy
 import importlib
 import random
+import subprocess
 import sys
 import textwrap
 import weakref
@@ -89,6 +91,68 @@ def test_ids_are_addresses_in_other_code_and_in_schedules_of_earlier_releases(lo
     assert call_in_hosts(module.compare) == [True, True]
     assert call_in_hosts(module.compare, ids=(f"{module.__name__}.name",)) == [False, False]
     assert call_in_hosts(module.compare, ids=(module.__name__,), repeatable=False) == [True, True]
+
+
+def test_a_deep_copy_never_calls_the_replacement_of_id():
+    def list_calls():
+        calls = []
+        sys.setprofile(lambda frame, _event, _argument: calls.append(frame.f_globals["__name__"]))
+        try:
+            copy.deepcopy({"a": [1]})
+        finally:
+            sys.setprofile(None)
+        return set(calls) - {__name__}
+
+    assert call_in_hosts(list_calls, "trio", ids=("anything",)) == [{"copy"}, {"copy"}]
+
+
+def test_a_chosen_module_may_be_imported_by_a_host_or_use_an_alias(load, tmp_path):
+    (tmp_path / "late_names.py").write_text("def name():\n    return id(object())\n")
+    early = load("identify = id\ndef name():\n    return identify(object())")
+
+    def name():
+        return importlib.import_module("late_names").name(), early.name()
+
+    chosen = ("late_names", early.__name__)
+    try:
+        first = call_in_hosts(name, ids=chosen)
+        assert call_in_hosts(name, ids=chosen) == first
+        assert set(sum(call_in_hosts(name, ids=chosen, seed=1), ())).isdisjoint(sum(first, ()))
+    finally:
+        del sys.modules["late_names"]
+    assert early.identify is id
+
+
+KOMBU = """
+import importlib, sys
+from killpoint.sim.world import World
+
+def draw(seed):
+    names = []
+    world = World({"a": lambda host: names.append(importlib.import_module("kombu.common").generate_oid(world))}, seed=seed)
+    world.boot()
+    world.advance(1)
+    return names[0] if names[0] != id(world) else sys.exit("an address")
+
+seen = []
+world = World({"a": lambda host: seen.append(id)})
+world.boot()
+world.advance(1)
+assert seen == [id]  # no caller needs the replacement yet
+
+if sys.argv[1] == "before":
+    import kombu.common
+assert draw(1) == draw(1) != draw(2)
+"""
+
+
+@pytest.mark.medium
+@pytest.mark.parametrize("moment", ["before", "during"])
+def test_id_is_replaced_only_from_the_import_of_a_known_caller_on(tmp_path, moment):
+    (tmp_path / "kombu").mkdir()
+    (tmp_path / "kombu" / "__init__.py").touch()
+    (tmp_path / "kombu" / "common.py").write_text("def generate_oid(thing):\n    return id(thing)\n")
+    subprocess.run([sys.executable, "-c", KOMBU, moment], cwd=tmp_path, check=True)
 
 
 GENERATORS = """
