@@ -166,6 +166,7 @@ check_python() {
         recorded "$pytest" -q -m 'not slow' tests/sim/{engines,interpose,threaded,test_shared_state.py} "${newest_tests[@]}"
         recorded "$pytest" -q -m "$usual" tests/fingerprints tests/processes/test_process_trees.py tests/sim/test_python_versions.py tests/explore/test_generated_answers.py
     fi
+    recorded "$pytest" -q tests/explore/test_request_hooks.py
 }
 
 # Runs the tests that depend on trio, Hypothesis, pytest or cryptography, with the lowest allowed dependencies.
@@ -185,7 +186,7 @@ check_lowest() {
         recorded "$pytest" -q -m 'not slow' tests/sim/{trio_engine,interpose,kernel,test_sim_codec.py,test_http_client.py} tests/testing tests/plugin
     fi
     # The fingerprints of Statehouse differ with its own oldest dependencies.
-    recorded "$pytest" -q -m "$usual" tests/fingerprints tests/testing/test_hypothesis_adapter.py -k 'not statehouse'
+    recorded "$pytest" -q -m "$usual" tests/fingerprints tests/testing/test_hypothesis_adapter.py tests/explore/test_request_hooks.py -k 'not statehouse'
 }
 
 # Fails if the search needs clearly more simulated work to find a sample of planted bugs.

@@ -26,7 +26,7 @@ from ...sim.base.frames import is_module, list_frames
 from ...sim.base.thread_observer import ThreadObserver
 from ...sim.cpython.opcodes import find_attribute_lines
 from ...sim.threaded import SimThread, classify
-from ...sim.trio_engine import NURSERY_MODULE
+from ...sim.trio_engine import NURSERY_JOIN, NURSERY_MODULE
 
 if TYPE_CHECKING:
     from ...sim.threaded import ThreadEngine
@@ -35,7 +35,7 @@ __all__ = ["OverlapWatch", "TrioTurns", "runs_loop", "select_program_frames"]
 
 _STARTS_AND_JOINS = frozenset(("start", "join", "submit", "result", "map", "shutdown", "to_thread", "run_in_executor"))
 """The methods of threads, executors and futures."""
-_JOINS = frozenset(("wait", "wait_for", "_wait_for_one", "to_thread", "__aexit__", "_nested_child_finished", "start"))
+_JOINS = frozenset(("wait", "wait_for", "_wait_for_one", "to_thread", "__aexit__", NURSERY_JOIN, "start"))
 _JOINING_MODULES = ("asyncio.tasks", "asyncio.taskgroups", "asyncio.threads", NURSERY_MODULE)
 """The functions in which a task waits for others, and their files."""
 _JOINABLE = (asyncio.Task, vars(asyncio.tasks)["_GatheringFuture"])

@@ -155,7 +155,8 @@ class WaitText:
         # A `with` statement releases a semaphore without naming a method.
         if "__exit__" not in wakers and not any(name in wakers for name in frame.f_code.co_names):
             return False
-        return any(_is_same_resource(value, wait.resource) for _, value in self._list_variables(frame))
+        resource = wait.resolve(wait.resource)
+        return any(wait.resolve(value) is resource for _, value in self._list_variables(frame))
 
     def _list_searched(self) -> list[Wait]:
         return list(self._waits.values())[:_SEARCHED]
@@ -168,14 +169,6 @@ class WaitText:
 
 def _name_group(names: Sequence[str]) -> str:
     return names[0] if len(names) == 1 else f"{names[0]} (and {len(names) - 1} more)"
-
-
-def _is_same_resource(value: Any, resource: Any) -> bool:
-    """Return True for the resource itself, and for the other end of a memory channel."""
-    if value is resource:
-        return True
-    names = {type(value).__name__, type(resource).__name__}
-    return names == {"MemorySendChannel", "MemoryReceiveChannel"} and value._state is resource._state
 
 
 def _list_program_frames(wait: Wait) -> list[FrameType]:

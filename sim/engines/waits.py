@@ -6,7 +6,7 @@ it has called, and nothing needs to be recorded while the program runs.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from types import FrameType
 from typing import Any, NamedTuple, Protocol
@@ -74,6 +74,7 @@ class Wait:
         is_timed: Whether a timer will end the wait.
         is_certain: Whether no third party can end the wait, for example by a cancellation.
         is_users: Whether the program started the waiter, even if none of the frames is the program's.
+        resolve: Maps each end of a resource that has several, such as a channel, to the same object.
     """
 
     waiter: Any
@@ -87,6 +88,7 @@ class Wait:
     is_timed: bool = False
     is_certain: bool = False
     is_users: bool = False
+    resolve: Callable[[object], object] = lambda value: value
 
     def wait_for_all(self, goal: Goal, blockers: Sequence[Any]) -> None:
         """Record that the waiter cannot go on before each of `blockers` does."""

@@ -17,6 +17,7 @@ from ..base.frames import is_program, list_stack
 from ..engines.host_threads import frames_awaited_by
 from ..engines.wait_cycles import find_deadlocked
 from ..engines.waits import JOIN, RUNNABLE, Goal, Wait, find_call, identify_frame
+from .channels import resolve_channel
 
 __all__ = ["find_task_cycle", "list_task_waits"]
 
@@ -40,7 +41,7 @@ def list_task_waits(tasks: Sequence[Task]) -> list[Wait]:
 def _describe_task(task: Task) -> Wait:
     frames = list_stack(task.coro)
     in_thread = [inner for frame in frames for inner in frames_awaited_by(frame)]
-    wait = Wait(task, _name_task(task, in_thread or frames, in_thread=bool(in_thread)), in_thread or frames)
+    wait = Wait(task, _name_task(task, in_thread or frames, in_thread=bool(in_thread)), in_thread or frames, resolve=resolve_channel)
     wait.is_timed = task._cancel_status.effective_deadline() < inf
     if task._next_send_fn is not None:
         wait.goal = RUNNABLE

@@ -3,15 +3,22 @@
 from __future__ import annotations
 
 import ast
+import asyncio
 import inspect
+import multiprocessing
+import pathlib
 import re
+import socket
 import subprocess
 import sys
+import threading
 from collections.abc import Iterator
+from functools import cache
 from importlib import import_module
 from pkgutil import walk_packages
 
 import pytest
+import trio
 from project_files import LINKED, ROOT, absolute_imports, imports, is_in, modules, named, project_files
 
 import killpoint
@@ -203,9 +210,60 @@ def test_imports_inside_the_package_are_relative() -> None:
 
 @pytest.mark.medium
 def test_private_names_of_trio_are_used_in_few_modules() -> None:
-    private = re.compile(r"\btrio\.(?!__version__)(?:\w+\.)*_\w+|\bfrom trio\S* import [^\n]*\b_\w+")
+    private = re.compile(r"\btrio\.(?!__version__)(?:\w+\.)*_\w+|\bfrom trio\S* import [^\n]*\b_\w+|\btrio/_\w")
     using = {named(path) for path in project_files() if named(path).endswith(".py") and private.search(path.read_text("utf-8"))}
     assert {name for name in using if not name.startswith(("tests/", "sim/trio_engine/"))} == {"sim/interpose/network/trio_sockets.py"}
+
+
+@cache
+def list_private_members_of_trio() -> dict[str, set[str]]:
+    """Return the private members of each public class of trio, by a pattern for the mention of that class."""
+    members = {}
+    for name, kind in [*vars(trio).items(), *vars(trio.lowlevel).items()]:
+        if isinstance(kind, type):
+            has_namesake = any(hasattr(module, name) for module in (asyncio, threading, pathlib, multiprocessing, socket))
+            pattern = rf"\btrio\.(lowlevel\.)?{name}\b" if has_namesake else f"(?i){name}"
+            annotated = [member for base in kind.__mro__ for member in inspect.get_annotations(base)]
+            members[pattern] = {member for member in (*dir(kind), *annotated) if re.match("_[a-z]", member)}
+    return members
+
+
+def find_private_members_of_trio(tree: ast.Module, source: str) -> set[str]:
+    """Return the private members that a module names in strings or reads from other objects, if it also mentions their class of trio."""
+    used = set()
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Constant) and isinstance(node.value, str):
+            used.add(node.value)
+        elif isinstance(node, ast.Attribute) and getattr(node.value, "id", "") != "self":
+            used.add(node.attr)
+    found = set()
+    for pattern, members in list_private_members_of_trio().items():
+        if used & members and re.search(pattern, source):
+            found |= used & members
+    return found
+
+
+@pytest.mark.medium
+def test_private_members_of_trio_are_used_in_the_same_modules() -> None:
+    using = {}
+    for name, tree in modules(*LINKED, "killpoint").items():
+        if not name.startswith(("sim/trio_engine/", "sim/interpose/network/trio_sockets.py")):
+            using[name] = find_private_members_of_trio(tree, (ROOT / name).read_text("utf-8"))
+    assert {name: members for name, members in using.items() if members} == {}
+
+
+@pytest.mark.parametrize(
+    ("source", "members"),
+    [
+        ('read(end, "_state") if isinstance(end, trio.MemorySendChannel) else end', {"_state"}),
+        ('type(end).__name__ == "MemoryReceiveChannel" and end._state', {"_state"}),
+        ('frame.name == "_nested_child_finished" and frame.module == NURSERY_MODULE', {"_nested_child_finished"}),
+        ("isinstance(lock, trio.Lock) and lock._owner", {"_owner"}),
+        ("isinstance(lock, threading.RLock) and lock._owner", set()),
+    ],
+)
+def test_a_private_member_of_trio_is_seen(source: str, members: set[str]) -> None:
+    assert find_private_members_of_trio(ast.parse(source), source) == members
 
 
 @pytest.mark.medium

@@ -27,7 +27,6 @@ import trio
 
 from ....report.segments import segment_of
 from ....sim.cpython.bytecode import is_return
-from ....sim.cpython.operands import EMPTY
 from ....sim.interpose.threaded.asyncio_iterations import call_soon
 from ....sim.kernel.datagram_socket import DatagramSocket
 from ....sim.kernel.tcp import TcpConnection
@@ -36,6 +35,7 @@ from ....sim.net.network import Network
 from ....sim.recording.payload import REPLY, REQUEST
 from ....sim.recording.trace import TRACED_BYTES, TraceEvent
 from ....sim.threaded import SimThread, here, locks
+from ....sim.trio_engine import resolve_channel
 from ..changes.places import Scope
 from ..changes.tracer import Hook, Tracer
 from .messages import Streams, is_answer_to, pair
@@ -365,8 +365,7 @@ class Causes:
 
     def _identify_queue(self, frame: FrameType) -> int:
         [end] = self._read(frame, "fifo" if "fifo" in frame.f_code.co_varnames else "self")
-        shared = self._tracer.layouts.read(end, "_state")  # of the two ends of a channel
-        return id(end if shared is EMPTY else shared)
+        return id(resolve_channel(end))
 
     # -- frames -----------------------------------------------------------------------------------
 

@@ -99,6 +99,9 @@ CANARIES = {
     ),
     "Task._attempt_abort, which delivers the exception of a signal handler": lambda: takes(_run.Task._attempt_abort, "raise_cancel"),
     "the places where a deadlocked task waits": lambda: has(_run.Nursery, "_nested_child_finished") or has(_parking_lot, "ParkingLot"),
+    "the state that the ends of a memory channel share": lambda: (
+        [] if len({id(end._state) for end in trio.open_memory_channel(0)}) == 1 else ["_state"]
+    ),
     "CONTEXT_RUN_TB_FRAMES": lambda: has(_run, "CONTEXT_RUN_TB_FRAMES"),
     "the loop and `reschedule`, to the letter, since TrioEngine._tick and TrioEngine.reschedule do what they do": lambda: [
         function.__qualname__
@@ -191,7 +194,7 @@ CANARIES = {
 }
 
 CHECKED = {
-    *("ParkingLot", "_attempt_abort", "_nested_child_finished"),
+    *("ParkingLot", "_attempt_abort", "_nested_child_finished", "_state"),
     *("_threads", "_path", "_file_io", "_send_message_to_trio"),
     *("_socket", "_resolver", "_socket_factory", "_SocketType", "_nonblocking_helper", "_sock", "_did_shutdown_SHUT_WR"),
     *("_highlevel_serve_listeners", "_run_handler", "_has_been_entered", "_close", "CancelStatus", "_activate_cancel_status"),
